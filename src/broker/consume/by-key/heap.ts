@@ -1,6 +1,6 @@
-// A binary min-heap from which any item can be removed. An item stores its index in the field `slot`, or -1 while it is
-// outside, and must not change its rank while it is inside. The ranks are copied, because reading them from thousands of
-// items would miss the CPU cache.
+// A binary min-heap from which any item can be removed. Each item stores its index in the field named by `slot`, or -1
+// while it is not in the heap. An item's rank must not change while the item is in the heap. The heap keeps its own
+// array of the ranks, because reading them from thousands of items would miss the CPU cache.
 
 export class Heap<Slot extends string, Item extends Record<Slot, number>> {
   readonly items: Item[] = [];
@@ -21,7 +21,7 @@ export class Heap<Slot extends string, Item extends Record<Slot, number>> {
     return this.items[0];
   }
 
-  /** It is Infinity while the heap is empty. */
+  /** The lowest rank in the heap, or Infinity if the heap is empty. */
   get firstRank(): number {
     return this.size === 0 ? Number.POSITIVE_INFINITY : this.#ranks[0]!;
   }
@@ -33,7 +33,7 @@ export class Heap<Slot extends string, Item extends Record<Slot, number>> {
     this.#settle(item, rank, this.size - 1);
   }
 
-  /** Does nothing for an item that is outside. */
+  /** Removes an item. Does nothing if the item is not in the heap. */
   remove(item: Item): void {
     const at = item[this.#slot];
     if (at < 0) return;
@@ -50,7 +50,7 @@ export class Heap<Slot extends string, Item extends Record<Slot, number>> {
     return count + this.countBelow(limit, max - count, 2 * at + 2);
   }
 
-  /** Moves a hole from `start` up or down to where the item belongs. */
+  /** Sifts an item up or down from the index `start` until the heap is in order again. */
   #settle(item: Item, rank: number, start: number): void {
     const { items } = this;
     const ranks = this.#ranks;

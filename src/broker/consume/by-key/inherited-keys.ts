@@ -1,6 +1,8 @@
-// After a crash or a failover, the offsets and keys of a topic's queues are from different moments. A message may then
-// count as finished, while an earlier one of its key in another queue does not. Repeating only that one would leave the
-// key on its older message. So before the first pop, the later ones are reopened, and no handle of theirs is adopted.
+// Keeps each key in order after a crash or a failover. The saved offsets and keys of a topic's queues then date from
+// different moments. A message may count as finished, although an earlier message with the same key in another queue
+// does not. If only the earlier message were delivered again, the consumer would process the older message last. So
+// before the first pop, the later messages are marked as unfinished again ("reopened"), and their old receipt handles
+// are not adopted.
 //
 //   queue 0   paid               is repeated, because its acknowledgement was not saved
 //   queue 1         shipped ✓    is reopened, and follows it
@@ -26,9 +28,12 @@ import { messageInQueue } from '../popped/message-in-queue.ts';
 import type { KeyQueue, KeyTail, TopicKeys } from './key-queue.ts';
 import type { KeyTracker } from './key-tracker.ts';
 
-/** A topic's queues share this many messages to read, both before and after their saved state. */
+/**
+ * The search reads at most this many messages of a topic before the saved positions of its queues, and as many after
+ * them. The limit is divided equally among the queues.
+ */
 const MAX_READ = 200_000;
-/** Pops wait at most this long for the search. */
+/** Pops wait at most this long for the search for messages that must be reopened. */
 const MAX_SEARCH_MS = 5000;
 
 interface Dependencies extends BaseDependencies, ConsumptionTables {
@@ -40,7 +45,7 @@ interface Dependencies extends BaseDependencies, ConsumptionTables {
 
 type GroupTopic = Omit<GroupQueue, 'queueId'>;
 
-/** What was unfinished in one queue before this master delivered from it. */
+/** The messages that were unfinished in one queue when this broker became master. */
 interface Inheritance extends GroupQueue {
   /** The offset of each key's first unfinished message, as far as the queue has been read. */
   readonly firsts: Map<string, number>;
@@ -51,7 +56,10 @@ interface Inheritance extends GroupQueue {
 export class InheritedKeys {
   readonly #deps: Dependencies;
   #searched = new WeakSet<TopicKeys>();
-  /** These are dropped when no handle can be adopted any more. */
+  /**
+   * The inherited state of each topic's queues. It is dropped once receipt handles of the former master are no longer
+   * adopted.
+   */
   readonly #tables = new Map<TopicKeys, Inheritance[]>();
   #timer: Timer | undefined;
 
@@ -64,7 +72,10 @@ export class InheritedKeys {
     this.#dropTables();
   }
 
-  /** Whether another queue may repeat an earlier message of this one's key. The caller must have locked the table. */
+  /**
+   * Returns whether another queue may redeliver an earlier message that has the same key as `message`. The caller must
+   * have locked the key table.
+   */
   async hasPredecessor(queue: KeyQueue, message: StoredMessage): Promise<boolean> {
     if (queue.isRetry || !this.#isMerged(queue) || shardingKeyOf(message.properties) === '') return false;
     const others = this.#of(queue.table, queue).filter(({ queueId }) => queueId !== queue.queueId);
@@ -72,7 +83,10 @@ export class InheritedKeys {
     return this.#precedes(others, message);
   }
 
-  /** Must be called before each pop takes from a table. The first call may lock the table for a while. */
+  /**
+   * Starts the search for messages that must be reopened, unless this table has had its search already. Every pop must
+   * call this before it takes messages from the table. The search locks the table until it ends.
+   */
   reopenOnce(table: TopicKeys, { group, topic }: GroupTopic): void {
     const { leases, logger, peerClock } = this.#deps;
     if (!leases.mayLackPops || this.#searched.has(table) || table.isLocked) return;
@@ -114,7 +128,10 @@ export class InheritedKeys {
     if (!isWhole) throw new Error(`only ${MAX_READ} messages were searched`);
   }
 
-  /** Finds the finished or delivered messages from the physical offset `oldest` on that have a predecessor. */
+  /**
+   * Finds the messages of a queue that must be delivered again: they are finished or delivered, but an earlier message
+   * with the same key is unfinished in another queue. The search begins at the physical offset `oldest`.
+   */
   async #tailsIn(
     queue: KeyQueue,
     others: readonly Inheritance[],
@@ -144,7 +161,8 @@ export class InheritedKeys {
         tail.last = offset;
         tail.count += Number(isFinished);
         tail.hasNewName ||= !properties.has(PropertyName.SHARDING_KEY);
-        // A state with open keys is saved, and needs a mark for that.
+        // A queue with unfinished keys gets saved. Its saved state needs a marked message, against which it is verified
+        // after a restart.
         if (queue.markOffset < 0) queue.setMark(message);
       }
     }
@@ -159,7 +177,10 @@ export class InheritedKeys {
     );
   }
 
-  /** Notes the keys of the messages before a physical offset. Returns false if those are too many. */
+  /**
+   * Reads a queue up to a physical offset, and notes where each key first occurs. Returns false if the read limit was
+   * reached before that offset.
+   */
   async #readUpTo(queue: Inheritance, physicalOffset: number): Promise<boolean> {
     const { clock, store } = this.#deps;
     const { firsts, queueId, readLimit, topic } = queue;
@@ -204,7 +225,10 @@ export class InheritedKeys {
     return Math.min(store.offsetAtPosition(topic, queueId, physicalOffset), store.maxOffsetInQueue(topic, queueId));
   }
 
-  /** What lies before the group's beginning or its last reset is not to be delivered. */
+  /**
+   * Returns the offset at which the group began in the queue, or to which it was last reset. Earlier messages were
+   * skipped on purpose, and must not be delivered.
+   */
   #skippedTo({ group, queueId, topic }: GroupQueue): number {
     const [entry, queue] = placeOf(group, topic, queueId);
     const { began, steps } = this.#deps.offsets.history.of(entry);

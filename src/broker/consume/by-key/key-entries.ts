@@ -1,4 +1,5 @@
-// The saved form of a KeyQueue (docs/formats/config-files.md). All its keys are packed into one text.
+// Encodes and decodes the saved form of a KeyQueue (docs/formats/config-files.md). All keys of the queue are packed
+// into one base64 string.
 
 import { GantryError, type JsonObject, type PrettyBean } from '../../../common/index.ts';
 import { readInteger, readList } from '../../base/json-fields.ts';
@@ -10,15 +11,18 @@ import { type KeyQueue, MAX_OPEN_KEYS } from './key-queue.ts';
 import { OpenKey } from './open-key.ts';
 import { PackedRows } from './packed-rows.ts';
 
-/** The different last errors of a queue are saved up to this many characters. Further ones stay in memory only. */
+/**
+ * The distinct error texts of a queue's keys are saved up to this many characters in total. Further texts stay in
+ * memory only.
+ */
 const MAX_ERROR_CHARS = 256 * 1024;
 const MAX_COUNT = 0xffff_ffff;
 const ID = /^(.+)@([^@]+)@(\d+)$/s;
 
-/** The numbers that are saved of a key. Its name follows them. */
+/** The numeric fields that are saved for each key, in their order. The key's name follows them. */
 const Field = { OFFSET: 0, SPAN: 1, POP_TIME: 2, DUE_MS: 3, NAME_BYTES: 4, COUNT: 5, STATE: 6, ATTEMPTS: 7, ERROR: 8 };
 const FIELDS = Object.keys(Field).length;
-/** Its buffer is kept from one entry to the next. */
+/** All entries are encoded with this one writer, so that its buffer is reused. */
 const writer = new PackedRows(FIELDS, Buffer.alloc(0));
 
 export function entryOf({ namesMembers, newNamesFrom, markOffset, markStoreMs, open, scanned }: KeyQueue): PrettyBean {
@@ -43,7 +47,8 @@ export function entryOf({ namesMembers, newNamesFrom, markOffset, markStoreMs, o
     writer.write(MAX_NAME_BYTES);
     writer.at += writer.bytes.write(key.name, writer.at);
   }
-  // Release 0.6 would not find keys with newer names again, and skip their messages. The sign makes it discard the entry.
+  // Release 0.6 does not know the newer properties that can hold a key. After a rollback it would not find the messages
+  // of such keys, and would skip them. A negative store time makes that release discard the entry instead.
   const signedMs = newNamesFrom === undefined ? markStoreMs : -markStoreMs;
   return {
     errors: Array.from(errors.keys(), String),
@@ -51,21 +56,25 @@ export function entryOf({ namesMembers, newNamesFrom, markOffset, markStoreMs, o
     keys: writer.bytes.toString('base64', 0, writer.at),
     markOffset,
     markStoreMs: namesMembers ? undefined : signedMs,
-    // Release 0.9 would skip the members of batch records. It discards an entry without `markStoreMs`.
+    // After a rollback, release 0.9 would skip the messages inside batch records. Saving the time under another name
+    // than `markStoreMs` makes that release discard the entry instead.
     memberStoreMs: namesMembers ? signedMs : undefined,
     open: open.size,
     scanned,
   };
 }
 
-/** @throws GantryError CONFIG_FILE */
+/** Parses the id of a saved entry. @throws GantryError CONFIG_FILE if the id is invalid */
 export function queueOfEntry(id: string): GroupQueue {
   const names = ID.exec(id);
   if (names === null) throw invalid(id, 'a name that is not TOPIC@GROUP@QUEUE');
   return { topic: names[1]!, group: names[2]!, queueId: Number(names[3]) };
 }
 
-/** Fills an empty queue. @throws GantryError CONFIG_FILE, after which the queue must be removed */
+/**
+ * Loads a saved entry into an empty queue.
+ * @throws GantryError CONFIG_FILE, after which the caller must remove the queue
+ */
 export function readEntry(queue: KeyQueue, json: JsonObject): void {
   const packed = json['keys'];
   if (typeof packed !== 'string') throw invalid(queue.id, 'no packed keys');
@@ -84,7 +93,7 @@ export function readEntry(queue: KeyQueue, json: JsonObject): void {
     if (key === undefined) throw invalid(queue.id, `an invalid key at index ${queue.open.size}`);
     queue.restore(key);
   }
-  // The messages of a missing key would count as finished.
+  // An incomplete list of keys is rejected, because the messages of a missing key would count as finished.
   if (queue.open.size !== readInteger(json, 'open')) throw invalid(queue.id, 'another number of keys than it states');
 }
 

@@ -1,6 +1,6 @@
-// The open keys of all groups that are ordered by key (config/gantryKeyOrders.json). An entry is the whole state of one
-// queue at one moment. An older entry, or none, only repeats messages, because the group's offset is the lowest
-// unfinished one.
+// Holds and saves the keys with unfinished messages, for all groups that are ordered by key
+// (config/gantryKeyOrders.json). An entry is the whole state of one queue at one moment. An outdated or missing entry
+// can cause duplicates but no loss, because the group's offset never passes an unfinished message.
 
 import {
   getOrCreate,
@@ -21,20 +21,25 @@ import type { KeyLimits, TopicKeys } from './key-queue.ts';
 import { KEY_LIMITS, KeyQueue } from './key-queue.ts';
 import { KeyTable } from './key-table.ts';
 
-/** A later time is reached in several steps, which also makes up for a clock that was set. */
+/**
+ * The longest delay of a wake-up timer. A longer wait uses several timers in a row, so that a change of the wall clock
+ * is noticed.
+ */
 const MAX_TIMER_MS = 60_000;
 
 export class KeyOrders extends KeyedManager {
-  /** Tests and simulations set tiny ones. */
+  /** Tests and simulations replace these limits with very small values. */
   limits: KeyLimits = KEY_LIMITS;
   readonly #byId = new Map<string, KeyQueue>();
-  /** The same by topic, group and queue id, because building an id is costly. */
+  /** The same queues as in `#byId`, by topic, group and queue id. This avoids building an id string for each lookup. */
   readonly #byName = new Map<string, Map<string, Array<KeyQueue | undefined>>>();
   readonly #tables = new Map<string, TopicKeys>();
   readonly #wake: (queue: KeyQueue) => void;
   #isStopped = false;
 
-  /** `wake` is called when a pop may find something in a queue, although nothing has arrived. */
+  /**
+   * `wake` is called when a message of a queue may have become available to pops, although no new message has arrived.
+   */
   constructor(deps: ConfigDependencies, wake: (queue: KeyQueue) => void) {
     super(deps, 'gantryKeyOrders.json');
     this.#wake = wake;
@@ -49,7 +54,7 @@ export class KeyOrders extends KeyedManager {
     for (const { timer } of this.#tables.values()) timer?.cancel();
   }
 
-  /** Returns a queue's state as it is. It may not fit the group's offset. */
+  /** Returns the state of a queue without checking it against the group's offset, so the state may be outdated. */
   peek({ group, queueId, topic }: GroupQueue): KeyQueue | undefined {
     return this.queuesOf(topic, group)?.[queueId];
   }
@@ -59,8 +64,8 @@ export class KeyOrders extends KeyedManager {
   }
 
   /**
-   * Returns a queue's state, brought in line with the group's offset, which a pulling member, a tool or another
-   * version may have moved.
+   * Returns the state of a queue, after adjusting it to the group's offset `committed`. A pulling consumer, a tool or
+   * another release may have moved that offset. If the offset has moved back, the state is discarded.
    */
   find(place: GroupQueue, committed: number): KeyQueue | undefined {
     const queue = this.peek(place);
@@ -72,7 +77,10 @@ export class KeyOrders extends KeyedManager {
     return queue;
   }
 
-  /** Works like `find`, but creates a missing state. It replaces one that would skip the members of batch records. */
+  /**
+   * Works like `find`, but creates the state if it is missing. For a batch queue, it also replaces a state that does
+   * not track the single messages inside batch records, because that state would skip them.
+   */
   of(place: GroupQueue, committed: number, isBatchQueue = false): KeyQueue {
     const found = this.find(place, committed);
     if (found !== undefined && (found.namesMembers || !isBatchQueue)) return found;
@@ -86,7 +94,10 @@ export class KeyOrders extends KeyedManager {
     this.entryChanged(queue.id);
   }
 
-  /** Wakes the pops of `queuesToWake`, and again when the next hidden key is due. An early timer is left to fire. */
+  /**
+   * Wakes the pops that wait for the table's `queuesToWake`, and sets a timer to do so again when the next invisible
+   * key is due. If a timer is already set for an earlier time, that timer stays.
+   */
   watch(table: TopicKeys): void {
     const { clock } = this.deps;
     for (const queue of table.queuesToWake) {
@@ -127,13 +138,19 @@ export class KeyOrders extends KeyedManager {
     return this.#byId.keys();
   }
 
-  /** Without open keys, the group's offset says everything. */
+  /**
+   * Returns the saved form of a queue. A queue without unfinished keys needs no entry, because the group's offset
+   * describes it fully.
+   */
   entry(id: string): PrettyBean | undefined {
     const queue = this.#byId.get(id);
     return queue === undefined || queue.open.size === 0 ? undefined : entryOf(queue);
   }
 
-  /** Takes an entry from the master; undefined removes it. @throws on invalid content. */
+  /**
+   * Applies an entry that was replicated from the master, or removes the entry if `json` is undefined.
+   * @throws on invalid content.
+   */
   adoptEntry(id: string, json: JsonObject | undefined): void {
     if (json === undefined) return this.remove(queueOfEntry(id));
     this.#read(id, json);

@@ -1,4 +1,5 @@
-// One queue's part of a KeyTable. This class reads nothing itself.
+// One queue's part of a KeyTable. A key is "open" while it has unfinished messages. This class does not read the store:
+// pops scan the queue, and report what they find.
 //
 //   offset   10  11  12  13  14  15 │ 16 ...
 //   key       a   b   a   c   b   a │ not scanned
@@ -6,7 +7,7 @@
 //             │               └ the first unfinished message of b
 //             └ the first of a, and the group's offset. 12 and 15 are cached, or are found again by a search
 //
-// So a message before `scanned` is finished unless its key is open at or before it.
+// So a message before `scanned` is finished, unless its key has an unfinished message at the same or an earlier offset.
 
 import { assert, mark, sumBy } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
@@ -22,19 +23,28 @@ import type { KeyTable } from './key-table.ts';
 import { type Line, OpenKey, UNKNOWN_RANK } from './open-key.ts';
 
 export interface KeyLimits {
-  /** With this many open keys in a queue, the scan waits. A queue's state is saved and copied in one piece. */
+  /**
+   * The scan of a queue pauses while this many keys have unfinished messages. The limit is needed because the state of
+   * a queue is saved and replicated as a whole.
+   */
   readonly openKeys: number;
-  /** These limit the cached offsets of one key, and of all keys of a queue. */
+  /** The maximum number of cached message offsets for one key, and for all keys of a queue together. */
   readonly cachedOfKey: number;
   readonly cached: number;
 }
 
 export const MAX_OPEN_KEYS = 10_000;
 export const KEY_LIMITS: KeyLimits = { openKeys: MAX_OPEN_KEYS, cachedOfKey: 1024, cached: 65_536 };
-/** The copy of a waiting message says when it is due, and which queue it holds back if it holds back no key. */
+/**
+ * Properties of a retry that replaces an ordered message whose log file is about to expire. The first says when the
+ * retry is due. If the retry blocks a whole queue and not just a key, the second names that queue.
+ */
 export const DUE_PROPERTY = 'GANTRY_DUE_MS';
 export const HELD_QUEUE_PROPERTY = 'GANTRY_HELD_QUEUE';
-/** No log is this long. */
+/**
+ * This is subtracted from the log position of a retry, so that retries rank before all other messages. No log grows
+ * this long.
+ */
 const RETRY_HEAD_START = 2 ** 52;
 
 export type QueueKey = OpenKey<KeyQueue>;
@@ -47,12 +57,15 @@ export interface KeyedMessage {
   readonly storeTimestamp: number;
 }
 
-/** The messages of a key in one queue that must be repeated. `count` of them had counted as finished. */
+/**
+ * The range of offsets in which the messages of one key must be delivered again. `count` of these messages had counted
+ * as finished.
+ */
 export interface KeyTail {
   readonly first: number;
   last: number;
   count: number;
-  /** Whether one of them has its key in a property that release 0.6 does not know. */
+  /** Whether any of these messages has its key in a property that release 0.6 does not know. */
   hasNewName: boolean;
 }
 
@@ -61,38 +74,53 @@ export class KeyQueue {
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
-  /** Its key in the file. */
+  /** The name of this queue's entry in the saved file. */
   readonly id: string;
   readonly isRetry: boolean;
-  /** The name that its messages without a key have in the table. */
+  /** The placeholder key under which the table tracks this queue's messages that have no key. */
   readonly keyless: string;
   scanned: number;
-  /** The end of the queue when the horizon was last worked out. */
+  /** The end offset of the queue at the last call of `KeyTable.horizon`. */
   end = 0;
-  /** No unscanned message has a lower rank. */
+  /**
+   * Every message of this queue whose rank (its position in the log, see `rankOf`) is below this value has been
+   * scanned.
+   */
   clearTo: number;
-  /** The offset and store time of the last scanned message. They show whether a saved state belongs to this queue. */
+  /**
+   * The offset and store time of the last scanned message. After a restart they are compared with the stored message,
+   * to verify that the saved state still describes this queue.
+   */
   markOffset = -1;
   markStoreMs = 0;
   isVerified = true;
-  /** From this offset on, the scan has named keys by properties that release 0.6 does not know. */
+  /** From this offset on, the scan has also taken keys from properties that release 0.6 does not know. */
   newNamesFrom: number | undefined = undefined;
-  /** Whether the scan has split batch records into their members. Release 0.9 saw only the first offset of each. */
+  /**
+   * Whether the scan tracks each message inside a batch record. Release 0.9 tracked only the first offset of each
+   * batch.
+   */
   namesMembers = false;
-  /** The last pop from when the group was ordered by queue. Its attempts still count. */
+  /**
+   * The last pop from the time when the group was ordered by queue. The attempts of that pop's messages still count.
+   */
   before: OrderInfo | undefined = undefined;
   readonly open: Heap<'openAt', QueueKey> = new Heap('openAt', offsetOf);
-  /** The keys whose rank a search has to find. */
+  /** The keys whose next message has an unknown position, so that the queue must be searched for it. */
   readonly searching: Heap<'searchAt', QueueKey> = new Heap('searchAt', offsetOf);
-  /** The ready keys: before their first attempt, and after one. */
+  /** The keys whose next message can be delivered now. `fresh` has the first attempts, and `due` has the retries. */
   readonly fresh: Line<KeyQueue> = new Heap('lineAt', ({ rank }: QueueKey) => rank);
   readonly due: Line<KeyQueue> = new Heap('lineAt', ({ dueMs }: QueueKey) => dueMs);
   readonly #limits: KeyLimits;
-  /** The keys whose first message has been delivered, by its offset. */
+  /** The keys whose first unfinished message has been delivered, by the offset of that message. */
   readonly #delivered = new Map<number, QueueKey>();
   readonly #withGaps = new Set<QueueKey>();
   #cached = 0;
-  /** The saved chain of messages without a key. Release 0.6 has put Go's keys there, and later ones must not pass them. */
+  /**
+   * The entry for messages without a key, if it was loaded from the saved state. Release 0.6 treated the keyed messages
+   * of Go clients as having no key. So while this entry is open, later messages of Go clients join it, and can't
+   * overtake the earlier messages.
+   */
   #savedKeyless: QueueKey | undefined;
 
   constructor(table: TopicKeys, { group, queueId, topic }: GroupQueue, scanned: number, limits: KeyLimits) {
@@ -118,12 +146,16 @@ export class KeyQueue {
     return this.open.size >= this.#limits.openKeys;
   }
 
-  /** A retry's original was delivered before anything that is unfinished in the topic itself. */
+  /**
+   * Returns the rank that orders a message among the messages of all queues, which is normally its position in the log.
+   * Retries rank first, because their originals were delivered before any message that is still unfinished in the topic
+   * itself.
+   */
   rankOf(physicalOffset: number): number {
     return this.isRetry ? physicalOffset - RETRY_HEAD_START : physicalOffset;
   }
 
-  /** Returns the name of a message's key. */
+  /** Returns the name under which a message's key is tracked, or an empty string if the message has no key. */
   nameOf(offset: number, properties: { get(name: string): string | undefined }): string {
     const held = this.isRetry ? properties.get(HELD_QUEUE_PROPERTY) : undefined;
     const key = held === undefined ? properties.get(PropertyName.SHARDING_KEY) : undefined;
@@ -141,7 +173,7 @@ export class KeyQueue {
     return key;
   }
 
-  /** Returns the key whose first message is at an offset and has been delivered. */
+  /** Returns the key whose first unfinished message is at `offset`, provided that this message has been delivered. */
   deliveredAt(offset: number): QueueKey | undefined {
     return this.#delivered.get(offset);
   }
@@ -151,7 +183,10 @@ export class KeyQueue {
     return this.fresh.size + this.due.size + this.searching.size + (this.isFull ? 0 : Math.max(0, end - this.scanned));
   }
 
-  /** Counts the scanned, unfinished messages in a range. For a key that lies partly inside it, that is an estimate. */
+  /**
+   * Counts the scanned, unfinished messages in a range of offsets. The count is an estimate for a key whose messages
+   * lie only partly inside the range.
+   */
   unfinishedBetween(from: number, to: number): number {
     return sumBy(this.open.items, ({ count, last, offset }) => {
       const inside = Math.min(to, last + 1) - Math.max(from, offset);
@@ -161,7 +196,10 @@ export class KeyQueue {
 
   // --- Reading the queue
 
-  /** Notes the next message of the scan. Returns undefined if there is no room for its key. */
+  /**
+   * Records the next scanned message under its key, and returns that key. Returns undefined if the key is new and the
+   * queue has reached its limit of open keys.
+   */
   scan(name: string, message: KeyedMessage): QueueKey | undefined {
     const offset = message.queueOffset;
     const rank = this.rankOf(message.physicalOffset);
@@ -193,7 +231,10 @@ export class KeyQueue {
     this.table.newest = Math.max(this.table.newest, rank);
   }
 
-  /** Takes the result of a search, which has read all wanted messages from `from` up to, but not including, `to`. */
+  /**
+   * Applies the result of a search for the next messages of keys. `found` has every message that passes the filter,
+   * from the offset `from` up to, but not including, `to`.
+   */
   searched(from: number, to: number, found: ReadonlyArray<KeyedMessage & { readonly name: string }>): void {
     const overflowing = new Set<QueueKey>();
     for (const { name, physicalOffset, queueOffset: offset } of found) {
@@ -216,13 +257,14 @@ export class KeyQueue {
     for (const key of this.#withGaps) {
       if (key.gapFrom >= from && key.gapFrom < to && !overflowing.has(key)) this.#setGap(key, to);
     }
-    // These keys have no message where they were expected. The filter rejects it, or it is corrupt.
+    // The search has not found the next message of these keys in this range, so they move on. A message can also be
+    // missing because the filter rejects it, or because it is corrupt.
     for (let key = this.searching.first; key && key.offset >= from && key.offset < to; key = this.searching.first) {
       this.finish(key);
     }
   }
 
-  /** Adds a key with its saved fields. */
+  /** Adds a key whose fields have been loaded from the saved state. */
   restore(key: QueueKey): void {
     this.#setGap(key, key.offset + (key.state === MessageState.SEARCHING ? 0 : 1));
     if (key.popTime > 0) this.#delivered.set(key.offset, key);
@@ -233,7 +275,10 @@ export class KeyQueue {
     this.table.line(key);
   }
 
-  /** Makes a key begin again at an earlier message, and forgets its delivery. Returns false if there is no room for it. */
+  /**
+   * Rewinds a key to an earlier message, and forgets the key's current delivery. Returns false if the key would exceed
+   * the limit of open keys.
+   */
   reopen(name: string, { count, first, hasNewName, last }: KeyTail): boolean {
     const old = this.find(name);
     if (old === undefined && this.isFull) return false;
@@ -280,12 +325,16 @@ export class KeyQueue {
     return outcome;
   }
 
-  /** Ends the first message of a key. */
+  /**
+   * Finishes the first unfinished message of a key. The key moves on to its next message, or is removed if it has no
+   * more.
+   */
   finish(key: QueueKey): void {
     const { table } = this;
     const { later } = key;
     assert(key.isOpen, 'only an open key finishes a message', table.failStop);
-    // While a key is searched for, its offset is that of another key's message.
+    // While the next message of a key is being searched for, `key.offset` is only where the search continues. The
+    // message there may belong to another key, whose delivery must not be removed.
     if (key.state !== MessageState.SEARCHING) {
       key.count = Math.max(1, key.count - 1);
       this.#delivered.delete(key.offset);
@@ -296,20 +345,24 @@ export class KeyQueue {
       this.#begin(key, later.shift()!, later.shift()!);
     } else if (key.gapFrom >= 0) this.#begin(key, key.gapFrom, UNKNOWN_RANK);
     else {
-      // A full queue has held back the horizon of all.
+      // A queue at its limit of open keys can't be scanned further, which blocks the other queues too. Now that it gets
+      // room, the pops of all queues are woken.
       if (this.isFull) for (const queue of table.queues) table.queuesToWake.add(queue);
       this.open.remove(key);
       table.unlink(key);
     }
   }
 
-  /** Ends all messages before an offset. */
+  /** Marks all messages before an offset as finished. */
   finishBefore(offset: number): void {
     this.scanned = Math.max(this.scanned, offset);
     while (this.lowest < offset) this.#skip(this.open.first!, offset);
   }
 
-  /** Makes a scanned message the first of its key, since the earlier ones are finished. Returns whether it is unfinished. */
+  /**
+   * Finishes all messages of a key that precede a scanned message. Returns whether that message is now the key's first
+   * unfinished message.
+   */
   skipTo(key: QueueKey, { physicalOffset, queueOffset: offset }: KeyedMessage): boolean {
     while (key.isOpen && key.offset < offset) this.#skip(key, offset);
     if (!key.isOpen || key.offset !== offset) return false;
@@ -325,7 +378,10 @@ export class KeyQueue {
     this.finish(key);
   }
 
-  /** Gives a key another first message. Without a rank, that is still to be found. */
+  /**
+   * Moves a key on to the message at `offset`, and resets its delivery state. With UNKNOWN_RANK, the message has yet to
+   * be found by a search from that offset.
+   */
   #begin(key: QueueKey, offset: number, rank: number): void {
     assert(offset >= key.offset && offset <= key.last, 'a key moves forward among its messages', this.table.failStop);
     this.table.dequeue(key);
@@ -345,7 +401,10 @@ export class KeyQueue {
     this.table.line(key);
   }
 
-  /** A key may always cache one offset, so that stuck keys can't force all others to search. */
+  /**
+   * Caches the position of a later message of a key, and returns false if the cache is full. Every key may cache at
+   * least one position, so that a few blocked keys can't fill the cache and force all other keys to search.
+   */
   #cache(key: QueueKey, offset: number, rank: number): boolean {
     if (key.later === undefined) key.later = [offset, rank];
     else if (key.later.length >= 2 * this.#limits.cachedOfKey || this.#cached >= this.#limits.cached) return false;

@@ -1,8 +1,9 @@
-// A sample of the keys that a broker has lately stored in a topic. Every broker keeps those with the lowest hashes, so if
-// producers spread keys over two brokers, their samples share some. That is how `doctor` notices it.
+// A sample of the keys that a broker has recently stored in a topic. Every broker samples the keys with the lowest
+// hashes. So if producers send the same keys to two brokers, which breaks their order, the two samples overlap and
+// `doctor` can report it.
 
 import { getOrCreate, javaStringHash } from '../../../common/index.ts';
-/** The times are store times. */
+/** A sampled key, with the store times of its first and its latest message. */
 export interface SampledKey {
   readonly key: string;
   readonly firstMs: number;
@@ -19,7 +20,8 @@ export class KeySample {
 
   add(key: string, storeMs: number): void {
     if (storeMs - this.#sweptMs > SAMPLE_MS) this.#sweep(storeMs);
-    // The multiplication makes the choice independent of the queue, which clients take from the same hash.
+    // Clients choose the queue by the same Java hash. The multiplication scrambles that hash, so that the sample
+    // favours no queue.
     const hash = Math.imul(javaStringHash(key), 0x9e3779b1) >>> 2;
     if (hash > this.#highest) return;
     const sampled = getOrCreate(this.#byHash, hash, () => ({ key, firstMs: storeMs, lastMs: storeMs }));

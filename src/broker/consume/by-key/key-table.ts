@@ -1,13 +1,15 @@
-// What a group that is ordered by key has left to do in a topic. It decides which messages may be handed out.
+// Tracks the unfinished messages of one topic for a group that is ordered by key, and decides which of them may be
+// delivered.
 //
 //   log        a1  b1  a2  c1 │ a3  b2 ...
-//   queue 0    a1          c1 │ a3          a1 is out, and c1 is ready. a3 is scanned, but lies beyond the horizon
+//   queue 0    a1          c1 │ a3          a1 is delivered, and c1 is ready. a3 is scanned, but lies beyond the horizon
 //   queue 1        b1  a2     │     b2      b1 is ready, and a2 waits for its sibling a1. b2 is not scanned
 //                             └ the horizon: every queue is scanned up to here
 //
-// Each KeyQueue knows the first unfinished message of each of its keys. Among the siblings of a key, only the one that
-// comes first in the log is ready. It may be handed out if it lies before the horizon, since no queue can then hold an
-// earlier message of its key. The group's retry topics belong to the table too, and their messages rank before all others.
+// Each KeyQueue knows the first unfinished message of each of its keys. The entries of the same key in different queues
+// are called siblings. Only the sibling whose message comes first in the log is ready. That message may be delivered if
+// it lies before the horizon, since no queue can then hold an unknown earlier message of the key. The group's retry
+// topics belong to the table too, and their messages rank before all others.
 
 import type { FailStop, Timer } from '../../../common/index.ts';
 import { ReadLock } from '../popped/read-lock.ts';
@@ -17,24 +19,26 @@ import { type KeyHome, type Line, type OpenKey, UNKNOWN_RANK } from './open-key.
 
 export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   readonly queues: Set<Queue> = new Set();
-  /** The queues in which a pop may now find what it could not find before. Whoever wakes the pops empties this. */
+  /** The queues in which a message may have become available. The code that wakes the waiting pops empties this set. */
   readonly queuesToWake: Set<Queue> = new Set();
   readonly sample: KeySample = new KeySample();
   readonly failStop: FailStop;
-  /** It rises with each call of `outdate`. */
+  /**
+   * Incremented by `outdate`, so that a pop can tell whether the table has changed while the pop waited for the disk.
+   */
   generation = 0;
   /** For each topic, how many of its queues are known to match the group's offsets (`KeyTracker.matchesOffsets`). */
   readonly matching: Map<string, number> = new Map();
-  /** The highest rank that was scanned. */
+  /** The highest rank (position in the log) of any scanned message. */
   newest = -1;
-  /** It fires at the wall-clock time `timerMs`, when a hidden key may be due. */
+  /** The timer that wakes pops when the next invisible key is due. It fires at the wall-clock time `timerMs`. */
   timer: Timer | undefined = undefined;
   timerMs: number = Number.POSITIVE_INFINITY;
-  /** The first of each key's siblings. */
+  /** For each key name, the start of a linked list that has the key's entry in each queue. */
   readonly #keys = new Map<string, OpenKey<Queue>>();
   readonly #hidden: Line<Queue> = new Heap('lineAt', ({ dueMs }: OpenKey<Queue>) => dueMs);
   #isMerged = true;
-  /** How many more retries than first attempts the consumers have. */
+  /** The number of retries that consumers currently hold, minus the number of first attempts that they hold. */
   #retryLead = 0;
   #wasRetry = false;
 
@@ -47,14 +51,20 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
     return this.#hidden.firstRank;
   }
 
-  /** The queues of a priority topic are not merged. Each keeps the order of its own keys. */
+  /**
+   * Sets whether a key is ordered across all queues. In a priority topic it is not: there each queue orders only its
+   * own messages.
+   */
   setMerged(isMerged: boolean): void {
     if (isMerged === this.#isMerged) return;
     this.#isMerged = isMerged;
     for (const key of this.#keys.values()) this.line(key);
   }
 
-  /** Must be called when a queue is removed or skips messages, which outdates what a waiting visit knows. */
+  /**
+   * Must be called when a queue is removed or skips messages. A pop that is waiting for the disk then discards what it
+   * knew about the table.
+   */
   outdate(): void {
     this.generation++;
     this.matching.clear();
@@ -82,13 +92,16 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
     this.line(key);
   }
 
-  /** Must be called before a key is changed, and `line` afterwards. */
+  /**
+   * Takes a key out of the heaps that schedule it. Call this before changing a key, and call `line` afterwards to put
+   * the key back.
+   */
   dequeue(key: OpenKey<Queue>): void {
     this.#move(key, undefined);
     key.queue.searching.remove(key);
   }
 
-  /** Puts a key and its siblings where they belong now. */
+  /** Puts a key, and the entries of the same key in other queues, into the heaps that match their current state. */
   line({ name, queue }: OpenKey<Queue>): void {
     const first = this.#keys.get(name || queue.keyless);
     const head = first && headOf(first);
@@ -97,14 +110,16 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
       const isKnown = key.rank !== UNKNOWN_RANK;
       const isReady = isKnown && !key.isChosen && (key === head || !this.#isMerged);
       this.#move(key, key.isHidden ? this.#hidden : !isReady ? undefined : key.attempts > 0 ? due : fresh);
-      // After a start, many keys may wait for their retries. They are looked up only when their rank matters.
+      // After a restart, the log positions of all loaded keys are unknown, and many of these keys may be waiting for a
+      // retry. A key's position is searched for only once the key is due, or must be compared with the same key in
+      // another queue.
       if (isKnown || key.searchAt >= 0 || (key.isHidden && first!.sibling === undefined)) continue;
       searching.add(key);
       for (let other = first; other !== undefined; other = other.sibling) this.queuesToWake.add(other.queue);
     }
   }
 
-  /** Ends the hiding of the keys whose time has come. */
+  /** Makes the keys whose invisible time is over available again. */
   release(nowMs: number): void {
     while (this.nextDueMs <= nowMs) {
       const key = this.#hidden.first!;
@@ -114,8 +129,9 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   }
 
   /**
-   * Returns the rank before which these queues have no unscanned message. Messages are dispatched in the order of the
-   * log, so a queue that is at its end has none before any that was scanned.
+   * Returns the horizon: the rank (position in the log) before which all messages of these queues have been scanned.
+   * Messages are dispatched in the order of the log. So if a queue is scanned to its end, its future messages will rank
+   * after every message that has been scanned so far.
    */
   horizon(queues: readonly Queue[], endOf: (queue: Queue) => number): number {
     let horizon = Number.POSITIVE_INFINITY;
@@ -128,9 +144,10 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   }
 
   /**
-   * Chooses up to `max` ready keys. While both kinds wait, retries and first attempts each get half of what is out, so
-   * slow failures can't take every slot. The oldest of a kind goes first, and brings those of its queue along, which
-   * keeps reads and acknowledgements together.
+   * Chooses up to `max` keys whose next message can be delivered. While both retries and first attempts are waiting,
+   * each kind gets half of the messages in flight, so that slowly failing retries can't occupy all handlers. Within a
+   * kind, the queue with the oldest message is chosen, and further keys come from the same queue, so that reads and
+   * acknowledgements can be batched.
    */
   choose(queues: readonly Queue[], horizon: number, max: number): OpenKey<Queue>[] {
     const chosen: OpenKey<Queue>[] = [];
@@ -152,7 +169,7 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
     return chosen;
   }
 
-  /** Ends the choice of a key that was not delivered. */
+  /** Makes a key available again that a pop has chosen but not delivered. */
   putBack(key: OpenKey<Queue>): void {
     if (!key.isChosen) return;
     key.isChosen = false;
@@ -173,7 +190,11 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   }
 }
 
-/** Returns the sibling whose turn it is. After a reset or a failover, a later one may be out, and the others wait for it. */
+/**
+ * Among the entries of one key in different queues, returns the entry that must be finished first. Normally that is the
+ * earliest in the log. After a reset or a failover, a consumer may already hold a later message, and the other entries
+ * then wait for that message.
+ */
 export function headOf<Queue extends KeyHome<Queue>>(first: OpenKey<Queue>): OpenKey<Queue> {
   let head = first;
   for (let key: OpenKey<Queue> | undefined = first; key !== undefined; key = key.sibling) {

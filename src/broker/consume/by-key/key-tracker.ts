@@ -1,4 +1,5 @@
-// Keeps the pops that are ordered by key. The group's offset in each queue is that of its lowest unfinished message.
+// Tracks the pops that are ordered by key. The group's offset in each queue is the offset of the queue's first
+// unfinished message.
 
 import type { Clock } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
@@ -25,7 +26,10 @@ interface QueueOffset {
   commit(offset: number): void;
 }
 
-/** The message that holds up a key. At least `ahead` messages come before the one that was asked about. */
+/**
+ * `head` is the first unfinished message of a key, which blocks the key's later messages. At least `ahead` messages of
+ * the key come before the message that the caller asked about.
+ */
 export interface KeyHead {
   readonly head: Unfinished & { readonly queue: GroupQueue };
   readonly ahead: number;
@@ -38,8 +42,8 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
 }
 
 /**
- * Apart from `matchesOffsets`, `headBefore`, `take` and `list`, its methods may be called only while no pop is reading the
- * table.
+ * While a pop is reading a key table, only `matchesOffsets`, `headBefore`, `take` and `list` may be called for that
+ * table. All other calls must wait for the table's lock.
  */
 export class KeyTracker implements Tracker<QueueKey> {
   readonly #deps: Dependencies;
@@ -53,8 +57,9 @@ export class KeyTracker implements Tracker<QueueKey> {
   }
 
   /**
-   * Whether each of a topic's first `count` queues has a verified state that begins at the group's offset. A yes is cached
-   * until something other than `commit` changes an offset, so that a pop need not look at every queue.
+   * Returns whether each of a topic's first `count` queues has a verified state that begins at the group's offset. A
+   * positive result is cached until something other than `commit` changes an offset, so that a pop need not check every
+   * queue.
    */
   matchesOffsets(topic: string, group: string, count: number): boolean {
     const queues = this.#deps.tables.queuesOf(topic, group);
@@ -70,7 +75,7 @@ export class KeyTracker implements Tracker<QueueKey> {
     return true;
   }
 
-  /** See `PendingMessages.keyHeadOf`. */
+  /** Finds the first unfinished message that has the same key as `message`. See `PendingQueries.keyHeadOf`. */
   headBefore(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
     const { queueId, queueOffset, topic } = message;
     const queue = this.current({ group, queueId, topic });
@@ -95,7 +100,8 @@ export class KeyTracker implements Tracker<QueueKey> {
     if (queue === undefined) return;
     for (const offset of offsets) {
       const key = queue.deliveredAt(offset);
-      // If the message was delivered again, its key stays blocked for the consumer that has it now.
+      // An acknowledgement of an earlier delivery is ignored. If the message was delivered again, its key stays blocked
+      // until the current consumer has finished.
       if (key?.popTime === receipt.handle.popTime) queue.finish(key);
     }
     this.changed(queue);
@@ -106,7 +112,8 @@ export class KeyTracker implements Tracker<QueueKey> {
     const key = this.#find(change)?.deliveredAt(change.offset);
     if (key?.popTime !== change.handle.popTime) return changedInOrder(change, 'stale', dueMs);
     const outcome = key.queue.change(key, change.reason, dueMs);
-    // As without order, a consumer that sets the time by itself no longer renews a lease.
+    // A change that is not marked as a lease means that the consumer now sets the invisible time itself, so the message
+    // stops being a lease. Unordered pops have the same rule.
     if (key.isLeased && !change.isLease) key.state = MessageState.DELIVERED;
     this.changed(key.queue);
     return changedInOrder(change, outcome, dueMs);
@@ -116,7 +123,7 @@ export class KeyTracker implements Tracker<QueueKey> {
     return this.current(place)?.open.items ?? [];
   }
 
-  /** Returns the state of a queue, if the group's next pop will go on with it. */
+  /** Returns the key state of a queue, or undefined if there is none or if the group's next pop would discard it. */
   current(place: GroupQueue): KeyQueue | undefined {
     const { groups, offsets, tables } = this.#deps;
     const { group, queueId, topic } = place;
@@ -124,7 +131,8 @@ export class KeyTracker implements Tracker<QueueKey> {
     if (queue === undefined || offsets.hasReset(group, topic, queueId)) return undefined;
     if (!queue.isRetry && !isOrderedByKey(groups.find(group))) return undefined;
     const committed = offsets.query(group, topic, queueId);
-    // A replica gets the keys and the offset at different times, and must keep keys that are ahead.
+    // A replica receives the keys and the group's offset at different times. If the keys are ahead of the offset, they
+    // are not used yet, but they must not be discarded either.
     if (committed <= queue.lowest) return committed === queue.lowest ? queue : undefined;
     return committed >= queue.scanned ? undefined : tables.find(place, committed);
   }
@@ -141,10 +149,13 @@ export class KeyTracker implements Tracker<QueueKey> {
     this.#deps.tables.changedQueue(queue);
   }
 
-  /** Commits, and wakes the pops that may find something now. */
+  /**
+   * Commits the group's offset after a change of the keys, and wakes the pops for which a message may have become
+   * available.
+   */
   changed(queue: KeyQueue): void {
     this.commit(queue);
-    // A pop by queue may wait for these keys to end.
+    // If the group has switched to order by queue, its pops may be waiting for these keys to finish.
     if (!isOrderedByKey(this.#deps.groups.find(queue.group))) queue.table.queuesToWake.add(queue);
     this.#deps.tables.watch(queue.table);
   }

@@ -1,14 +1,21 @@
-// The unfinished messages of one key in one queue. Its inherited fields describe the first of them.
+// The unfinished messages of one key in one queue. The fields inherited from OpenMessage describe the first of these
+// messages.
 
 import { OpenMessage } from '../popped/open-message.ts';
 import type { Heap } from './heap.ts';
 
-/** Such a rank comes before all others, so it holds back the rest of its key. */
+/**
+ * The rank of a message whose position in the log is not known yet. It sorts before every real rank, so the message
+ * blocks the same key in all other queues.
+ */
 export const UNKNOWN_RANK: number = Number.NEGATIVE_INFINITY;
 
 export type Line<Queue extends KeyHome<Queue>> = Heap<'lineAt', OpenKey<Queue>>;
 
-/** What keys and their table need from a KeyQueue, which builds on both. That class explains each member. */
+/**
+ * The members of KeyQueue that OpenKey and KeyTable use. KeyQueue imports both classes, so they can't import it. See
+ * KeyQueue for the meaning of each member.
+ */
 export interface KeyHome<Queue extends KeyHome<Queue>> {
   readonly table: { siblingsOf(name: string): OpenKey<Queue> | undefined };
   readonly keyless: string;
@@ -23,26 +30,41 @@ export interface KeyHome<Queue extends KeyHome<Queue>> {
 
 export class OpenKey<Queue extends KeyHome<Queue>> extends OpenMessage {
   readonly queue: Queue;
-  /** It is empty for the messages without a key. */
+  /** The key. It is an empty string in the entry for the messages that have no key. */
   readonly name: string;
-  /** The offset of the last message that the scan has seen. After a change of filter, `count` is an estimate. */
+  /**
+   * The offset of the key's last scanned message. If the group's filter has changed since the scan, the inherited
+   * `count` is only an estimate.
+   */
   last: number;
 
-  // The other fields are not saved.
-  /** Where the first message stands among those of all queues (`KeyQueue.rankOf`). */
+  // The fields below exist only in memory, and are not saved.
+  /** The position of the key's first unfinished message among the messages of all queues (`KeyQueue.rankOf`). */
   rank: number = UNKNOWN_RANK;
-  /** The offset and the rank of each message that follows the first, in turn. The list is never empty. */
+  /**
+   * A cache of the key's later messages, as a flat list of pairs: offset, rank, offset, rank. It is undefined instead
+   * of empty.
+   */
   later: number[] | undefined = undefined;
-  /** From this offset on, `later` lacks the key's messages. With -1 it is complete. */
+  /**
+   * The key's messages from this offset on are not cached in `later`, and must be searched for. It is -1 if all are
+   * cached.
+   */
   gapFrom = -1;
-  /** The same key in another queue. These links form a list. */
+  /** The entry of the same key in another queue. All entries of a key form a linked list through this field. */
   sibling: OpenKey<Queue> | undefined = undefined;
   isHidden = false;
-  /** A pop is about to take the first message. */
+  /** Whether a pop has reserved this key, and is about to deliver its first message. */
   isChosen = false;
-  /** The `popTime` at which the members with other filters were woken for the first message. */
+  /**
+   * When a pop's filter rejects the key's first message, consumers with other filters are woken, but only once for each
+   * delivery. This is the message's `popTime` at the last such wake-up.
+   */
   offeredAt = -1;
-  /** The heap of hidden, fresh or due keys that it is in. A key that waits for a sibling is in none. */
+  /**
+   * The heap that currently holds this key: that of the invisible keys, of the first attempts or of the due retries. It
+   * is undefined while the key waits for an earlier message in another queue.
+   */
   line: Line<Queue> | undefined = undefined;
   lineAt = -1;
   openAt = -1;

@@ -1,5 +1,5 @@
-// Packs rows of safe, non-negative integers. A row is a bit mask of the fields that differ from the row before, and
-// then their differences. Each of these is a varint whose first byte also has the sign.
+// Packs rows of safe, non-negative integers. A row is stored as a bit mask of the fields that differ from the previous
+// row, followed by the differences. The mask and each difference is a varint whose first byte also holds the sign.
 
 const MORE = 0x80;
 const NEGATIVE = 0x40;
@@ -9,7 +9,10 @@ export class PackedRows {
   /** The row to write next, or the one that was read last. */
   readonly row: Float64Array;
   bytes: Buffer;
-  /** The caller may move this past bytes of its own between two rows. */
+  /**
+   * The current position in `bytes`. The caller may store data of its own between two rows, and must then advance this
+   * position.
+   */
   at = 0;
   readonly #written: Float64Array;
 
@@ -25,7 +28,7 @@ export class PackedRows {
     this.#written.fill(0);
   }
 
-  /** Writes `row`, and leaves room for `spareBytes` behind it. */
+  /** Writes `row`, and makes sure that the buffer has room for `spareBytes` more after it. */
   write(spareBytes: number): void {
     const { row } = this;
     const written = this.#written;

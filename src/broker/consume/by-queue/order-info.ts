@@ -17,15 +17,18 @@ import { type Handout, MessageState, OpenMessage } from '../popped/open-message.
 export class OrderInfo {
   readonly handout: Handout;
   lastConsumeMs: number;
-  /** Their offsets ascend. */
+  /** The delivered messages, by ascending offset. */
   readonly messages: readonly OpenMessage[];
-  /** It fires when the queue is free again. */
+  /** The timer that fires when these messages stop blocking the queue. */
   timer: Timer | undefined = undefined;
   /** Bit i is set if `messages[i]` is acknowledged. A number has room for 53 bits, and a pop has at most 32 messages. */
   #acknowledged = 0;
-  /** Later messages that an earlier pop has delivered. Their attempts still count. */
+  /**
+   * Messages that an earlier, larger pop has delivered, and that come after the messages of this pop. They are kept for
+   * their counts of attempts.
+   */
   readonly #left: OpenMessage[];
-  /** RocketMQ writes no counts for the first pop of a queue. */
+  /** Whether the saved form includes the delivery counts (`oc`). RocketMQ omits them for the first pop of a queue. */
   #hasCounts: boolean;
 
   constructor(handout: Handout, offsets: readonly number[], nowMs: number, before?: OrderInfo) {
@@ -65,13 +68,19 @@ export class OrderInfo {
     return this.messages.find(isIt) ?? this.#left.find(isIt);
   }
 
-  /** Returns how many attempts a message has had. This pop is none for a client that repeats its `attemptId`. */
+  /**
+   * Returns how many attempts a message has had. If a client repeats the `attemptId` of this pop, it never received the
+   * answer, so this pop does not count as an attempt.
+   */
   attemptsOf(offset: number, attemptId?: string): number {
     const message = this.at(offset);
     return (message?.attempts ?? 0) - (message?.isOut && this.#isRepeatedBy(attemptId) ? 1 : 0);
   }
 
-  /** Returns whether a new pop must wait. As in RocketMQ, its invisible time applies if this one had none. */
+  /**
+   * Returns whether this pop still blocks a new pop. As in RocketMQ, if this pop had no invisible time, the new pop's
+   * `invisibleTimeMs` is applied to it.
+   */
   blocks(attemptId: string | undefined, invisibleTimeMs: number, nowMs: number): boolean {
     if (this.#isRepeatedBy(attemptId)) return false;
     const { invisibleTimeMs: ownMs, popTime } = this.handout;
@@ -80,7 +89,10 @@ export class OrderInfo {
     );
   }
 
-  /** Returns the offset to commit, or undefined if the pop has no such message. */
+  /**
+   * Marks a message as acknowledged. Returns the offset that the group may now commit, or undefined if the message is
+   * not part of this pop.
+   */
   acknowledge(offset: number): number | undefined {
     const index = this.messages.findIndex((message) => message.offset === offset);
     if (index < 0) return undefined;
@@ -96,7 +108,7 @@ export class OrderInfo {
     return attemptId !== undefined && attemptId === this.handout.attemptId;
   }
 
-  /** Returns the form that the file has (docs/formats/config-files.md). */
+  /** Returns this pop in the format of consumerOrderInfo.json (docs/formats/config-files.md). */
   toBean(): PrettyBean {
     const { attemptId, invisibleTimeMs, isLease, popTime } = this.handout;
     const { messages } = this;
@@ -125,7 +137,8 @@ export class OrderInfo {
     const offsets = distances.map((distance, i) => (i === 0 ? distance : distances[0]! + distance));
     const popTime = readInteger(json, 'popTime') ?? 0;
     const saved = readObject(json, 'gantry') ?? {};
-    // An earlier release preserves this field, even when it replaces the pop.
+    // An earlier release keeps the unknown field `gantry` even when it replaces the pop. So the field is used only if
+    // its pop time matches.
     const own = readInteger(saved, 'popTime') === popTime ? saved : {};
     const isLease = readBoolean(own, 'isLease') ?? false;
     const handout = { attemptId: readText(json, 'a'), popTime, invisibleTimeMs: readInteger(json, 'i') ?? 0, isLease };
@@ -151,7 +164,10 @@ export class OrderInfo {
   }
 }
 
-/** A map would be written with unquoted numbers as names, which Java can't skip in a field that it doesn't know. */
+/**
+ * Encodes a field of each message as a list of "offset value" strings. A map would be written with unquoted numbers as
+ * keys, and Java's parser can't skip those inside a field that it doesn't know.
+ */
 function textsOf(messages: readonly OpenMessage[], field: (message: OpenMessage) => unknown): string[] | undefined {
   const texts = messages.filter((one) => field(one) !== undefined).map((one) => `${one.offset} ${field(one)}`);
   return texts.length > 0 ? texts : undefined;

@@ -1,5 +1,5 @@
-// Keeps the pops that are ordered by queue or by lite topic. A queue is blocked until the messages of its last pop are
-// acknowledged or visible again, and the group's offset is that of the first one that is not acknowledged.
+// Tracks the pops that are ordered by queue or by lite topic. A queue is blocked until the messages of its last pop are
+// acknowledged or visible again. The group's offset is the offset of the first unacknowledged message.
 //
 //   popped 5 6 7 ─► acked 5 ─► offset 6 ─► acked 7 ─► offset 6 ─► acked 6 ─► offset 8, the queue is free
 
@@ -18,10 +18,16 @@ const KEPT_MS = 24 * 3600 * 1000;
 export interface QueueTrackerDependencies {
   readonly clock: Clock;
   readonly offsets: Pick<ConsumerOffsetManager, 'commit' | 'find' | 'hasReset' | 'query'>;
-  /** Whether the end of an invisible time wakes pops. That of a lease always does. */
+  /**
+   * Whether waiting pops are woken when an invisible time ends. When a lease expires, they are woken regardless of this
+   * setting.
+   */
   notifies(): boolean;
   free(queue: GroupQueue): void;
-  /** Is called with the key of a changed entry. Without this, nothing is saved, and a finished pop is forgotten. */
+  /**
+   * Called with the key of an entry that has changed and must be saved. If this callback is missing, nothing is saved,
+   * and a pop is forgotten once all its messages are acknowledged.
+   */
   changed?(key: string): void;
 }
 
@@ -34,9 +40,11 @@ export interface GroupOrder {
 type Taken = GroupQueue & { readonly offsets: readonly number[] };
 
 export class QueueTracker implements Tracker<Taken> {
-  /** The keys are `topic@group`. No entry is empty. */
+  /** The last pop of each queue, by `topic@group`. An entry is removed together with its last queue. */
   readonly table: Map<string, GroupOrder> = new Map();
-  /** Earlier pops belong to another run of the broker, or to another master. */
+  /**
+   * When this tracker began to record pops. Pops before this time were served before a restart, or by another master.
+   */
   sinceMs: number;
   readonly #deps: QueueTrackerDependencies;
   #isRunning = false;
@@ -61,7 +69,7 @@ export class QueueTracker implements Tracker<Taken> {
     return this.table.size === 0 ? undefined : this.table.get(keyOf(queue))?.queues.get(queue.queueId);
   }
 
-  /** RocketMQ calls this checkBlock. */
+  /** Returns whether the last pop of a queue still blocks a new pop. RocketMQ calls this checkBlock. */
   isBlocked(queue: GroupQueue, attemptId: string | undefined, invisibleTimeMs: number): boolean {
     return this.lastPop(queue)?.blocks(attemptId, invisibleTimeMs, this.#deps.clock.now()) ?? false;
   }
@@ -78,9 +86,9 @@ export class QueueTracker implements Tracker<Taken> {
     let fault: string | undefined;
     for (const offset of acknowledged) {
       const old = offsets.query(group, topic, queueId);
-      // After a crash, it is not known which messages were delivered. The offset then moves only if this message is the
-      // very next one. RocketMQ moves it past any acknowledged message, and so skips earlier ones. The caller has made
-      // sure that the offset was not used again (Account.inheritedEnd).
+      // After a crash, it is not known which messages were delivered. The group's offset then advances only if it
+      // points at exactly this message. RocketMQ advances past any acknowledged message, and so skips earlier messages.
+      // The caller has checked that the offset has not been reused for another message (`Receipts.inheritedEnd`).
       if (offset < old || (info === undefined && offset > old)) continue;
       const next = info === undefined ? offset + 1 : info.acknowledge(offset);
       if (next === undefined) {
@@ -102,7 +110,8 @@ export class QueueTracker implements Tracker<Taken> {
     const message = info?.unfinished.find((one) => one.offset === offset && one.popTime === handle.popTime);
     if (info === undefined || message === undefined) return changedInOrder(change, 'stale', dueMs);
     const outcome = message.change(reason, dueMs);
-    // Diagnosis must not count the next delivery as a repeat.
+    // If the consumer gives the message back without having processed it, diagnosis must not count the next delivery as
+    // a redelivery.
     const flows = offsets.find(group, topic)?.flows;
     if (reason.kind === 'unseen' && flows?.get(queueId)?.head === offset) flows.delete(queueId);
     this.set(change, info);
@@ -162,7 +171,7 @@ export class QueueTracker implements Tracker<Taken> {
     const leftMs = info.freeAtMs - clock.now();
     if (leftMs <= 0) return;
     info.timer = clock.after(Math.min(leftMs, KEPT_MS), () => {
-      // A timer may fire before the wall clock has got there.
+      // The timer may fire before the wall clock has reached the deadline. In that case it is set again.
       this.#retime(queue, info);
       this.#reportIfFree(queue);
     });

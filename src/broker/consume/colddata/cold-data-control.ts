@@ -3,8 +3,8 @@
 // 5 s. A group above its threshold must wait for the end of the window; so must everybody if the total is above the
 // global threshold.
 //
-// A group's threshold is the one that an operator has set for it. Without one, `coldCtrStrategyEnable` adapts it
-// automatically. Otherwise it is `cgColdReadThreshold`.
+// An operator can set the threshold of a group. For other groups, the threshold is adapted automatically if
+// `coldCtrStrategyEnable` is on, and is otherwise `cgColdReadThreshold`.
 //
 // The store decides what is cold (`accessMessageInMemoryHotRatio`). Push consumers are refused, pull consumers wait.
 // RocketMQ has this in ColdDataCgCtrService, ColdDataPullRequestHoldService, PIDAdaptiveColdCtrStrategy and
@@ -50,7 +50,7 @@ interface Usage {
 
 type Limits = Pick<EntryTable, 'keys' | 'entry' | 'adoptEntry' | 'entryNamed'>;
 
-/** A pull that waits for a later window. */
+/** A pull that is delayed until a later counting window, because its group has read too much cold data. */
 export type ColdPull = Pick<WaitingRequest, 'resume' | 'forget'>;
 
 export class ColdDataControl {
@@ -132,7 +132,7 @@ export class ColdDataControl {
     if (group.endsWith(ADAPTIVE)) this.#found.delete(group.slice(0, -ADAPTIVE.length));
   }
 
-  /** Returns what RocketMQ's getColdDataFlowCtrInfo does. */
+  /** Returns the counters and thresholds in the format of RocketMQ's getColdDataFlowCtrInfo. */
   info(): object {
     const runtimeTable: Record<string, object> = {};
     for (const [group, { bytes, createdAt, lastReadAt }] of this.#usages) {

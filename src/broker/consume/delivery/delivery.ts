@@ -1,12 +1,13 @@
-// The path that pulls, pops, lite pops, peeks and notifications share. A rule that stands here holds for all of them, and
-// rules.test.ts checks that for each reading request of the table.
+// The path that pulls, pops, lite pops, peeks and notifications share. A rule that is implemented here holds for all of
+// them, and rules.test.ts checks that for each request in the request table that reads messages.
 //
 //   admit               `permits` and `accept` at the arrival, `readmits` after each wait, `admits` before each run
 //   choose the offset   `offsets`
 //   reserve memory      `ReadRequest.reserveRoom` and `awaitRoom`
-//   account             `count` and `awaitsCommit` for each queue, `ReadRequest.settle` for the answer
+//   count               `count` and `awaitsCommit` for each queue, `ReadRequest.settle` for the answer
 //
-// A step that returns false has answered the request, or resumes it later. No step allocates for a read that it allows.
+// A step that returns false has answered the request, or resumes it later. No step allocates objects for a read that it
+// allows.
 
 import type { Clock } from '../../../common/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
@@ -35,7 +36,9 @@ export interface DeliveryDependencies extends OffsetDependencies, PermissionDepe
 }
 
 const MAX_CLIENT_ID_CHARS = 256;
-/** An invisible time counts as the time that a handler may take, up to this. */
+/**
+ * The invisible time of a pop is recorded as the time that the group's handlers may take, but is capped at this value.
+ */
 const MAX_DECLARED_MS = 12 * 3_600_000;
 
 export class Delivery {
@@ -60,7 +63,10 @@ export class Delivery {
     return false;
   }
 
-  /** Notes who has asked, and takes over from the server the duty to answer. */
+  /**
+   * Records the user and the consumer behind a request, and how the group reads the topic. From here on, `read` must
+   * answer the request, because the server no longer will.
+   */
   accept(request: Request, read: ReadRequest): void {
     const { consumers, rights, subscriptions } = this.#deps;
     const { header } = request;
@@ -97,12 +103,18 @@ export class Delivery {
     return refusal === undefined;
   }
 
-  /** A pull takes these two steps one by one, because it commits its offset before it waits for a quota. */
+  /**
+   * Checks the user's rights, and then the quota. A pull calls the two checks separately, because it must commit its
+   * offset before it waits for a quota.
+   */
   admits(read: ReadRequest): boolean {
     return this.hasRights(read) && this.isWithinQuota(read);
   }
 
-  /** Refuses a read whose user has lost its rights since the guard has checked them. */
+  /**
+   * Checks the user's rights again, since they may have been revoked after the request arrived. If so, refuses the read
+   * and returns false.
+   */
   hasRights(read: ReadRequest): boolean {
     if (read.caller === undefined) return true;
     const remark = this.#deps.rights.refusalOfRead(read.caller, read.group, read.askedTopic, read.way.code);
@@ -112,20 +124,23 @@ export class Delivery {
     return false;
   }
 
-  /** Whether any delivery has a quota. */
+  /** Whether any quota on deliveries is configured. */
   get hasQuotas(): boolean {
     return this.#deps.quotas.deliveries.isOn;
   }
 
-  /** Returns false if the read waits for its turn. Otherwise it may read its `allowedMessages`. */
+  /** Returns false if a quota makes the read wait. Otherwise the read may take up to `read.allowedMessages`. */
   isWithinQuota(read: ReadRequest): boolean {
     const { peerClock, quotas } = this.#deps;
     return !this.hasQuotas || quotas.deliveries.admits(read, read.askedTopic, read.maxMessages, read.leftMs(peerClock));
   }
 
-  // --- Account
+  // --- Count
 
-  /** Counts the messages that a group takes from one queue. A lite topic is counted under its parent, as `topic`. */
+  /**
+   * Adds the messages that a group has read from one queue to the statistics. For a lite topic, the caller passes the
+   * parent as `topic`.
+   */
   count(entry: GroupOffsets, result: GetResult, topic: string = entry.topic): void {
     const { stats, traffic } = this.#deps;
     const messages = result.count + result.batched;
@@ -137,7 +152,10 @@ export class Delivery {
     if (result.suggestPullingFromSlave && !result.elsewhere?.isOlder) stats.readCold(entry.group, result.totalBytes);
   }
 
-  /** Notes that the group's offset can't pass these messages until the reader is done. Diagnosis finds stuck groups by that. */
+  /**
+   * Records that these messages were delivered, and that the group's offset can't pass them until the consumer has
+   * finished them. Diagnosis uses this record to find stuck groups.
+   */
   awaitsCommit(
     read: ReadRequest,
     entry: GroupOffsets,

@@ -1,9 +1,10 @@
-// Chooses the offset at which a read begins in a queue. The first of these that exists counts:
+// Chooses the offset at which a read begins in a queue. The first of the following that exists is used:
 //
 //   an operator's reset ─► a limit, after the queue has lost its end ─► the reader's position ─► the group's beginning
 //
-// A pull brings its position, and has asked for its beginning before. For all other reads the broker keeps the position,
-// so they need no limit.
+// A pull sends its position in the request, and its client has asked for the group's beginning earlier. A limit rewinds
+// a client whose position refers to lost messages. For all other reads the broker keeps the position itself, so they
+// need no limit.
 
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
@@ -28,14 +29,17 @@ export interface OffsetDependencies extends Pick<ConsumptionTables, 'offsets'> {
 /** `topic` is the queue in the store, which may be a light queue of `askedTopic`. */
 type Pulled = GroupQueue & { readonly askedTopic: string; readonly offset: number };
 
-/** What keeps track of the messages that pops have handed out from a queue. */
+/** The object that tracks the messages which pops have delivered from a queue. */
 export interface PoppedMessages {
-  /** Forgets them, and commits `offset`. */
+  /** Forgets the delivered messages, and commits `offset` as the group's offset. */
   restartAt(offset: number): void;
 }
 
 export class ReadOffsets {
-  /** Whether the last call of `ofPull` has moved its pull because of a loss, and not of a reset. */
+  /**
+   * Whether the last call of `ofPull` redirected the pull because the queue had lost messages, rather than because of a
+   * reset.
+   */
   isAfterLoss = false;
   readonly #deps: OffsetDependencies;
 
@@ -50,13 +54,15 @@ export class ReadOffsets {
   }
 
   /**
-   * Returns the offset to which a pull is moved, or -1 if its own counts.
+   * Returns the offset to which a pull must be redirected, or -1 if the pull may read from the offset that it asked
+   * for.
    * @param floor where the queue begins, if that is not at its first message, as in a static topic
    */
   ofPull(channel: Channel, pulled: Pulled, floor: number | undefined): number {
     const { config, limits, moves, offsets } = this.#deps;
     const { askedTopic, group, offset, queueId } = pulled;
-    // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
+    // If useServerSideResetOffset has been turned off, a pending reset is still removed here, but is not applied.
+    // RocketMQ does the same.
     const pending = offsets.takeReset(group, askedTopic, queueId);
     const reset = pending >= 0 ? pending : moves.missedReset(channel, pulled);
     const limit = limits.atPull(channel, pulled, floor);
@@ -68,7 +74,10 @@ export class ReadOffsets {
     return target;
   }
 
-  /** Carries out a reset, and returns where a pop begins. With -1 the group has no `position`, and needs its `beginning`. */
+  /**
+   * Returns the offset at which a pop begins, after applying a pending reset. A result of -1 means that the group has
+   * no offset yet, so the caller must call `beginning`.
+   */
   ofPop({ group, queueId, topic }: GroupQueue, position: number, popped: PoppedMessages): number {
     const reset = this.#deps.offsets.takeReset(group, topic, queueId);
     if (reset < 0) return position;
@@ -76,7 +85,10 @@ export class ReadOffsets {
     return reset;
   }
 
-  /** Returns where a pop would begin that wants all messages. It changes nothing. */
+  /**
+   * Returns the offset at which the group's next pop would begin, or the start of the queue if the group has no offset.
+   * Used by requests that only look, so it changes nothing.
+   */
   ofLook(group: string, topic: string, queueId: number): number {
     const { pop, store } = this.#deps;
     return Math.max(pop.nextOffset(topic, group, queueId), store.minOffsetInQueue(topic, queueId));
@@ -84,8 +96,8 @@ export class ReadOffsets {
 
   /**
    * Finds where a popping group begins in a queue in which it has no offset. If the group is new to the topic, the
-   * client's wish decides. But it may be the queue that is new, not the group. In that case the group must miss none of
-   * its messages (docs/design/delivery.md, "Where a group begins").
+   * start position in the client's request decides. But it may be the queue that is new, not the group. In that case
+   * the group must miss none of the queue's messages (docs/design/delivery.md, "Where a group begins").
    */
   beginning(queue: GroupQueue, clientWantsAll: boolean): number | Promise<number> {
     const { beginnings, offsets, store } = this.#deps;

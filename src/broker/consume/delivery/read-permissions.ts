@@ -1,5 +1,6 @@
-// Checks whether the settings of the broker, the topic and the group allow a read. Each rule stands here once. RocketMQ
-// repeats them in each processor, in different orders and words, which clients can see. A `ReadWay` has those differences.
+// Checks whether the settings of the broker, the topic and the group allow a read. Each rule is implemented once, here.
+// RocketMQ repeats the rules in each processor, in a different order and with different error texts. Clients can see
+// those differences, so a `ReadWay` describes them for each kind of request.
 
 import type { Clock } from '../../../common/index.ts';
 import { MAX_POP_MESSAGES } from '../../../message/index.ts';
@@ -28,22 +29,28 @@ export interface AskedRead {
   /** The id -1 stands for any queue, except in a pull. */
   readonly queueId: number;
   readonly channel: { readonly remoteAddress: string };
-  /** A pop must have these two. Its deadline is a wall-clock time in ms. */
+  /** These two fields are required for a pop. `deadline` is a wall-clock time in ms. */
   readonly maxMessages?: number;
   readonly deadline?: number;
 }
 
-/** One way to read. */
+/** Describes one kind of reading request, such as a pull, a pop or a peek. */
 export interface ReadWay {
   readonly code: number;
   readonly kind: 'pull' | 'pop' | 'look';
-  /** Its queues are those of lite topics, and not the topic's own. */
+  /** Whether the request reads the queues of lite topics, instead of the queues of the topic that it names. */
   readonly isLite: boolean;
-  /** An unknown group is created, or taken as it would be created, if the broker allows that. Or it is refused. */
+  /**
+   * How an unknown group is treated: it is created, it is assumed to have the default settings, or the request is
+   * refused. The first two require that the broker may create groups.
+   */
   readonly unknownGroup: 'create' | 'assume' | 'refuse';
   /** As in RocketMQ, the primitive fields of the answer's header are present even in a refusal. */
   readonly noFields: ExtFields;
-  /** The checks that only this way has. Each follows the shared checks of the same subject. */
+  /**
+   * Extra checks for this kind of request. Each runs after the common checks of the broker, the topic or the group
+   * respectively.
+   */
   readonly checkBroker?: (config: BrokerConfig) => ReadRefusal | undefined;
   readonly checkTopic?: (topic: TopicConfig) => ReadRefusal | undefined;
   readonly checkGroup?: (group: SubscriptionGroupConfig, asked: AskedRead) => ReadRefusal | undefined;
@@ -56,7 +63,10 @@ export interface PermissionDependencies extends Pick<ConsumptionTables, 'groups'
 
 /** As in RocketMQ, a pop may still arrive this long after its deadline. */
 const LATE_MS = 500;
-/** A pop may wait for memory this long beyond its deadline, and is not too late then. */
+/**
+ * A pop may wait for memory this long beyond its deadline. That is less than LATE_MS, so the pop is not refused as too
+ * late when it resumes.
+ */
 export const OVERTIME_MS: number = LATE_MS / 2;
 const VERBS = { pull: 'pulling', pop: 'pop', look: 'peeking' } as const;
 
@@ -78,7 +88,10 @@ export class ReadPermissions {
     return this.#ofBroker(way, asked) ?? this.#ofTopic(way, asked) ?? this.#ofGroup(way, asked);
   }
 
-  /** Checks a read that has waited. It must not create a group again that was deleted meanwhile. */
+  /**
+   * Checks a read again after it has waited. If its group was deleted meanwhile, the read is refused instead of
+   * creating the group again.
+   */
   refusalAfterWait(way: ReadWay, asked: AskedRead): ReadRefusal | undefined {
     const deleted = way.unknownGroup === 'create' ? deletedGroup(this.#deps.groups, asked.group) : undefined;
     return deleted ?? this.refusalOf(way, asked);

@@ -1,5 +1,5 @@
-// A request that reads the messages of a group, between its arrival and its answer. It has what the rules of delivery need
-// to know, and holds its share of the quotas and of the memory budget.
+// The base class of the requests that read a group's messages, from their arrival to their answer. It holds the fields
+// that the rules in delivery.ts need, and the request's share of the quotas and of the memory budget.
 
 import type { Caller } from '../../../auth/index.ts';
 import type { Clock } from '../../../common/index.ts';
@@ -18,18 +18,27 @@ import type { AskedRead, ReadRefusal, ReadWay } from './read-permissions.ts';
 
 export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, AskedRead, Reader {
   readonly way: ReadWay;
-  /** It is undefined without access control. */
+  /** The authenticated user. Undefined if access control is off. */
   caller: Caller | undefined = undefined;
   ration: Ration | undefined = undefined;
-  /** The size of the messages that it has left in a queue for lack of room, in its answer, its proxy or the memory. */
+  /**
+   * The size of the messages that this request has selected but could not take, because there was no room in the
+   * answer, at the proxy or in the memory budget.
+   */
   lackedBytes = 0;
-  /** A proxy names its gRPC client, since all of them share the proxy's connection. */
+  /**
+   * The id of the gRPC client for which a proxy sends this request. The connection can't identify the client, because
+   * all clients of a proxy share it.
+   */
   proxiedClient: string | undefined = undefined;
-  /** The connection by which its client is a member of the group. Behind a proxy, that is not the one of the request. */
+  /**
+   * The connection through which the client is registered in its group. Behind a proxy, this differs from the
+   * connection on which the request arrived.
+   */
   consumer: Holder;
-  /** A proxy takes at most this many bytes of messages. It is -1 if the request names no limit. */
+  /** The number of message bytes for which the requesting proxy has room, or -1 if the request names no limit. */
   readonly #roomBytes: number;
-  /** Memory that `claimRoom` has taken, and no message uses yet. */
+  /** Memory that `claimRoom` has reserved in advance, and that is not yet assigned to messages. */
   #claimedBytes = 0;
 
   abstract readonly group: string;
@@ -44,7 +53,7 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
     this.#roomBytes = request.header.intOr(ROOM_BYTES, -1);
   }
 
-  /** Returns the ms until its client expects an answer, or undefined if it may not wait for messages. */
+  /** Returns the ms until the client expects an answer, or undefined if this request may not wait for messages. */
   abstract leftMs(peerClock: Clock): number | undefined;
 
   /** Runs the request again after a wait, beginning with `Delivery.readmits`. */
@@ -58,7 +67,10 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
     this.putOff(true);
   }
 
-  /** Wakes another request for the message that may have woken this one. Only a kind that wakes one at a time needs it. */
+  /**
+   * Wakes another waiting request, because this request will not take the message that woke it. Only the kinds of
+   * request that are woken one at a time need to override this.
+   */
   passOn(): void {}
 
   refuse({ code, fields = this.way.noFields, remark }: ReadRefusal): void {
@@ -68,20 +80,24 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
 
   // --- Quotas
 
-  /** Tells the consumers that share a quota apart. */
+  /** Identifies the consumer among all consumers that share a quota. */
   get member(): string {
     return this.proxiedClient ?? this.channel.remoteAddress;
   }
 
-  /** The number of messages that it may read, once it is admitted. */
+  /** The number of messages that this request may read, once the quotas have admitted it. */
   get allowedMessages(): number {
     return this.ration?.messages ?? this.maxMessages;
   }
 
-  /** Tells the quotas what it has got: `messages`, as the records in `bytes[start, end)`. */
+  /**
+   * Reports to the quotas what this request has actually read: the number of messages, and their records in
+   * `bytes[start, end)`.
+   */
   settle(messages = 0, bytes?: Uint8Array, start = 0, end = 0): void {
     if (this.ration === undefined) return;
-    // A proxy that lacks room asks again at once, and must not lose its turn to shorter messages.
+    // A proxy that had no room for the next message asks again immediately. It keeps its turn at the quota, because
+    // otherwise requests for smaller messages could keep overtaking it.
     if (messages === 0 && this.exceedsRoom(this.lackedBytes) && this.ration.keep?.()) this.ration = undefined;
     else settle(this, messages, bytes, start, end);
   }
@@ -93,19 +109,22 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
     return this.#roomBytes < 0 ? MAX_ANSWER_BYTES : Math.min(MAX_ANSWER_BYTES, Math.max(1, this.#roomBytes));
   }
 
-  /** Whether a proxy must find more room before it gets this many bytes. */
+  /** Returns whether this many bytes exceed the room that the requesting proxy has declared. */
   exceedsRoom(bytes: number): boolean {
     return this.#roomBytes >= 0 && bytes > this.#roomBytes;
   }
 
-  /** Tells a proxy how much room it needs, if it has too little. */
+  /**
+   * The response fields that tell a proxy how much room the next messages need. Undefined if the proxy's room was
+   * sufficient.
+   */
   get roomFields(): ExtFields | undefined {
     return this.exceedsRoom(this.lackedBytes) ? { [LACKED_BYTES]: this.lackedBytes } : undefined;
   }
 
   /**
-   * Reserves room for selected messages before they are read, in an answer that has `usedBytes` so far. If there is none,
-   * the request answers with what it has, or calls `awaitRoom`.
+   * Reserves memory for selected messages before they are read, for an answer that already has `usedBytes`. Returns
+   * false if there is no room. The caller then answers with the messages that it already has, or calls `awaitRoom`.
    */
   reserveRoom(bytes: number, usedBytes: number): boolean {
     const fits = usedBytes === 0 ? !this.exceedsRoom(bytes) : usedBytes + bytes <= this.maxAnswerBytes;
@@ -119,15 +138,18 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
   }
 
   /**
-   * Begins a run that awaits something before it reserves room. The room that a request has waited for is kept for it only
-   * until `resume` returns, so this takes it now.
+   * Reserves the memory that this request has waited for. That memory is set aside for the request only until `resume`
+   * returns. So a request that awaits something before `reserveRoom` must call this first.
    */
   claimRoom(): void {
     this.#claimedBytes = this.lackedBytes > 0 && this.takeMemory(this.lackedBytes) ? this.lackedBytes : 0;
     this.lackedBytes = 0;
   }
 
-  /** Waits for room for `lackedBytes`. If it is the proxy that has none, the proxy is told so. */
+  /**
+   * Waits until the broker has memory for `lackedBytes`. If it is the proxy that lacks room, the request is answered
+   * immediately with the size that is needed.
+   */
   awaitRoom(maxMs?: number): void {
     this.releaseMemory();
     if (this.exceedsRoom(this.lackedBytes)) this.putOff(true);

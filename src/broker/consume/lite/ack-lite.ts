@@ -43,7 +43,8 @@ export function ackLite(context: Context, request: Request): void {
   if (!isKnown || lite.order.acknowledge(receipt, [offset]) !== undefined) {
     refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
   }
-  // There may be millions of lite topics, so a flow is kept only while a message is out.
+  // There may be millions of lite topics, so the delivery statistics (`flows`) of a lite topic are kept only while one
+  // of its messages is unacknowledged.
   if (!offsets.find(group, queue)?.flows?.get(0)?.isWaiting) forgetFlow(context, group, queue);
   traffic.acknowledged(topic, group, 1);
   request.respond(ResponseCode.SUCCESS);
@@ -76,7 +77,7 @@ export function changeLiteInvisible(context: Context, request: Request): void {
   const { popTime, invisibleTimeMs: invisibleTime } = lite.order.change(change);
   if (isSuspended) {
     for (const other of lite.order.list(change)) lite.order.change({ ...change, offset: other.offset });
-    // A consumer that asks for a pause is not stuck.
+    // The consumer has asked for a pause, so diagnosis must not report this lite topic as stuck.
     forgetFlow(context, group, queue);
   }
   request.respond(ResponseCode.SUCCESS, null, { invisibleTime, popTime, reviveQid: handle.reviveQueueId });

@@ -55,22 +55,19 @@ function getBrokerLiteInfo(context: Context, request: Request): void {
   });
 }
 
-/** Returns the parent topic. If it is missing or its type is not LITE, sends an error and returns undefined. */
+/** Returns the parent topic. Refuses the request if the topic is missing or its type is not LITE. */
 function parentOf({ topics }: Context, name: string | undefined): TopicConfig {
   const topic = name === undefined ? undefined : topics.select(name);
   if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `Topic [${name ?? null}] not exist.`);
   return isLiteTopic(topic) ? topic : refuse(ResponseCode.INVALID_PARAMETER, `Topic [${name}] type not match.`);
 }
 
-/** Returns the group. If it is missing, sends an error and returns undefined. */
+/** Returns the group. Refuses the request if the group is missing. */
 function groupOf({ groups }: Context, name: string): SubscriptionGroupConfig {
   return groups.find(name) ?? refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group [${name}] not exist.`);
 }
 
-/**
- * Returns the parent topic of a lite group. If the group is missing or of another kind, sends an error and returns
- * undefined.
- */
+/** Returns the parent topic of a lite group. Refuses the request if the group is missing or is not a lite group. */
 function boundTopicOf(context: Context, name: string): string {
   const topic = bindTopicOf(groupOf(context, name));
   return topic || refuse(ResponseCode.INVALID_PARAMETER, `Group [${name}] is not a LITE group.`);

@@ -1,6 +1,6 @@
-// Distributes news about lite topics to the clients that subscribe to them. A client may subscribe to thousands of lite
-// topics, but its next pop reads only those for which it has an event. An event is the name of a queue. It goes to one
-// client of each group. A client can hold only a limited number of events.
+// Tells subscribed clients which lite topics have new messages. A client may subscribe to thousands of lite topics, but
+// its next pop reads only those for which it has an event. An event is the name of a queue. It goes to one client of
+// each group. A client can hold only a limited number of events.
 //
 //   message arrives ─────┐
 //   queue is unblocked ──┼─► event for one client of the group; its waiting pop is woken
@@ -9,7 +9,8 @@
 //
 // A full dispatch makes up for events that could not be given to anybody: it checks all subscriptions of a client for
 // unread messages. Each planned full dispatch has its own timer, whereas RocketMQ's LiteEventDispatcher looks for due
-// ones every liteEventCheckInterval. Unlike in RocketMQ, one that lacks room goes on when a client has taken its last event.
+// dispatches every liteEventCheckInterval. Unlike in RocketMQ, a full dispatch that was stopped by the limit of events
+// resumes as soon as a client has taken its last event.
 
 import { type BaseDependencies, type Random, type Timer, TimeSlice } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
@@ -63,7 +64,10 @@ export class LiteEvents implements SubscriptionListener {
   readonly #blacklist = new Map<string, number>();
   /** Planned full dispatches, by client or by wildcard group. */
   readonly #full = new Map<string, Timer>();
-  /** What goes on when a client has room again, under the keys of `#full`. */
+  /**
+   * The full dispatches that were interrupted because no more events fitted, under the same keys as in `#full`. Each
+   * resumes when a client has taken all its events.
+   */
   readonly #paused = new Map<string, () => void>();
   #stopped = false;
 
@@ -142,8 +146,8 @@ export class LiteEvents implements SubscriptionListener {
   }
 
   /**
-   * Passes the event to another client. Unlike in RocketMQ, a client can't pop from a lite topic that it no longer
-   * subscribes to.
+   * Passes a pending event of a client that has unsubscribed to another client. Unlike in RocketMQ, a client can't pop
+   * from a lite topic that it no longer subscribes to.
    */
   unsubscribed(clientId: string, group: string, queue: string): void {
     if (this.#clients.get(clientId)?.queues.delete(queue) === true) this.dispatch(group, queue);
@@ -302,7 +306,10 @@ export class LiteEvents implements SubscriptionListener {
     return events;
   }
 
-  /** RocketMQ calls this maybeBlock. */
+  /**
+   * Returns whether a client has not popped for so long that its events should go to other clients. RocketMQ calls this
+   * maybeBlock.
+   */
   #isBlocked({ accessedAt, queues }: ClientEvents): boolean {
     const silent = this.#options.clock.now() - accessedAt;
     return silent > LONG_POLLING_MS || (queues.size > 0 && silent > INACTIVE_MS);
@@ -337,7 +344,9 @@ export class LiteEvents implements SubscriptionListener {
   }
 }
 
-/** This key can't be equal to a client id. */
+/**
+ * Returns the key for a whole group in the maps whose other keys are client ids. The dollar signs keep the two apart.
+ */
 function keyOfGroup(group: string): string {
   return `$${group}$`;
 }

@@ -1,5 +1,5 @@
-// Holds pops of lite topics that found no message, in a line for each client. An event for the client wakes the pop
-// with the earliest deadline. RocketMQ calls this PopLiteLongPollingService.
+// Holds pops of lite topics that found no message, in a waiting list for each client. An event for the client wakes the
+// pop with the earliest deadline. RocketMQ calls this PopLiteLongPollingService.
 
 import { type Clock, getOrCreate } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
@@ -52,7 +52,7 @@ export class LiteHold {
   }
 
   #lineOf({ channel, clientId }: HeldPop): Line<HeldPop, string> {
-    // Unlike in RocketMQ, a pop whose connection has closed doesn't keep its place until its deadline.
+    // A waiting pop is removed as soon as its connection closes. RocketMQ keeps it until its deadline.
     if (!this.#watched.has(channel)) channel.onClose(() => this.#room.sweep());
     this.#watched.add(channel);
     return getOrCreate(this.#clients, clientId, () => new Line(clientId));

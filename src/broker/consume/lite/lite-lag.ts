@@ -11,7 +11,7 @@ import { isWildcardGroup } from './lite-metadata.ts';
 import type { LiteSettings } from './lite-settings.ts';
 import type { LiteSubscriptions } from './lite-subscriptions.ts';
 
-/** RocketMQ calls this LiteLagInfo. */
+/** A group's lag in one lite topic. RocketMQ calls this LiteLagInfo. */
 export interface LiteLag {
   readonly liteTopic: string;
   /** The number of unread messages. */
@@ -34,7 +34,10 @@ export interface LiteLagOptions {
 
 export class LiteLags {
   readonly #options: LiteLagOptions;
-  /** The store time of the first unread message, by `<parent>@<group>` and queue. Only the oldest are kept. */
+  /**
+   * The store time of the first unread message, by `<parent>@<group>` and queue. Only the `liteLagLatencyTopK` oldest
+   * times of each group are kept.
+   */
   readonly #times = new Map<string, Map<string, number>>();
 
   constructor(options: LiteLagOptions) {
@@ -78,7 +81,10 @@ export class LiteLags {
     return { lags, total };
   }
 
-  /** Counts the messages of the lite topics that a group wants and has no offset in, and names a few of their queues. */
+  /**
+   * Counts the messages of the lite topics that a group subscribes to but has never read, and returns a few of their
+   * queue names as samples.
+   */
   async unvisited(group: string, parent: string): Promise<{ total: number; samples: string[] }> {
     const { clock, endOf, offsets, store } = this.#options;
     const seen = new Set<string>();

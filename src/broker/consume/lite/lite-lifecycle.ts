@@ -35,10 +35,16 @@ interface Seen {
 }
 
 export class LiteLifecycle {
-  /** A slave may lack the newest messages of a lite topic, so it waits for its master's deletion if there will be one. */
+  /**
+   * Whether this broker may expire lite topics by itself. A slave may lack the newest messages of a lite topic, so it
+   * leaves the decision to its master if the master's deletions are replicated to it.
+   */
   mayExpire: () => boolean = () => true;
   readonly #options: LiteLifecycleOptions;
-  /** The results of the last check, so that not every check reads each last message. */
+  /**
+   * The end and the last store time of each queue at the previous check. This cache saves reading the last message of
+   * every queue at every check.
+   */
   #seen = new Map<string, Seen>();
   /** How many checks in a row have found a queue empty. */
   #empty = new Map<string, number>();
@@ -124,7 +130,8 @@ export class LiteLifecycle {
       if (minutes <= 0) continue;
       const before = this.#seen.get(queue);
       const oldest = clock.now() - Math.max(config.minLiteTTl - 1, minutes * MINUTE_MS);
-      // After a truncation or another master's deletion, a newer message can have the same offset.
+      // The cached store time is trusted only to keep a queue, never to delete it. After a truncation, or a deletion by
+      // another master, a newer message can have the same offset.
       const isAlive = before?.end === end && before.time >= oldest;
       const time = isAlive ? before.time : await store.messageStoreTimestamp(queue, 0, end - 1);
       seen.set(queue, { end, time });
@@ -149,7 +156,8 @@ export class LiteLifecycle {
   /** All queues are deleted together, because each deletion writes the list of all deleted topics. */
   async #delete(wanted: readonly string[], mayDelete: (queue: string) => boolean = () => true): Promise<void> {
     const { clock, groups, lags, offsets, order, store, subscriptions } = this.#options;
-    // Any group can pull from a lite topic, without being bound to its parent.
+    // The offsets of all groups must be removed, because any group can pull from a lite topic, even without being bound
+    // to its parent.
     const readers = new Map<string, Set<string>>();
     await forEachInTurns(clock, offsets.entries(), ({ group, topic }) => {
       const parent = isLightQueue(topic) ? liteParts(topic)?.parent : undefined;
@@ -167,7 +175,7 @@ export class LiteLifecycle {
       subscriptions.removeQueue(queue);
       this.#seen.delete(queue);
     });
-    // A failure is logged; the next change saves again.
+    // A failed save is already logged, and the next change of an offset saves again.
     await offsets.saved().catch(() => {});
   }
 }

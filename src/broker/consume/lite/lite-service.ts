@@ -28,7 +28,7 @@ const ORDER_CLEAN_MS = 5 * 60_000;
 
 export interface LiteServiceOptions extends BaseDependencies, ConsumptionTables {
   readonly config: LiteSettings & PollingLimits & Pick<BrokerConfig, 'brokerName' | 'disappearTimeAfterStart'>;
-  /** Measures how long clients wait. */
+  /** The clock that measures how long clients wait. */
   readonly peerClock: Clock;
   readonly random: Random;
   readonly reach: NameServers;
@@ -37,7 +37,10 @@ export interface LiteServiceOptions extends BaseDependencies, ConsumptionTables 
 
 export class LiteService {
   readonly sharding: LiteSharding;
-  /** It is not saved: after a restart, unacknowledged messages are delivered again. */
+  /**
+   * Tracks the delivered, unacknowledged messages. This state is not saved, so after a restart those messages are
+   * delivered again.
+   */
   readonly order: QueueTracker;
   readonly subscriptions: LiteSubscriptions;
   readonly events: LiteEvents;

@@ -24,7 +24,7 @@ export interface ClientGroup {
 export interface LiteSubscription {
   readonly group: string;
   readonly topic: string;
-  /** The names of queues. */
+  /** The names of the light queues that the client subscribes to. */
   readonly queues: Set<string>;
   /** The wall-clock time in ms of the last renewal. */
   updatedAt: number;
@@ -43,7 +43,7 @@ const POLICY_MIN = 1;
 const POLICY_MAX = 2;
 const FROM_MIN: OffsetOption = { type: 'POLICY', value: POLICY_MIN };
 
-/** A listener learns of every change. RocketMQ calls this LiteCtlListener. */
+/** Is notified of every change of a subscription. RocketMQ calls this LiteCtlListener. */
 export interface SubscriptionListener {
   subscribed(clientId: string, group: string, queue: string): void;
   unsubscribed(clientId: string, group: string, queue: string): void;
@@ -191,7 +191,10 @@ export class LiteSubscriptions {
     }
   }
 
-  /** Is called at a change of role, since clients tell only the current master when they unsubscribe or acknowledge. */
+  /**
+   * Forgets all subscriptions and pops when the broker changes its role. They would become outdated, because clients
+   * unsubscribe and acknowledge only at the current master.
+   */
   forget(): void {
     this.#options.order.forget();
     for (const clientId of [...this.#clients.keys()]) this.removeAll(clientId);

@@ -1,5 +1,5 @@
-// Handles POP_LITE_MESSAGE (200070): returns the next messages from those lite topics of a parent that have news for
-// the client. RocketMQ calls this PopLiteMessageProcessor.
+// Handles POP_LITE_MESSAGE (200070): returns the next messages from those lite topics of a parent that have new
+// messages for the client. RocketMQ calls this PopLiteMessageProcessor.
 //
 //   checks ─► events of the client ─► read each queue that is not blocked ─► record as delivered ─► response
 //               │ no messages, and the client may wait ─► wait for an event or the deadline (LiteHold)
@@ -151,7 +151,7 @@ export class PopLiteProcessor {
     }
   }
 
-  /** Reads messages from the queues that have news for the client. RocketMQ calls this popByClientId. */
+  /** Reads messages from the queues that have new messages for the client. RocketMQ calls this popByClientId. */
   async #take(pop: Pop, popTime: number): Promise<Taken[]> {
     const { clientId, group } = pop.wants;
     const maxMessages = pop.allowedMessages;
@@ -164,7 +164,7 @@ export class PopLiteProcessor {
     let bytes = 0;
     this.#context.lite.events.asked(clientId);
     for (const queue of this.#newsOf(clientId)) {
-      // A second read in the same attempt would return the same messages.
+      // Each queue is read only once, because a second read with the same attempt id would return the same messages.
       if (done.has(queue)) continue;
       const key = `${queue}@${group}`;
       if (this.#busy.has(key)) {
@@ -246,7 +246,7 @@ export class PopLiteProcessor {
     // The queue was deleted during the read, and perhaps created again.
     if (lite.endOf(queue) < result.nextBeginOffset) return undefined;
     if (got.length === 0) {
-      // All records were damaged. The next pop continues after them.
+      // All records were corrupt. The next pop continues after them.
       this.#move(queue, group, offset, result.nextBeginOffset);
       lite.events.dispatch(group, queue);
       return undefined;
@@ -317,7 +317,7 @@ function isElsewhere(status: GetMessageStatus): boolean {
 
 /** One pop request. */
 class Pop extends ReadRequest implements HeldPop {
-  /** Whether the answer of this run takes no further message. */
+  /** Whether the answer that is being built must take no further messages. */
   isComplete = false;
   readonly queueId = -1;
   readonly wants: Wants;

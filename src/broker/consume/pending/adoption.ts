@@ -1,8 +1,12 @@
-// The state of ordered pops is saved and copied with a delay, so after a crash or a failover a consumer may hold a
-// message that this broker takes for undelivered. Its receipt handle proves the delivery, and that the message's
-// predecessors were finished. The broker adopts it unless the offset may mean another message by now, the group was
-// reset, or this broker has itself delivered from the key or the queue. A handle proves nothing about other queues,
-// because a master of release 0.6 did not wait for them. So a key with a predecessor there repeats its tail instead.
+// Adopts ordered deliveries that this broker has no record of. The state of ordered pops is saved and replicated with a
+// delay. So after a crash or a failover, a consumer may hold a message that this broker considers undelivered. The
+// consumer's receipt handle proves the delivery, and also proves that the messages before it in its key or queue were
+// finished.
+//
+// The broker accepts that proof, unless the offset may belong to another message by now, the group was reset, or this
+// broker has itself delivered from the same key or queue. A handle proves nothing about other queues, because a master
+// of release 0.6 did not order keys across queues. So if the key has an earlier unfinished message in another queue,
+// its later messages are delivered again instead.
 
 import { type BaseDependencies, errorText, TimeSlice } from '../../../common/index.ts';
 import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
@@ -29,12 +33,15 @@ export interface AdoptionDependencies extends BaseDependencies, ConsumptionTable
   readonly queues: PopQueues;
 }
 
-/** A message that is further ahead of the known state is not adopted. */
+/** A delivery is not adopted if its message lies more than this many offsets beyond the scanned part of the queue. */
 const MAX_AHEAD = 50_000;
 const READ_MESSAGES = 32;
 const READ_BYTES = 256 * 1024;
 
-/** Calls `run` when the delivery has been adopted, if that is needed and safe. No pop may be reading the queue. */
+/**
+ * If a receipt belongs to an ordered pop that this broker has no record of, records that delivery where this is safe.
+ * Then calls `run` in any case. No pop may be reading the queue at the time of the call.
+ */
 export function adoptIfUnknown(
   deps: AdoptionDependencies,
   receipt: Receipt,
@@ -76,7 +83,8 @@ function isUnknown(deps: AdoptionDependencies, receipt: Receipt, offset: number,
   if (isReset || offsets.hasReset(group, topic, queueId) || popTime < offsets.starts.deletedMs(group)) return false;
   const keys = orders.byKey.peek(receipt);
   if (isByKey(deps, receipt)) return (keys?.deliveredAt(offset)?.popTime ?? 0) < popTime;
-  // The handle of a batch says nothing about the messages before it, but a lease is one message.
+  // In order by queue, only a lease is adopted. A lease has a single message, so the earlier messages must be finished.
+  // Another pop may have delivered several messages, of which the earlier ones may still be unfinished.
   return keys === undefined && (last?.isLease === true || (isLease && isNext));
 }
 
@@ -110,7 +118,10 @@ async function adopt(
   tracker.changed(keys);
 }
 
-/** Returns false if the state does not describe the queue, or was replaced meanwhile. */
+/**
+ * Scans the keys of a queue up to `offset`. Returns false if the offset is too far ahead, if the saved keys don't match
+ * the stored messages, or if the keys were replaced during a read.
+ */
 async function scanTo(deps: AdoptionDependencies, queue: PopQueue, keys: KeyQueue, offset: number): Promise<boolean> {
   const { clock, keys: tracker, orders, store } = deps;
   const isCurrent = (): boolean => orders.byKey.peek(queue) === keys && queue.committed === keys.lowest;

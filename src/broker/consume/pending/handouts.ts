@@ -1,5 +1,6 @@
-// The part of the account that a pop uses while it has locked a queue: whether it may take messages, and which it took.
-// A pop by key goes on with the table of its keys (pop/key-visit.ts).
+// The part of PendingMessages that a pop uses while it has locked a queue. It says whether the pop may take messages,
+// and records the messages that the pop takes. A pop that is ordered by key then works directly on its key table
+// (pop/key-visit.ts).
 
 import type { Clock } from '../../../common/index.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
@@ -30,7 +31,10 @@ export class Handouts {
     this.#deps = deps;
   }
 
-  /** Forgets the pops of a queue whose offset has been reset. Jobs with a record stay, and will come back. */
+  /**
+   * Restarts a queue at the offset of a reset, and forgets its earlier pops. Jobs that have a stored check point are
+   * kept, and will still be retried.
+   */
   restartAt(queue: PopQueue, offset: number): void {
     this.#deps.orders.clearBlock(queue);
     queue.clear();
@@ -38,41 +42,56 @@ export class Handouts {
     queue.jobs.forgetInFlight();
   }
 
-  // --- Without order
+  // --- Unordered pops
 
-  /** Returns why the pop can't be remembered, in which case it must deliver nothing. */
+  /** Records an unordered pop. If that fails, returns the reason, and the pop must not deliver these messages. */
   take(taken: Taken, handout: Handout): string | undefined {
     return this.#deps.jobs.take(taken, handout);
   }
 
-  /** Returns the first run of jobs that must be popped again from their own queue, because they have no record. */
+  /**
+   * Returns the first range of messages whose invisible time is over and for which no check point could be stored. Such
+   * messages are popped again from their own queue, instead of going through the retry topic.
+   */
   dueAgain(queue: PopQueue): { offset: number; count: number } | undefined {
     return this.#deps.jobs.unstored.due(queue);
   }
 
-  /** Returns how often such a job has come back. */
+  /** Records another delivery of a message that `dueAgain` has returned. Returns the number of its earlier attempts. */
   takeAgain(queue: PopQueue, offset: number, handout: Handout): number {
     return this.#deps.jobs.unstored.poppedAgain(queue, offset, handout);
   }
 
-  /** Ends such a job if its message no longer exists, so that nobody can acknowledge it. */
+  /**
+   * Finishes a job that `dueAgain` has returned but whose message no longer exists. No consumer could ever acknowledge
+   * that job.
+   */
   giveUp(queue: PopQueue, offset: number): void {
     this.#deps.jobs.unstored.acknowledge(queue, [offset]);
   }
 
-  /** Returns what a consumer has reported on an expired lease, after the retry at this position was made of it. */
+  /**
+   * For the retry at a physical offset, returns the result that a consumer has reported late, after its lease on the
+   * original message had expired.
+   */
   lateResultOf(physicalOffset: number): LateResult | undefined {
     return this.#deps.late.ofRetry(physicalOffset);
   }
 
-  // --- In order
+  // --- Ordered pops
 
-  /** Whether the last pop by queue still hides messages, unless it was this attempt. */
+  /**
+   * Returns whether a queue is blocked by the invisible messages of its last ordered pop. A client that repeats the
+   * `attemptId` of that pop is not blocked.
+   */
   isQueueOut(queue: GroupQueue, attemptId: string | undefined): boolean {
     return this.#deps.orders.byQueue.isBlocked(queue, attemptId, 0);
   }
 
-  /** Returns the keys of a queue if they begin at `offset`, and has waiting requests woken when one becomes free. */
+  /**
+   * Returns the key state of a queue, provided that its first unfinished message is at `offset`. Also arranges for
+   * waiting requests to be woken when a key becomes available.
+   */
   watchKeys(queue: GroupQueue, offset: number): Pick<KeyQueue, 'available'> | undefined {
     const { byKey } = this.#deps.orders;
     const keys = byKey.peek(queue);
@@ -81,7 +100,10 @@ export class Handouts {
     return keys;
   }
 
-  /** Whether an earlier pop by queue blocks an ordered pop, or may do so for all that this master knows. */
+  /**
+   * Returns whether an ordered pop must wait for an earlier pop that was ordered by queue. Just after a crash or a
+   * failover, a lease must also wait, because consumers may hold messages that this master has no record of.
+   */
   isBlockedByQueue(queue: PopQueue, { attemptId, invisibleTimeMs, isLease }: Terms, isByKey: boolean): boolean {
     const { leases, orders } = this.#deps;
     if (isLease && leases.awaitsUnknown && !queue.isNew) return true;
@@ -92,8 +114,9 @@ export class Handouts {
   }
 
   /**
-   * Ends the former order by key of a queue that is popped by queue from `offset` on. Returns false while one of its keys
-   * is out. The waiting pops are woken when that ends.
+   * Removes the key state of a queue whose group has switched from order by key to order by queue. Returns false, and
+   * keeps the state, while a consumer still holds a message of any key. Waiting pops are woken when that message is
+   * finished or due.
    */
   leaveOrderByKey(queue: PopQueue, offset: number): boolean {
     const { clock, orders } = this.#deps;
@@ -105,7 +128,10 @@ export class Handouts {
     return true;
   }
 
-  /** Gives a queue its part in the table of keys, which takes over the attempts of a former pop by queue. */
+  /**
+   * Adds a queue to the group's key table. If the queue was ordered by queue until now, its messages keep their counts
+   * of attempts.
+   */
   enterOrderByKey(queue: PopQueue): void {
     const { offsets, orders, topics } = this.#deps;
     const keys = orders.byKey.of(queue, queue.committed, topics.select(queue.topic)?.isBatchQueue);

@@ -23,7 +23,10 @@ export class Interventions {
     this.#queries = queries;
   }
 
-  /** Ends a job without order, for which the last record of the log has taken over. */
+  /**
+   * Finishes a job from an unordered pop. If a retry or a dead letter replaces the job, the caller must have just
+   * appended that record to the log.
+   */
   end(
     { group, queueId, topic }: GroupQueue,
     offset: number,
@@ -33,25 +36,32 @@ export class Interventions {
     return this.#deps.jobs.endByRecord({ group, topic, queueId, handle: job.handle }, offset, onRefusal);
   }
 
-  /** Notes that a copy is recalled from the timer. */
+  /** Stops tracking a delayed retry that has been cancelled in the timer. */
   endDelayedRetry(queue: GroupQueue, id: string): void {
     const jobs = this.#deps.queues.find(queue.topic, queue.group, queue.queueId)?.jobs;
     const retry = jobs?.delayedRetries().get(id);
     if (retry !== undefined) jobs!.change(Step.RECALL, id, retry, undefined);
   }
 
-  /** Ends an ordered message on the broker's own behalf. Resolves to false if it is no longer delivered and unfinished. */
+  /**
+   * Finishes an ordered message as if its consumer had acknowledged it. Resolves to false if the message is already
+   * finished, has not been delivered, or is rejected by `isMeant`.
+   */
   finish(queue: GroupQueue, offset: number, isMeant?: (head: Unfinished) => boolean): Promise<boolean> {
     return this.#withHead(queue, offset, (head, receipt) => {
       if (isMeant?.(head) === false) return false;
       if (orderedTrackerOf(this.#deps, receipt).acknowledge(receipt, [offset]) !== undefined) return false;
-      // Without the offset, a new master would deliver the message again.
+      // The group's new offset must be saved and replicated like an administrative change. Otherwise a new master would
+      // deliver the message again.
       this.#deps.offsets.reportAsChange(queue.group, queue.topic);
       return true;
     });
   }
 
-  /** Makes an ordered message due now. It keeps its attempts and its error. Resolves as `finish` does. */
+  /**
+   * Makes an ordered message due immediately. The message keeps its count of attempts and its last error. Resolves to
+   * false in the same cases as `finish`.
+   */
   retryNow(queue: GroupQueue, offset: number, isMeant: (head: Unfinished) => boolean): Promise<boolean> {
     return this.#withHead(queue, offset, (head, receipt) => {
       if (!isMeant(head)) return false;
@@ -61,7 +71,10 @@ export class Interventions {
     });
   }
 
-  /** Calls `act` with an ordered message that has been delivered, when no pop is reading its queue. */
+  /**
+   * Waits until no pop is reading the queue, and calls `act` with the ordered message at `offset`. Resolves to false
+   * without calling `act` if that message is finished or has never been delivered.
+   */
   #withHead(queue: GroupQueue, offset: number, act: (head: Unfinished, receipt: Receipt) => boolean): Promise<boolean> {
     const lock = readLockOf(this.#deps, queue);
     if (lock?.isLocked)

@@ -12,17 +12,26 @@ type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'pop'>;
 
 interface Found {
   readonly queue: GroupQueue;
-  /** For a copy, this is its offset in the queue of the timer or of its delay level. */
+  /**
+   * The queue offset of the message. For a delayed retry, it is the offset in the queue of the timer or of the delay
+   * level.
+   */
   readonly offset: number;
-  /** `held` is a running job of a consumer that can't report a failure. */
+  /**
+   * `held` means that the message is invisible, but its consumer has no way to report a failure. So the broker can't
+   * tell whether the job is still running.
+   */
   readonly state: 'running' | 'held' | 'waiting';
   readonly dueMs: number;
-  /** When its consumer received it. */
+  /** When the consumer received the message. */
   readonly sinceMs: number;
   readonly lastError: string | undefined;
 }
 
-/** `head` is the first unfinished message of an ordered key or queue. */
+/**
+ * A job whose message is in the queue from which it was popped. The kind is `popped` for an unordered pop, and `head`
+ * for a message that blocks an ordered key or queue.
+ */
 export type PoppedJob = Found & {
   readonly kind: 'popped' | 'head';
   readonly job: Unfinished;
@@ -31,11 +40,14 @@ export type PoppedJob = Found & {
   readonly attempts: number;
   readonly holder: Unfinished['holder'];
 };
-/** `id` is the key of the copy in its table. */
+/** A job that waits as a delayed retry. `id` is the key of that retry in its job table. */
 export type DelayedJob = Found & { readonly kind: 'delayed'; readonly id: string; readonly retry: DelayedRetry };
 export type FoundJob = PoppedJob | DelayedJob;
 
-/** An ordered message that was given back unseen keeps the time of that pop, but has had no attempt. */
+/**
+ * Returns whether an ordered message has had an attempt. The pop time alone does not show that, because a message that
+ * was given back unprocessed keeps its pop time.
+ */
 export function hasRun({ attempts, popTime }: Unfinished): boolean {
   return popTime > 0 && attempts > 0;
 }

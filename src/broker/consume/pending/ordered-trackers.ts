@@ -18,7 +18,10 @@ export function readLockOf(deps: OrderedDependencies, queue: GroupQueue): ReadLo
   return table?.isLocked ? table : queues.find(queue.topic, queue.group, queue.queueId);
 }
 
-/** After a change of the group's order, an ordered receipt may be from under the former one. */
+/**
+ * Returns the tracker that is responsible for an ordered receipt. The group's setting alone does not decide that,
+ * because the message may have been popped before the group switched between order by queue and order by key.
+ */
 export function orderedTrackerOf(deps: OrderedDependencies, receipt: Receipt): Tracker<never> {
   const { groups, keys, orders } = deps;
   const { byKey, byQueue } = orders;

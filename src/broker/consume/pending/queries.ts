@@ -21,26 +21,37 @@ export interface QueryDependencies extends AdoptionDependencies, DelayServices {
   readonly rebuild: JobRebuild;
 }
 
-/** How a group stands in a queue that it pops. It is valid until the next `await`. */
+/** The state of a group's pops in one queue. The object is valid only until the next `await`. */
 export interface PendingInQueue {
   readonly order: 'none' | 'queue' | 'key';
   readonly unfinished: readonly Unfinished[];
-  /** Pops have not yet read the messages from this offset on. It may be before the group's offset. */
+  /** The first offset that no pop has read yet. This value may be lower than the group's offset. */
   readonly readTo: number;
-  /** In order by key: whether the limit of open keys is reached. */
+  /** For a group that is ordered by key: whether the queue has reached its limit of keys with unfinished messages. */
   readonly isFull: boolean;
-  /** When a pop last took a message, and when the consumer had received the newest one that it has acknowledged. */
+  /**
+   * `usedMs` is when a pop last took a message. `newestDoneSinceMs` is the latest delivery time among the messages that
+   * have been acknowledged.
+   */
   readonly usedMs: number;
   readonly newestDoneSinceMs: number;
 }
 
-/** The unfinished messages that a group's offset has passed, because they were popped without order. */
+/**
+ * The unfinished messages of unordered pops. The group's offset has already passed them, so it does not reveal them.
+ */
 export interface Outstanding {
-  /** These have a check point, and lie in the queue itself. */
+  /** The unfinished messages that were popped from this queue. */
   readonly popped: readonly Unfinished[];
-  /** These are on their way to the queue, which belongs to a retry topic. */
+  /**
+   * For a queue of a retry topic: the retries that still wait in the timer or at a delay level, and will arrive in this
+   * queue.
+   */
   readonly delayedRetries: readonly DelayedRetry[];
-  /** The number of all of them, and of those that wait for a retry. */
+  /**
+   * `count` is the total number of unfinished messages. `retrying` is how many of them have failed and wait for a
+   * retry.
+   */
   readonly count: number;
   readonly retrying: number;
 }
@@ -54,17 +65,23 @@ export class PendingQueries {
 
   // --- Whether the answers are complete
 
-  /** Until this is true, `outstanding` may lack messages. A slave keeps no account. */
+  /**
+   * Whether the job tables have been rebuilt from the stored records. Until then, `outstanding` may miss messages. A
+   * slave does not build these tables.
+   */
   get isKnown(): boolean {
     return this.#deps.rebuild.isKnown;
   }
 
-  /** Whether this is a master that has yet to rebuild its account. */
+  /** Whether this broker is a master that has not finished rebuilding its job tables. */
   get isRebuilding(): boolean {
     return !isSlaveRole(this.#deps.store.config.brokerRole) && !this.isKnown;
   }
 
-  /** Works like `isKnown`, but is also false while the group has more jobs than its tables hold. */
+  /**
+   * Returns whether all jobs of a group are known. That requires `isKnown`, and that the group has not exceeded the
+   * size limit of a job table.
+   */
   knows(group: string): boolean {
     return this.#deps.rebuild.knows(group);
   }
@@ -74,7 +91,7 @@ export class PendingQueries {
     return !isSlaveRole(this.#deps.store.config.brokerRole) && !this.knows(group);
   }
 
-  /** Waits for the end of a rebuild, but at most for `limitMs`. */
+  /** Waits until a running rebuild of the job tables has ended, but at most for `limitMs`. */
   async rebuilt(clock: Clock, limitMs: number): Promise<void> {
     if (!this.#deps.rebuild.isUnderway) return;
     const waiter = new Waiter(clock);
@@ -85,7 +102,7 @@ export class PendingQueries {
 
   // --- Groups and topics
 
-  /** Returns every queue in which a group may have jobs, some of them twice. */
+  /** Returns every queue in which a group may have jobs. The list may contain duplicates. */
   queuesOf(group: string): GroupQueue[] {
     const { offsets, queues } = this.#deps;
     const withOffsets = offsets
@@ -94,14 +111,14 @@ export class PendingQueries {
     return [...withOffsets, ...queues.ofGroup(group)].map(({ queueId, topic }) => ({ group, topic, queueId }));
   }
 
-  /** Yields the queues that have jobs without order, of one group or of all. */
+  /** Yields the queues that have jobs from unordered pops, for one group or for all groups. */
   *queuesWithJobs(group?: string): Generator<GroupQueue> {
     const { queues } = this.#deps;
     for (const queue of group === undefined ? queues.all() : queues.ofGroup(group))
       if (!queue.jobs.isEmpty) yield queue;
   }
 
-  /** Whether a pop has taken a message of a topic for the group at or after a time. */
+  /** Returns whether the group has popped any message of a topic at or after `timeMs`. */
   hasPoppedSince(group: string, topic: string, timeMs: number): boolean {
     return this.#deps.queues.ofGroup(group).some((queue) => queue.topic === topic && queue.usedMs >= timeMs);
   }
@@ -111,7 +128,7 @@ export class PendingQueries {
     return this.#deps.queues.hasAcknowledged(topic, group, sinceMs);
   }
 
-  /** Returns when a consumer last said that it has no free slot. */
+  /** Returns when a consumer of the group last reported that all its handlers were busy, or 0 if none has. */
   busyMs(topic: string, group: string): number {
     return this.#deps.queues.find(topic, group, 0)?.busyMs ?? 0;
   }
@@ -122,7 +139,7 @@ export class PendingQueries {
 
   // --- Queues
 
-  /** Returns undefined if nothing is known about pops of the queue. */
+  /** Returns how the group's pops of a queue are ordered, or undefined if no pop of the queue is known. */
   orderOf(queue: GroupQueue): PendingInQueue['order'] | undefined {
     const { keys, orders, queues } = this.#deps;
     if (keys.current(queue) !== undefined) return 'key';
@@ -130,7 +147,10 @@ export class PendingQueries {
     return queues.find(queue.topic, queue.group, queue.queueId) && 'none';
   }
 
-  /** Works like `orderOf`, but also returns undefined while a reset is pending. */
+  /**
+   * Returns the state of a group's pops in a queue. Returns undefined if no pop of the queue is known, or while a reset
+   * of its offset is pending.
+   */
   of(queue: GroupQueue): PendingInQueue | undefined {
     const { jobs, keys: byKey, offsets, orders, queues } = this.#deps;
     const { group, queueId, topic } = queue;
@@ -140,12 +160,13 @@ export class PendingQueries {
     const keys = byKey.current(queue);
     const committed = offsets.query(group, topic, queueId);
     const all = order === 'none' ? [] : { queue: orders.byQueue, key: byKey }[order].list(queue);
-    // A pulling member or a tool may have moved the offset past the last pop.
+    // A pulling consumer or a tool may have moved the group's offset past messages of the last pop. Those messages
+    // count as finished.
     const ordered = order === 'queue' ? all.filter(({ offset }) => offset >= committed) : all;
     if (order === 'queue' && popped === undefined && ordered.length === 0) return undefined;
     return {
       order,
-      // Without an order the list can be long, and most callers don't need it.
+      // The list is built on demand, because for unordered pops it can be long, and most callers don't need it.
       get unfinished() {
         return order === 'none' ? jobs.list(queue) : ordered;
       },
@@ -157,15 +178,17 @@ export class PendingQueries {
   }
 
   /**
-   * Lag, retention, moves and drains all ask this, whatever order the group has by now. The messages from `unreadFrom` on
-   * are left out: after a crash or a reset, the group's offset may stand before a message that has a check point.
+   * Returns the unfinished messages of a queue's unordered pops, even if the group has since switched to ordered pops.
+   * Lag, retention, moves and drains all rely on this. Messages from the offset `unreadFrom` on are left out, because
+   * the caller counts them as unread: a crash or a reset may have put the group's offset back before a message that has
+   * a check point.
    */
   outstanding(queue: GroupQueue, unreadFrom: number): Outstanding {
     const { jobs, store } = this.#deps;
     const { group, queueId, topic } = queue;
     const popped = jobs.list(queue).filter(({ offset }) => offset < unreadFrom);
     const delayedRetries = jobs.delayedRetries(queue);
-    // A retry that has just been stored is not in its queue yet.
+    // A retry that has just been stored is not dispatched to its queue yet, but must be counted too.
     const isRetry = isRetryTopic(topic) && normalTopicOf(topic, group) !== topic;
     const arriving = isRetry
       ? store.maxOffsetInQueue(topic, queueId, false) - store.maxOffsetInQueue(topic, queueId)
@@ -182,17 +205,23 @@ export class PendingQueries {
     return popped !== undefined && popped.jobs.size + orders.byQueue.list(queue).length > 0;
   }
 
-  /** For UnconsumedMessages: a group that is ordered by key has also finished messages beyond its offset. */
+  /**
+   * Returns the key state of a queue, from which UnconsumedMessages computes the lag. The group's offset is not enough
+   * for that, because a group that is ordered by key also finishes messages beyond its offset.
+   */
   scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'scanned' | 'unfinishedBetween'> | undefined {
     return this.#deps.keys.current(queue);
   }
 
-  /** Lists the messages that were popped without order. It builds no list, unlike `PendingMessages.outstanding`. */
+  /**
+   * Iterates over the offsets of a queue's unfinished messages from unordered pops. Unlike `outstanding`, this builds
+   * no array.
+   */
   offsetsIn(queue: GroupQueue): Iterable<number> {
     return this.#tableOf(queue)?.offsets() ?? [];
   }
 
-  /** Yields the copies that still wait for a queue of a retry topic, with their ids. */
+  /** Yields the delayed retries that have not yet reached this queue of a retry topic, each with its id. */
   *delayedRetriesIn(queue: GroupQueue): Generator<[string, DelayedRetry]> {
     const isDelivered = deliveredRetries(this.#deps);
     for (const entry of this.#tableOf(queue)?.delayedRetries() ?? []) if (!isDelivered(entry[1])) yield entry;
@@ -206,22 +235,32 @@ export class PendingQueries {
     return keys?.deliveredAt(offset) ?? this.of(queue)?.unfinished.find((message) => message.offset === offset);
   }
 
-  /** Returns undefined unless the group is ordered by key, and has scanned the message or an unfinished one of its key. */
+  /**
+   * Returns the first unfinished message with the same key as `message`, or 'finished' if the group has finished
+   * `message`. Returns undefined if the group is not ordered by key, or if the scanned part of the queues does not give
+   * the answer.
+   */
   keyHeadOf(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
     return this.#deps.keys.headBefore(group, message);
   }
 
-  /** Returns the newest entry of a message that was popped without order. */
+  /** Returns the newest unfinished delivery of a message from an unordered pop. */
   jobAt({ group, queueId, topic }: GroupQueue, offset: number): Unfinished | undefined {
     return this.#deps.queues.find(topic, group, queueId)?.jobs.all(offset)[0]?.at(offset);
   }
 
-  /** A message has several entries if it was popped again after a reset or a crash. */
+  /**
+   * Returns every unfinished unordered delivery of a message. There are several if the message was popped again after a
+   * reset or a crash.
+   */
   jobsAt(queue: GroupQueue, offset: number): Job[] {
     return this.#tableOf(queue)?.all(offset) ?? [];
   }
 
-  /** A new master protects an overdue lease, since its consumer could not renew it. */
+  /**
+   * Returns whether a consumer is still working on a job. During the grace period of a new master this includes an
+   * expired lease, because its consumer had no master at which to renew it.
+   */
   isRunning(job: Unfinished, nowMs: number): boolean {
     return job.isHeld(nowMs) || (job.isLeased && this.#deps.leases.protects(job.popTime));
   }
@@ -235,7 +274,10 @@ export class PendingQueries {
   }
 }
 
-/** Returns the message that a connected consumer has had for longest, among those that are still invisible. */
+/**
+ * Among the messages that are still invisible, returns the message that a connected consumer has held for the longest
+ * time.
+ */
 export function oldestHeld({ unfinished }: PendingInQueue, nowMs: number): Unfinished | undefined {
   let oldest: Unfinished | undefined;
   for (const message of unfinished) {
@@ -246,14 +288,20 @@ export function oldestHeld({ unfinished }: PendingInQueue, nowMs: number): Unfin
   return oldest;
 }
 
-/** Whether a consumer has renewed a lease without order, which shows that its handler still runs. */
+/**
+ * Returns whether an unordered lease in the queue has been renewed and still holds, which shows that a handler is still
+ * running.
+ */
 export function hasRenewedLease({ unfinished }: PendingInQueue, nowMs: number): boolean {
   return unfinished.some(
     (one) => one.state === MessageState.LEASED && one.dueMs > nowMs && one.popTime !== one.sinceMs,
   );
 }
 
-/** Whether the copy of an ordered message may have successors in this queue of its topic. */
+/**
+ * Takes an ordered message that waits in a retry topic. Returns whether it may be blocking later messages in the queue
+ * `queueId` of its original topic.
+ */
 export function holdsBack({ count, name, total = count }: Unfinished, queueId: number): boolean {
   return total > count || name === keylessName(queueId);
 }

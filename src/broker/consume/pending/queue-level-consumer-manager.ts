@@ -1,5 +1,6 @@
-// Saves the pops that are ordered by queue (config/consumerOrderInfo.json), and removes the state of both orders together.
-// After a crash, pops resume at the committed offsets, and messages may be delivered again.
+// Saves the pops that are ordered by queue (config/consumerOrderInfo.json), and owns the state of the pops that are
+// ordered by key, so that a reset or a deletion clears both. After a crash, pops resume at the committed offsets, and
+// messages may be delivered again.
 //
 // RocketMQ's class of the same name keeps the state of a deleted topic until the next save, so in RocketMQ a new topic
 // with the same name can start blocked.
@@ -15,7 +16,7 @@ import { OrderInfo } from '../by-queue/order-info.ts';
 import type { GroupOrder, QueueTrackerDependencies } from '../by-queue/queue-tracker.ts';
 import { QueueTracker } from '../by-queue/queue-tracker.ts';
 
-/** What this table asks about settings, topics and groups. */
+/** The settings, topics and groups that QueueLevelConsumerManager needs to look up. */
 export interface OrderTables extends Pick<QueueTrackerDependencies, 'offsets'> {
   readonly enableNotifyAfterPopOrderLockRelease: () => boolean;
   /** The number of readable queues of a topic; undefined if it doesn't exist. */
@@ -23,7 +24,7 @@ export interface OrderTables extends Pick<QueueTrackerDependencies, 'offsets'> {
   readonly hasGroup: (group: string) => boolean;
 }
 
-/** For a caller that only loads the file to check it, and has no topics or groups. */
+/** Empty tables, for a caller that only loads the file to check it and has no topics or groups. */
 export const NO_ORDER_TABLES: OrderTables = {
   enableNotifyAfterPopOrderLockRelease: () => false,
   queuesOf: () => undefined,
@@ -71,7 +72,10 @@ export class QueueLevelConsumerManager extends KeyedManager {
     this.byQueue.remove(queue);
   }
 
-  /** Forgets the pops of messages that are lost. Their acknowledgements would move the offset past new messages. */
+  /**
+   * Forgets the pops that reach beyond the end of their queue, after the queue has lost messages. New messages will
+   * reuse those offsets, and a late acknowledgement would skip them.
+   */
   clearBeyond(endOf: (topic: string, queueId: number) => number): void {
     this.byKey.removeIf(({ topic, queueId, scanned }) => scanned > endOf(topic, queueId));
     this.byQueue.removeIf(({ topic, queueId }, { end }) => end > endOf(topic, queueId));
@@ -89,7 +93,9 @@ export class QueueLevelConsumerManager extends KeyedManager {
     this.#removeIf((one) => one.group === group);
   }
 
-  /** Removes topics, groups and queues that no longer exist, and old pops. */
+  /**
+   * Removes the state for topics, groups and queues that no longer exist, and the pops that have been unused for a day.
+   */
   clean(): void {
     const { queuesOf, hasGroup } = this.#tables;
     this.#removeIf(({ group, queueId, topic }) => !hasGroup(group) || queueId >= (queuesOf(topic) ?? 0));
@@ -101,13 +107,16 @@ export class QueueLevelConsumerManager extends KeyedManager {
     return this.byQueue.table.keys();
   }
 
-  /** Returns an entry as the file has it, or undefined if there is none. */
+  /** Returns an entry in the format of the saved file, or undefined if there is no such entry. */
   entry(key: string): OrderBeans | undefined {
     const order = this.byQueue.table.get(key);
     return order && beansOf(order);
   }
 
-  /** Takes an entry from the master; undefined removes it. @throws on invalid content. */
+  /**
+   * Applies an entry that was replicated from the master, or removes the entry if `json` is undefined.
+   * @throws on invalid content.
+   */
   adoptEntry(key: string, json: JsonObject | undefined): void {
     const old = this.byQueue.table.get(key);
     const adopted = json && readGroupOrder(key, json);

@@ -25,7 +25,10 @@ export class Receipts {
     this.#queries = queries;
   }
 
-  /** Whether a receipt can be settled now. Otherwise the caller must go through `whenReady`. */
+  /**
+   * Returns whether an acknowledgement or a change with this receipt can be applied immediately. If not, the caller
+   * must use `whenReady`.
+   */
   isReady(receipt: Receipt): boolean {
     const { leases } = this.#deps;
     return (
@@ -33,14 +36,20 @@ export class Receipts {
     );
   }
 
-  /** Calls `run` when no pop is reading the queue, and the delivery has been adopted if that is needed and safe. */
+  /**
+   * Calls `run` once no pop is reading the queue. If the receipt is from a pop that this master has no record of, that
+   * delivery is first adopted where this is safe (adoption.ts).
+   */
   whenReady(receipt: Receipt, offset: number, isLease: boolean, run: () => void): void {
     const lock = readLockOf(this.#deps, receipt);
     if (lock?.isLocked) lock.whenFree(() => this.whenReady(receipt, offset, isLease, run));
     else adoptIfUnknown(this.#deps, receipt, offset, isLease, run);
   }
 
-  /** Without order, the answer must wait for the log. With `isBatch`, even one offset is stored as a batch. */
+  /**
+   * Acknowledges messages of one pop, and returns the reason if that fails. For an unordered pop this stores a record,
+   * for which the answer to the client must wait. With `isBatch`, even a single offset is stored in the batch format.
+   */
   acknowledge(receipt: Receipt, offsets: readonly number[], isBatch?: boolean): string | undefined {
     const { clock, failing, jobs, orders, queues } = this.#deps;
     if (!isOrdered(receipt)) return jobs.acknowledge(receipt, offsets, isBatch);
@@ -57,14 +66,18 @@ export class Receipts {
     return undefined;
   }
 
-  /** Acknowledges a job without order if that needs no record. Otherwise it returns false. */
+  /**
+   * Acknowledges a message of an unordered pop that exists only in memory. Returns false if the acknowledgement has to
+   * be stored instead.
+   */
   acknowledgeInMemory(receipt: Receipt, offset: number): boolean {
     return this.#deps.jobs.acknowledgeInMemory(receipt, [offset]);
   }
 
   /**
-   * A receipt of a pop that this master does not know can name only a message that it has inherited, and that no loss or
-   * deletion has replaced since that pop. Returns the queue offset at which those messages end.
+   * Returns the queue offset below which the receipt of an unknown pop can be trusted. Such a receipt can refer only to
+   * a message that was stored before this broker became master, and whose offset has not been reused since the pop,
+   * after a data loss or the deletion of the topic.
    */
   inheritedEnd({ group, handle: { popTime }, queueId, topic }: Receipt): number {
     const { leases, offsets, store } = this.#deps;
@@ -72,12 +85,18 @@ export class Receipts {
     return store.offsetAtPosition(topic, queueId, Math.min(leases.inheritedTo, offsets.losses.reusedSince(popTime)));
   }
 
-  /** Changes a job without order. Returns a promise if it has failed and may be copied, for which its message is read. */
+  /**
+   * Changes the invisible time of a message from an unordered pop. Returns a promise if the change reports a failure
+   * that may become a delayed retry, because the message must then be read.
+   */
   change(change: Change): Changed | string | Promise<Changed | string> {
     return this.#deps.jobs.changeOrDelay(change);
   }
 
-  /** Takes a consumer's change of an ordered message, and counts its failure. */
+  /**
+   * Changes the invisible time of an ordered message for its consumer. A reported failure is also added to the group's
+   * failure statistics.
+   */
   changeInOrder(change: Change): Changed | string {
     const changed = changeOrdered(this.#deps, change);
     if (change.reason.kind === 'failure' && typeof changed !== 'string' && changed.outcome === 'changed') {
@@ -92,7 +111,10 @@ export class Receipts {
     return changed;
   }
 
-  /** Returns the check point of a lease without order if its time is over. A repeated change means the latest lease. */
+  /**
+   * Returns the check point of an unordered lease that has expired, or undefined if the lease still holds. If the
+   * consumer repeats a change with an outdated handle, the newest lease of the message is checked.
+   */
   overdueLease(change: Change): PopCheckPoint | undefined {
     const { clock, jobs } = this.#deps;
     const { invisibleTimeMs, popTime } = jobs.latestHandle(change);
@@ -100,7 +122,9 @@ export class Receipts {
     return jobs.checkPointOf(change, change.offset, { popTime, invisibleTimeMs, isLease: true });
   }
 
-  /** Notes that the message of an expired lease has never reached its handler, so that its retry counts no attempt. */
+  /**
+   * Notes that a lease expired before its message reached a handler. That delivery will then not count as an attempt.
+   */
   reportUnseen(change: Change): void {
     const { jobs, late } = this.#deps;
     late.report({ ...change, handle: jobs.latestHandle(change) }, change.offset, 'unseen');

@@ -54,13 +54,13 @@ export class AckBatches {
     this.#answers = answers;
   }
 
-  /** Returns the newest entry if the request acknowledges the same check point and the entry has room for it. */
+  /** Returns the newest batch if the request acknowledges the same check point and the batch has room for it. */
   match(header: HeaderView): AckBatch | undefined {
     const last = this.#batches.at(-1);
     return last !== undefined && last.offsets.length < MAX_OFFSETS && isOfSamePop(header, last) ? last : undefined;
   }
 
-  /** Creates the entry for a request that was checked. */
+  /** Starts a new batch for an acknowledgement that has passed the checks. */
   begin({ group, topic, queueId }: Omit<AckedPop, 'handleStart'>, handle: ReceiptHandle, extraInfo: string): AckBatch {
     const { store } = this.#context;
     const batch = this.#free.pop() ?? new AckBatch();
@@ -75,7 +75,7 @@ export class AckBatches {
     return batch;
   }
 
-  /** Adds a request, which is answered at the end of the turn or later. */
+  /** Adds an acknowledgement to a batch. Its request is answered at the end of the event-loop turn, or later. */
   add(batch: AckBatch, request: Request, offset: number): void {
     batch.offsets.push(offset);
     if (request.oneway) return;
@@ -84,7 +84,7 @@ export class AckBatches {
     batch.opaques.push(request.opaque);
   }
 
-  /** Stores all entries. Their responses are sent together with the others of the turn. */
+  /** Stores all batches. Their responses are sent together with the other responses of this event-loop turn. */
   end(): void {
     if (this.#batches.length === 0) return;
     const all = this.#batches;

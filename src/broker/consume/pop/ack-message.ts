@@ -36,7 +36,10 @@ export class AckMessageProcessor {
   readonly #context: Context;
   readonly #answers: TurnAnswers;
   readonly #turn: AckBatches;
-  /** The ordered pop that was last acknowledged in this turn. Its other handles need not be parsed. */
+  /**
+   * The ordered pop that was last acknowledged in this event-loop turn. Further acknowledgements of the same pop reuse
+   * it, instead of parsing their handles.
+   */
   #ordered: (AckedPop & Receipt) | undefined = undefined;
 
   constructor(context: Context) {
@@ -55,8 +58,8 @@ export class AckMessageProcessor {
   }
 
   /**
-   * Is called at the end of each event-loop turn. It stores that turn's acknowledgements, and lets their answers wait
-   * for the log.
+   * Called at the end of each event-loop turn. It stores that turn's acknowledgements, and lets their answers wait for
+   * the log.
    */
   endTurn(): void {
     this.#ordered = undefined;
@@ -138,7 +141,10 @@ export class AckMessageProcessor {
     }
   }
 
-  /** Acknowledges ordered messages, at once or when no pop is reading their queue. Returns why one is invalid. */
+  /**
+   * Acknowledges ordered messages, either immediately or once no pop is reading their queue. If an acknowledgement is
+   * invalid, returns the reason.
+   */
   #settle(receipt: Receipt, offsets: readonly number[]): Fault | Promise<Fault> {
     const { pending } = this.#context.pop;
     if (pending.receipts.isReady(receipt)) return pending.receipts.acknowledge(receipt, offsets);
@@ -180,7 +186,7 @@ export class AckMessageProcessor {
         if (fault !== undefined) unsettled.push(fault);
       } else if (pop.isReviveQueue(ack.reviveQueueId)) {
         const fault = pop.pending.receipts.acknowledge(receipt, found.offsets, true);
-        // The acknowledgements that were already stored stay valid.
+        // The request fails here, but its earlier acknowledgements are already stored and stay valid.
         if (fault !== undefined) {
           refuse(ackCode(pop.revive.result.status), `an acknowledgement cannot be stored: ${fault}`);
         }

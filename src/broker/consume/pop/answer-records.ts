@@ -1,4 +1,4 @@
-// Changes the records that a visit has copied into the answer of a pop. The log is not changed.
+// Modifies the records that have been copied from the log into the answer of a pop. The log itself is not changed.
 
 import { viewOf } from '../../../common/index.ts';
 import {
@@ -33,7 +33,10 @@ export function raiseAttempts(bytes: Buffer, at: number, size: number, by: numbe
   if (read(bytes, at, size)) viewOf(bytes).setInt32(record.storeHostEnd, record.reconsumeTimes + by);
 }
 
-/** Replaces the batches among the records that were copied behind the answer by their wanted members. */
+/**
+ * Splits the batch records that were just copied to the end of the answer's buffer into single messages, and keeps only
+ * the wanted messages.
+ */
 export function splitCopied(pop: Pop, result: GetResult, wanted: Wanted): void {
   const records = splitBatches(result, pop.body, pop.bodyBytes, wanted);
   if (records === undefined) return;
@@ -41,7 +44,10 @@ export function splitCopied(pop: Pop, result: GetResult, wanted: Wanted): void {
   pop.body.set(records, at);
 }
 
-/** Makes the records that were copied behind the answer part of it. `messages` has their last errors. */
+/**
+ * Adds the records that were just copied to the end of the answer's buffer to the answer. If the matching entry of
+ * `messages` has a last error, that error is added to the record's properties.
+ */
 export function appendRecords(pop: Pop, result: GetResult, messages: readonly OpenMessage[] | undefined): void {
   if (!messages?.some(({ lastError }) => lastError !== undefined)) {
     pop.bodyBytes += result.totalBytes;
@@ -68,7 +74,10 @@ function withLastError(bytes: Buffer, error: string): Buffer {
   return changed;
 }
 
-/** Gives the records of a retry topic, from the byte `start` of the answer on, the topic that the client asked for. */
+/**
+ * Rewrites the retries in the answer, from the byte `start` on, so that they name the topic that the client asked for
+ * instead of the retry topic.
+ */
 export function recodeRetries(deps: VisitDependencies, pop: Pop, start: number, topic: string, offset: number): void {
   const { brokerName, popResponseReturnActualRetryTopic } = deps.context.config;
   if (popResponseReturnActualRetryTopic) return;

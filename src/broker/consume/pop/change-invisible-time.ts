@@ -41,7 +41,10 @@ const LEASE_LOST: ExtFields = { ...NO_FIELDS, gantryLeaseLost: true };
 
 const notStored = (reason: string): string => `the check point cannot be stored: ${reason}`;
 
-/** With `isLease`, the consumer wants to know if it still has the message (leases.ts). */
+/**
+ * A requested change, and the user who asks for it. If `isLease` is set, the answer must say whether the consumer has
+ * lost its lease (leases.ts).
+ */
 interface AskedChange extends Change {
   readonly caller: Caller | undefined;
 }
@@ -63,7 +66,7 @@ export class ChangeInvisibleTimeProcessor {
     registry.register(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, (request) => this.#handle(request));
   }
 
-  /** Is called at the end of each turn of the server. */
+  /** Called at the end of each event-loop turn, to release the answers that were collected in it. */
   endTurn(): void {
     this.#answers.endTurn();
   }
@@ -141,8 +144,9 @@ export class ChangeInvisibleTimeProcessor {
   }
 
   /**
-   * Handles a pop whose offset a deletion or a loss may have freed for the records from `reusedFrom` on. If one of those
-   * was stored after the pop, it is not the popped message, and a check point would deliver it once more.
+   * Applies a change only if its offset still refers to the popped message. After a data loss or the deletion of the
+   * topic, the records from the physical offset `reusedFrom` on may reuse old queue offsets. If such a record was
+   * stored after the pop, it is a different message, and a new check point would deliver it an extra time.
    * message-reviver.ts has the same rule for deletions.
    */
   async #changeIfSameMessage(responder: Responder, change: AskedChange, reusedFrom: number): Promise<void> {
@@ -156,7 +160,10 @@ export class ChangeInvisibleTimeProcessor {
     else await this.#changeLater(responder, change);
   }
 
-  /** In the grace period, an overdue lease holds unless the former master has already made its retry. */
+  /**
+   * Changes a lease, or tells the consumer that the lease is lost. An expired lease is still valid during the grace
+   * period of a new master, unless the former master has already stored a retry of the message.
+   */
   async #changeLease(responder: Responder, change: AskedChange): Promise<void> {
     const { pop, revive } = this.#context;
     const overdue = pop.pending.receipts.overdueLease(change);
@@ -206,7 +213,9 @@ export class ChangeInvisibleTimeProcessor {
     return changed instanceof Promise ? changed : this.#settled(change, changed);
   }
 
-  /** A message that is given back unseen does not count against a quota. */
+  /**
+   * Refunds the quota for a message that the consumer has given back without processing it. Returns `changed` as it is.
+   */
   #settled({ caller, group, reason, topic }: AskedChange, changed: Changed | string): Changed | string {
     if (typeof changed !== 'string' && changed.outcome === 'changed' && reason.kind === 'unseen') {
       this.#context.quotas.deliveries.refund({ caller, group }, normalTopicOf(topic, group));
@@ -215,15 +224,17 @@ export class ChangeInvisibleTimeProcessor {
   }
 
   /**
-   * The same request reports a failure and asks for more time. Gantry's proxy says which it is. Among other clients,
-   * push consumers use it only for failures.
+   * Works out why a consumer changes an invisible time. The same request serves both to report a failure and to ask for
+   * more time. Gantry's proxy states the reason in `gantryFailed`. Without that field, the request counts as a failure
+   * if it comes from a push consumer, because push consumers send it for no other reason.
    */
   #reasonOf({ header }: Request, group: string): ChangeReason {
     if (header.bool('suspend', false)) return { kind: 'unseen' };
     const isPush = this.#context.consumers.find(group)?.behaviour.consumeType === 'CONSUME_PASSIVELY';
     if (!header.bool('gantryFailed', isPush)) return { kind: 'renewal' };
     const error = header.get('gantryLastError');
-    // The copy lets go of a long text, which a slice would keep in memory.
+    // The detour through a Buffer creates an independent string. A slice would keep the whole original error text in
+    // memory.
     return { kind: 'failure', lastError: error ? Buffer.from(lastErrorText(error)).toString() : undefined };
   }
 

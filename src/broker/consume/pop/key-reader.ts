@@ -1,11 +1,11 @@
-// Reads the keys of a table's queues for a pop. It makes three kinds of reads:
+// Reads messages to learn their keys, on behalf of a pop that is ordered by key. There are three kinds of reads:
 //
 //   verify   once after a start or a failover: does the saved state describe this queue?
 //   search   for the next message of a key whose later offsets are not cached
 //   scan     new messages
 //
-// Its generators yield each call of a cursor. The records are copied behind the end of the pop's answer, where the
-// next read overwrites them.
+// The methods are generators that yield the result of each call to the store, so that the caller waits only if the disk
+// is needed. The unused end of the pop's answer buffer serves as scratch space for the records.
 
 import { viewOf } from '../../../common/index.ts';
 import {
@@ -31,10 +31,13 @@ export type KeySteps<T = void> = Generator<Promise<void> | undefined, T>;
 
 export const SCAN_MESSAGES = 32;
 const SCAN_BYTES = 256 * 1024;
-/** After this many reads or bytes, or `MAX_SCAN_MS`, other work gets a turn. A waiting pop then goes on by itself. */
+/**
+ * A pop stops reading keys after this many reads or bytes, or after `MAX_SCAN_MS`, so that other work can run. A
+ * long-polling pop is then resumed automatically.
+ */
 const MAX_READS = 1024;
 const MAX_BYTES = 2 * 1024 * 1024;
-/** A read whose filter rejects everything may have looked at thousands of messages. */
+/** A read that finds nothing counts as this many reads, because its filter may have rejected thousands of messages. */
 const EMPTY_READ_WEIGHT = 10;
 const NAMES = new Map(
   [PropertyName.SHARDING_KEY, GO_KEY_PROPERTY, HELD_QUEUE_PROPERTY].map((name) => [name, nameBytes(name)]),
@@ -45,7 +48,7 @@ const byName = { get: (name: string) => properties.get(NAMES.get(name)!) };
 const message = { name: '', queueOffset: 0, physicalOffset: 0, storeTimestamp: 0 };
 
 export class KeyReader {
-  /** A read has made no progress, and repeating it now would not help. */
+  /** True after a read has made no progress, so that repeating it now would not help. */
   isStalled = false;
   readonly #context: VisitContext;
   readonly #pop: Pop;
@@ -53,7 +56,7 @@ export class KeyReader {
   readonly #endsAtMs: number;
   #reads = 0;
   #bytes = 0;
-  /** The memory that the pop has taken for these reads. */
+  /** The bytes of the memory budget that the pop has reserved for these reads. */
   #room = 0;
   #view: DataView | undefined = undefined;
 
@@ -71,7 +74,8 @@ export class KeyReader {
   *verify(queue: KeyQueue): KeySteps {
     const { logger, pop, store } = this.#context;
     const { markOffset, queueId, topic } = queue;
-    // A new master may have the message, and not have confirmed it yet.
+    // A new master may have the marked message in its log, but can't read it until it is confirmed. The verification is
+    // then left to a later pop.
     if (
       markOffset >= store.maxOffsetInQueue(topic, queueId) &&
       markOffset < store.maxOffsetInQueue(topic, queueId, false)
@@ -114,7 +118,10 @@ export class KeyReader {
     this.#context.pop.keys.commit(queue);
   }
 
-  /** Returns whether the last read has covered offsets from `from` on. Otherwise it fits the state to the queue. */
+  /**
+   * Returns whether the last read, which began at the offset `from`, has made progress. If that offset turned out to
+   * lie outside the queue, the key state is corrected and the result is false.
+   */
   hasAdvanced(queue: KeyQueue, from: number): boolean {
     const { keys, order, queues } = this.#context.pop;
     const { nextBeginOffset, status } = this.#result;
@@ -122,7 +129,7 @@ export class KeyReader {
     if (nextBeginOffset <= from) {
       this.isStalled = true;
       if (nextBeginOffset === from) return false;
-      // The queue is shorter than the state says.
+      // The queue ends before the offset that the key state has reached, so that state is discarded.
       order.byKey.remove(queue);
       queues.of(queue.topic, queue.group, queue.queueId).commit(Math.min(queue.lowest, nextBeginOffset));
       return false;
@@ -156,7 +163,7 @@ export class KeyReader {
     return true;
   }
 
-  /** The result is valid until the next call. */
+  /** Returns the key and the position of a record of the last read. The returned object is reused by the next call. */
   #messageAt(queue: KeyQueue, index: number, at: number): typeof message {
     const { body } = this.#pop;
     const { positions, queueOffsets, sizes } = this.#result;

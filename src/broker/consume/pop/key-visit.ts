@@ -2,8 +2,9 @@
 //
 //   lock ─► read keys until enough are ready ─► choose ─► read their messages, in runs of consecutive offsets ─► unlock
 //
-// Keys are read only when too few are ready, so that few are open. A key may have messages in several queues. The
-// horizon is the position up to which all queues have been scanned: below it, a key has no unknown earlier message.
+// The queues are scanned further only when too few keys are ready, which keeps the number of tracked keys small. A key
+// may have messages in several queues. The horizon is the position up to which all queues have been scanned: below it,
+// a key has no unknown earlier message.
 
 import { type GantryError, guarded, innerList, sumBy } from '../../../common/index.ts';
 import {
@@ -30,9 +31,15 @@ import type { Pop } from './pop.ts';
 import type { VisitContext, VisitDependencies } from './visit-dependencies.ts';
 import { reportVisitFailure } from './visit-dependencies.ts';
 
-/** A batch of acknowledgements has a bit for each offset, so those of one queue in an answer are less than this apart. */
+/**
+ * The offsets that one answer takes from one queue are less than this far apart, because a batch acknowledgement needs
+ * a bit for every offset in between.
+ */
 const MAX_SPAN = 2048;
-/** A visit passes over at most this many keys that it must leave to others. */
+/**
+ * A visit gives up after it has chosen this many keys that it could not deliver, such as keys that only another
+ * consumer's filter accepts.
+ */
 const MAX_LEFT = 1024;
 
 export class KeyVisit {
@@ -41,13 +48,16 @@ export class KeyVisit {
   readonly #table: TopicKeys;
   readonly #generation: number;
   readonly #topicsVersion: number;
-  /** All queues that decide the order, and those from which the pop may take. */
+  /**
+   * `#queues` are all queues across which keys are ordered. `#served` are the queues from which this pop may take
+   * messages.
+   */
   readonly #queues: readonly KeyQueue[];
   readonly #served: readonly KeyQueue[];
   readonly #result: GetResult;
   readonly #reader: KeyReader;
   readonly #steps: KeySteps;
-  /** The keys that this pop has chosen are offered to no other until it ends. */
+  /** The keys that this pop has reserved. No other pop can choose them until this visit ends. */
   readonly #chosen: QueueKey[] = [];
   readonly #taken = new Map<KeyQueue, number[]>();
 
@@ -73,7 +83,7 @@ export class KeyVisit {
   private constructor(deps: VisitDependencies, pop: Pop, queues: readonly KeyQueue[]) {
     const { clock, pop: pops, topics } = deps.context;
     const { table } = queues[0]!;
-    // A queue that can no longer be read must hold back no key.
+    // Queues that are no longer readable are removed from the table, so that their messages block no key.
     if (pop.isByKey && table.queues.size > queues.length) {
       for (const queue of table.queues) if (!queues.includes(queue)) pops.order.byKey.remove(queue);
     }
@@ -108,7 +118,8 @@ export class KeyVisit {
 
   readonly #ready = (error?: GantryError): void => {
     const pop = this.#pop;
-    // Retention has just deleted the messages, so the next visit skips them.
+    // REMOVED is not reported as a failure. It means that retention has just deleted the messages, and the next visit
+    // will skip them.
     if (error !== undefined && error.code !== 'REMOVED') reportVisitFailure(this.#deps, pop, pop.topic, error);
     const canContinue = error === undefined && pop.isWanted && !this.#isOutdated();
     if (canContinue) {
@@ -164,7 +175,10 @@ export class KeyVisit {
     }
   }
 
-  /** Reads in rounds, so that neither the searches nor one queue hold up the rest. Returns the horizon. */
+  /**
+   * Reads until enough keys are ready, or no more can be read. Each round makes at most one search and one scan in each
+   * queue, so that no queue starves the others. Returns the position in the log up to which all queues are scanned.
+   */
   *#readKeys(): KeySteps<number> {
     const { store } = this.#deps.context;
     const reader = this.#reader;
@@ -185,7 +199,11 @@ export class KeyVisit {
     }
   }
 
-  /** A queue that the pop does not take from is scanned only as far as the ready keys of the others need. */
+  /**
+   * Returns the queues that need further scanning, beginning with the queue that is furthest behind. A queue from which
+   * this pop takes nothing is scanned only far enough to show that it has no earlier message for the ready keys of the
+   * other queues.
+   */
   #queuesToScan(): KeyQueue[] {
     let needed = Number.NEGATIVE_INFINITY;
     for (const { clearTo, due, fresh } of this.#served) {
@@ -198,7 +216,10 @@ export class KeyVisit {
       .sort((a, b) => a.clearTo - b.clearTo);
   }
 
-  /** While the members differ in their filters, each message is judged only when it is taken. */
+  /**
+   * Returns the filter for scanning a queue. While the group's consumers have different filters, the scan accepts every
+   * message, and a pop applies its own filter only when it takes a message.
+   */
   #scanFilter({ group, topic }: KeyQueue): TagFilter {
     const { context } = this.#deps;
     return context.consumers.differences.of(group, this.#pop.topic)
@@ -206,7 +227,10 @@ export class KeyVisit {
       : ownRetries(context, topic, group, this.#pop.filter);
   }
 
-  /** Returns the keys to take, by queue and with ascending offsets, as clients expect them. */
+  /**
+   * Returns the keys whose messages the pop will take. They are grouped by queue and sorted by offset, as clients
+   * expect.
+   */
   #choose(horizon: number): QueueKey[] {
     const { leases } = this.#deps.context.pop;
     const pop = this.#pop;
@@ -228,7 +252,10 @@ export class KeyVisit {
     return [...byQueue.values()].flatMap((own) => own.sort((a, b) => a.offset - b.offset));
   }
 
-  /** Takes the run of consecutive offsets that begins at `chosen[from]`. Returns how many keys it has dealt with. */
+  /**
+   * Reads and delivers the messages with consecutive offsets that begin at `chosen[from]`. Returns how many of the
+   * chosen keys it has handled.
+   */
   *#take(chosen: readonly QueueKey[], from: number): KeySteps<number> {
     const { context } = this.#deps;
     const { consumers, store } = context;
@@ -264,18 +291,23 @@ export class KeyVisit {
     dropFrom(result, offset + length);
     if (!this.#reader.hasAdvanced(queue, offset)) return 1;
     if (queue.isRetry && result.count > 0 && this.#hideUntilDue(chosen[from]!)) return 1;
-    // The limit of bytes may have ended the read before the end of the run.
+    // The read may have reached its byte limit before it had all `length` messages.
     const covered = Math.min(length, result.nextBeginOffset - offset);
     this.#deliver(queue, chosen.slice(from, from + covered));
     return covered;
   }
 
-  /** The copy of a waiting message goes on waiting (retries/kept-jobs.ts). Returns false if it is due. */
+  /**
+   * When retention moves a waiting ordered message to the retry topic, the retry carries its due time
+   * (retries/kept-jobs.ts). This keeps such a retry invisible until then. Returns false if the retry should be
+   * delivered now.
+   */
   #hideUntilDue(key: QueueKey): boolean {
     const { body, bodyBytes, popTime } = this.#pop;
     const [retry] = decodeMessages(body.subarray(bodyBytes, bodyBytes + this.#result.totalBytes));
     const dueMs = Number(retry?.properties.get(DUE_PROPERTY));
-    // It is hidden only once, since an operator may have hastened it.
+    // The stored due time is applied only when the retry is first read (`key.popTime` is 0), because an operator may
+    // later ask to retry it now.
     if (!(dueMs > popTime) || key.popTime > 0) return false;
     key.queue.deliver(key, { popTime, invisibleTimeMs: 0, isLease: false });
     key.queue.change(key, { kind: 'failure', lastError: retry!.properties.get(PropertyName.LAST_ERROR) }, dueMs);
@@ -284,7 +316,10 @@ export class KeyVisit {
     return true;
   }
 
-  /** Wakes the other members for a message that only they want, once, as `QueueVisit` does. */
+  /**
+   * Wakes the consumers with other filters for a message that this pop's filter rejects. This happens once for each
+   * delivery, so that consumers don't wake each other endlessly.
+   */
   #leaveToOthers(key: QueueKey): void {
     const { filter, group, topic } = this.#pop;
     if (key.offeredAt !== key.popTime) this.#deps.context.pop.waiting.notifyEachFilter(topic, group, filter);
@@ -322,7 +357,10 @@ export class KeyVisit {
     delivery.count(offsets.of(group, topic), result);
   }
 
-  /** Tells the client of earlier deliveries. The record of a retry has a count of its own, which is raised in place. */
+  /**
+   * Tells the client how often a message was delivered before. For a message from a retry topic, the count in its
+   * record is raised in the answer. For other messages, the count goes into the answer's header.
+   */
   #reportAttempts({ attempts, offset, queue: { queueId, topic } }: QueueKey, at: number, size: number): void {
     const pop = this.#pop;
     if (topic !== pop.topic) raiseAttempts(pop.body, at, size, attempts);
@@ -342,15 +380,17 @@ export class KeyVisit {
   #putBackUntaken(): void {
     const untaken = this.#chosen.filter(({ isChosen, isOpen }) => isChosen && isOpen);
     const hasReachedLimit = this.#chosen.length >= MAX_LEFT;
-    // Keys that the filter has rejected don't wait for another member, so more may lie behind them.
+    // If some chosen keys were dealt with, for example because the filter rejected their messages, another visit would
+    // get further than this visit did.
     const hasMadeProgress = untaken.length < this.#chosen.length;
     this.#pop.hasMore ||= hasReachedLimit && hasMadeProgress;
     for (const key of untaken) this.#table.putBack(key);
   }
 
   /**
-   * Adds the messages that are still available to `pop.rest`, by which the pop wakes the next waiting one. So the table
-   * need not wake pops for these queues. For keys that this pop can't take, that would repeat without end.
+   * Adds the number of messages that are still available to `pop.rest`. A pop with a positive `rest` wakes the next
+   * waiting pop itself, so these queues are removed from `queuesToWake`. Otherwise keys that this pop can't take would
+   * wake it again and again.
    */
   #countRest(): void {
     const { queuesToWake } = this.#table;
@@ -373,7 +413,10 @@ export class KeyVisit {
   }
 }
 
-/** Counts the keys from `chosen[from]` on whose offsets are consecutive. A retry may not be due, and is read alone. */
+/**
+ * Counts the keys from `chosen[from]` on whose offsets are consecutive, so that one read can fetch them. A retry is
+ * always read alone, because it may turn out not to be due.
+ */
 function runLength(chosen: readonly QueueKey[], from: number): number {
   const { offset, queue } = chosen[from]!;
   if (queue.isRetry) return 1;
@@ -382,7 +425,10 @@ function runLength(chosen: readonly QueueKey[], from: number): number {
   return length;
 }
 
-/** Drops the messages from the queue offset `end` on. A read gets that far if its filter has rejected some. */
+/**
+ * Removes the messages from the queue offset `end` on from a result. A read goes beyond `end` if its filter has
+ * rejected earlier messages.
+ */
 function dropFrom(result: GetResult, end: number): void {
   while (result.count > 0 && result.queueOffsets[result.count - 1]! >= end) keepFirst(result, result.count - 1);
 }
@@ -392,7 +438,10 @@ function isNear({ offset }: QueueKey, others: readonly QueueKey[]): boolean {
   return true;
 }
 
-/** Returns the state of every queue that a pop reads by key, or undefined if one is missing. */
+/**
+ * Returns the key state of every queue that a pop reads in key order, or undefined if any of these queues has no state
+ * yet.
+ */
 function queuesOf({ config, pop: pops, topics }: VisitContext, pop: Pop): KeyQueue[] | undefined {
   const queues: KeyQueue[] = [];
   const retries = retryTopicsToRead(config, pop.topic, pop.group);
@@ -407,7 +456,10 @@ function queuesOf({ config, pop: pops, topics }: VisitContext, pop: Pop): KeyQue
   return queues;
 }
 
-/** For order by queue: whether a retry topic has, or may have, the copy of an unfinished message of this queue. */
+/**
+ * For a group that is ordered by queue: returns whether this queue must wait, because one of its unfinished messages
+ * has been moved to a retry topic. While the retry topics are not fully scanned, that is assumed.
+ */
 export function isHeldByRetry(context: VisitContext, pop: Pop, queueId: number): boolean {
   if (pop.stages.length === 1 && !pop.hasWaited) return false;
   const holds = (retries: KeyQueue): boolean =>

@@ -107,7 +107,10 @@ export class NotificationProcessor {
     this.#context.pop.notifications.notify(topic, group, queueId);
   }
 
-  /** Unlike in RocketMQ, the next member is told too if this one does not pop, as when its call has ended meanwhile. */
+  /**
+   * Wakes the next waiting notification after a short pause, in case the consumer that was just notified does not pop,
+   * for example because its call has ended meanwhile. RocketMQ does not do this.
+   */
   #passOnLater(notification: Notification): void {
     const { peerClock, pop } = this.#context;
     const { group, queueId, topic } = notification;
@@ -116,7 +119,7 @@ export class NotificationProcessor {
     }
   }
 
-  /** Looks at the queues; answers, or holds the notification. */
+  /** Checks the queues for messages, and then either answers the notification or lets it wait. */
   check(notification: Notification): void {
     if (!this.#context.delivery.admits(notification)) return;
     notification.places = this.#places(notification);
@@ -209,12 +212,13 @@ export class NotificationProcessor {
     if (rest <= 0) return false;
     const matchesAll = filter.all && filter.record === undefined;
     if (matchesAll || rest >= config.maxMessageFilterNumForNotification) return true;
-    // A pop may have passed the selected messages during the wait.
+    // If a pop has moved the group's offset during the disk read, the result of that read is outdated.
     if (place.selectedFrom !== offset) place.selected = undefined;
     place.selectedFrom = offset;
-    // One selection looks at a limited number of units.
+    // One selection examines only a limited number of queue entries, so several may be needed.
     for (let from = Math.max(offset, place.scannedTo ?? 0); from < place.seenEnd; from = place.scannedTo) {
-      // As with too many messages, the filter is left to the pop, which keeps its progress.
+      // When the time for filtering is used up, the client is told that there are messages. Its pop then applies the
+      // filter and, unlike a notification, moves the offset past the rejected messages.
       if (place.selected === undefined && clock.monotonic() >= notification.scanEndsAtMs) return true;
       const result = place.selected ?? new GetResult(1);
       const wants = { topic, queueId, offset: from, maxMessages: 1, maxBytes: 1, filter };
@@ -242,18 +246,21 @@ interface Place {
   readonly filter: TagFilter;
   /** Where the queue ended when it was looked at. */
   seenEnd: number;
-  /** No message before this offset matches. */
+  /** No message before this offset matches the filter. */
   scannedTo?: number;
-  /** The result of a selection that had to wait for the disk, and the group's offset at its beginning. */
+  /**
+   * The result of a selection that had to wait for the disk, and the group's offset at the time when that selection
+   * began.
+   */
   selected?: GetResult | undefined;
   selectedFrom?: number;
 }
 
 type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode' | 'isLease' | 'order'>;
 
-/** A notification under way. */
+/** One NOTIFICATION request, from its arrival to its answer. */
 class Notification extends ReadRequest implements WaitingPop {
-  /** It reads no messages, so it needs no turn at a quota, and no memory. */
+  /** A notification returns no messages, so it uses neither a quota nor the memory budget. */
   readonly maxMessages = 0;
   readonly topic: string;
   readonly group: string;

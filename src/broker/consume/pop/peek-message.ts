@@ -20,7 +20,7 @@ type Context = Pick<
   'config' | 'delivery' | 'failStop' | 'findings' | 'groups' | 'logger' | 'random' | 'store' | 'topics'
 >;
 
-/** This limit holds for all queues together. The last message may exceed it. */
+/** The size limit of a peek's answer, for all queues together. The last message may exceed the limit. */
 const MAX_BYTES = 4 * 1024 * 1024;
 /** As in RocketMQ, one in this many peeks reads the retry topic first. */
 const RETRY_FIRST = 5;
@@ -77,7 +77,7 @@ class Peek extends ReadRequest {
     });
   }
 
-  /** `restNum` shows that the queues are not empty. */
+  /** Answers without messages. The field `restNum` still tells the client how many messages the queues have. */
   putOff(): void {
     const fields = { ...fieldsOf(this.#context, this, queuesOf(this.#context, this)), ...this.roomFields };
     this.answer(ResponseCode.PULL_NOT_FOUND, 'NO_MESSAGE_IN_QUEUE', fields);

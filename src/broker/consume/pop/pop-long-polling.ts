@@ -1,12 +1,13 @@
-// Holds pops and notifications that found no message, in a line for each topic, group and queue. They run again when a
-// message arrives in the topic or in a retry topic of the group, when `notify` is called, or when their time is up.
+// Holds pops and notifications that found no message, in a waiting list (a `Line`) for each topic, group and queue.
+// They run again when a message arrives in the topic or in a retry topic of the group, when `notify` is called, or when
+// their time is up.
 //
 //   a message arrives ─► it wakes one pop whose filter matches ─► the pop runs at the end of the turn
 //                                                                 └─ if it leaves messages, it wakes the next one
 //
 // So at most one pop of a line is woken in each turn. Notifications are different: they take no messages and wake the
-// next one only after a pause, so each message wakes one of them. RocketMQ's PopLongPollingService wakes a pop for every
-// message, although most of those pops find nothing. It also checks the filter of only one waiting pop.
+// next notification only after a pause, so each message wakes one notification. RocketMQ's PopLongPollingService wakes
+// a pop for every message, although most of those pops find nothing. It also checks the filter of only one waiting pop.
 
 import { type Clock, getOrCreate } from '../../../common/index.ts';
 import { popRetryTopics } from '../../../message/index.ts';
@@ -69,7 +70,7 @@ interface RetryTopic {
   watched: number;
 }
 
-/** Who waits for messages of a topic: groups that pop it, and groups whose retry topic it is. */
+/** The groups that wait for messages of a topic: those that pop the topic, and those for which it is a retry topic. */
 interface WaitingTopic {
   readonly groups: Map<string, WaitingGroup>;
   readonly retriesOf: Set<WaitingGroup>;
@@ -116,7 +117,7 @@ export class PopLongPolling implements ArrivalWaiter {
     }
   }
 
-  /** Wakes one pop of every line. */
+  /** Wakes one waiting pop for every combination of topic, group and queue. */
   notifyAll(): void {
     for (const { groups } of this.#topics.values()) {
       for (const { queues } of groups.values()) for (const line of queues.values()) this.#wakeNext(line);
@@ -137,8 +138,8 @@ export class PopLongPolling implements ArrivalWaiter {
   }
 
   /**
-   * Wakes one pop that waits for this queue (-1: for any queue), regardless of its filter. Returns true if there was
-   * one, or if one was already woken this turn.
+   * Wakes one pop that waits for this queue (-1: for any queue), regardless of its filter. Returns true if a pop was
+   * woken, either now or earlier in this event-loop turn.
    */
   notify(topic: string, group: string, queueId: number): boolean {
     return this.#wakeNext(this.#topics.get(topic)?.groups.get(group)?.queues.get(queueId));
@@ -149,7 +150,7 @@ export class PopLongPolling implements ArrivalWaiter {
     return this.notify(topic, group, ANY_QUEUE) || this.notify(topic, group, queueId);
   }
 
-  /** In each line of a group, wakes one pop for each filter other than `except`. */
+  /** In each waiting list of a group and topic, wakes one pop for each distinct filter other than `except`. */
   notifyEachFilter(topic: string, group: string, except?: TagFilter): void {
     for (const line of this.#topics.get(topic)?.groups.get(group)?.queues.values() ?? []) {
       this.#room.wakeIf(line, hasNewFilter, new Set([except]));
@@ -197,7 +198,10 @@ export class PopLongPolling implements ArrivalWaiter {
     for (const line of group.queues.values()) if (this.#wakeNext(line)) return;
   }
 
-  /** Wakes the next pop of a line. Returns true if there was one, or if one was already woken this turn. */
+  /**
+   * Wakes the next pop of a waiting list. Returns true if a pop was woken, either now or earlier in this event-loop
+   * turn.
+   */
   #wakeNext(line: PopLine | undefined): boolean {
     if (line === undefined) return false;
     if (line.isWoken && !this.#notifications) return true;
@@ -249,7 +253,7 @@ export class PopLongPolling implements ArrivalWaiter {
     this.#watchRetries(group);
   }
 
-  /** Returns true if a retry topic has new queues. */
+  /** Starts to watch the queues of a group's retry topics that are not watched yet. Returns true if there were any. */
   #watchRetries({ retryTopics }: WaitingGroup): boolean {
     let isMore = false;
     for (const topic of retryTopics) {
@@ -285,7 +289,10 @@ export class PopLongPolling implements ArrivalWaiter {
   }
 }
 
-/** Pops with the same expression share one filter object (KeptFilters). */
+/**
+ * Returns true for the first pop with each filter. Comparing the objects is enough, because pops with the same
+ * expression share one filter object (KeptFilters).
+ */
 function hasNewFilter({ filter }: WaitingPop, seen: Set<TagFilter | undefined>): boolean {
   if (seen.has(filter)) return false;
   seen.add(filter);

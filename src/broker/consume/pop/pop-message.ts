@@ -55,7 +55,7 @@ const MAX_LEAD_BYTES = 64 * 1024 * 1024;
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
 /** A pop that waited for the disk and found nothing runs up to this many times before it waits for a message. */
 const MAX_EMPTY_RUNS = 3;
-/** Enough for a response header, not counting its strings. */
+/** The bytes reserved for a response header, not counting its variable strings. */
 const HEADER_ROOM = 1024;
 
 export class PopMessageProcessor implements PopRunner, VisitDependencies {
@@ -64,10 +64,13 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   readonly #filters: PopFilters;
   readonly #results: GetResult[] = [];
   readonly #bodies: Buffer[] = [];
-  /** Counts the pops. RocketMQ calls this ckMessageNumber. */
+  /** Counts the pops, to spread their check points over the revive queues. RocketMQ calls this ckMessageNumber. */
   #pops = 0;
   #arrivals = 0;
-  /** For each connection and group, the pops up to this serial number are to be answered empty. */
+  /**
+   * For each connection and group, the pops up to this serial number have been dismissed, and must not wait for
+   * messages.
+   */
   readonly #dismissed = new WeakMap<Channel, Map<string, number>>();
 
   constructor(context: Context) {
@@ -80,7 +83,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     registry.register(RequestCode.POP_MESSAGE, (request) => this.#handle(request));
   }
 
-  /** Answers the waiting pops of a consumer that leaves its group. Those that are under way will not wait. */
+  /**
+   * Answers the waiting pops of a consumer that leaves its group. Its pops that are currently reading will not start to
+   * wait either.
+   */
   dismiss(channel: Channel, group: string): void {
     const { groups, pop, quotas } = this.context;
     if (!groups.has(group)) return;
@@ -137,7 +143,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     this.#begin(pop);
   }
 
-  /** A busy or paused consumer ends its long polls, which would take what an idle member could start. */
+  /**
+   * Handles a pop with which a consumer only reports that it is busy or paused. The consumer's waiting pops are
+   * answered empty, because they would take messages that an idle consumer could process right away.
+   */
   #hasNoRoom(request: Request, { channel, group, topic }: Pop, isBusy: boolean): void {
     const { clock, pop } = this.context;
     this.dismiss(channel, group);
@@ -145,7 +154,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     request.respond(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', POP.noFields);
   }
 
-  /** A consumer may give an order to a group that has none. Only an administrator may weaken one. */
+  /**
+   * Switches an unordered group to order by key, at a consumer's request. A group that is already ordered stays as it
+   * is, because only an administrator may weaken its order.
+   */
   #orderByKey(group: SubscriptionGroupConfig): void {
     const { groups, store } = this.context;
     if (group.consumeMessageOrderly || group.attributes.has('lite.bind.topic')) return;
@@ -165,7 +177,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     } else if (this.context.delivery.readmits(pop)) this.#begin(pop);
   }
 
-  /** Begins a run of a pop whose permissions have just been checked. */
+  /** Begins a pass over the queues, for a pop whose permissions have just been checked. */
   #begin(pop: Pop): void {
     const { clock, config, delivery, offsets, random, unordered } = this.context;
     const { group, topic } = delivery.permissions;
@@ -188,7 +200,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     this.goOn(pop);
   }
 
-  /** Answers a pop that lacks its turn, or room at its proxy. A message may have woken it, so another pop takes its place. */
+  /**
+   * Answers a pop without messages, because its quota is used up or its proxy has no room. If the pop had waited, a new
+   * message may have woken it, so another pop is woken for that message.
+   */
   putOff(pop: Pop, hasWaited: boolean): void {
     const { roomFields } = pop;
     pop.answer(
@@ -257,7 +272,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
         return;
       }
     }
-    // After a broken invariant, in this pop or elsewhere, the broker hands out nothing and lets no pop wait.
+    // Once an assertion has failed anywhere in the broker, pops are refused: they neither get messages nor wait.
     if (failStop.failure === undefined) this.#end(pop);
     else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, failStop.failure.message);
   }
@@ -285,7 +300,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const queue = pops.queues.of(topic, pop.group, queueId);
     const at = Math.max(queue.latest, queue.committed);
     if (at >= 0 && !pop.wants.isOrder && !queue.hasReset && pops.pending.handouts.dueAgain(queue) === undefined) {
-      // In the common case, the queue has no new messages, or the pop has enough.
+      // Fast path: the queue need not be locked if it has no new messages, or if the pop already has enough.
       const left = store.maxOffsetInQueue(topic, queueId) - at;
       if (left === 0 || (left > 0 && pop.isFull)) {
         pop.rest += left;
@@ -317,8 +332,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   }
 
   /**
-   * Is called when a queue that a pop has skipped is unlocked. If the pop is still running, it will look again before
-   * it waits. Otherwise one of the group's waiting pops is woken to read the queue.
+   * Called when a queue that a pop has skipped is unlocked. If the pop is still running, it will look again before it
+   * waits. Otherwise one of the group's waiting pops is woken to read the queue.
    */
   #isFree(pop: Pop): void {
     pop.hasWaited = true;
@@ -439,7 +454,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   }
 }
 
-/** Takes a long body from a pop, so that a socket can send it from where it lies. */
+/**
+ * Detaches a large body from its pop, so that the socket can send the buffer without copying it. Returns undefined if
+ * the body is small or the connection can't do that.
+ */
 function takeLongBody(pop: Pop): AnswerBody | undefined {
   const { local, memory } = pop.channel;
   if (pop.body.length <= MAX_OWN_BODY_BYTES || memory === undefined || local !== undefined) return undefined;
@@ -449,7 +467,10 @@ function takeLongBody(pop: Pop): AnswerBody | undefined {
   return body;
 }
 
-/** Makes the response of a pop, with `long` or with a copy of its messages. Returns the function that sends it. */
+/**
+ * Builds the response of a pop, and returns the function that sends it. The body is `long` if that is given, and
+ * otherwise a copy of the pop's buffer.
+ */
 function preparedAnswer(pop: Pop, long: AnswerBody | undefined): () => void {
   if (long !== undefined) {
     const head = new FrameWriter();
@@ -487,7 +508,9 @@ function fieldsOf(pop: Pop): ExtFields {
   };
 }
 
-/** Returns the order in force, for a client that has asked for one. */
+/**
+ * Returns whether the pop was ordered by key or by queue. Only a client that has asked for a particular order is told.
+ */
 function orderOf({ isByKey, wants }: Pop): string | undefined {
   return wants.order && (isByKey ? 'key' : 'queue');
 }

@@ -1,6 +1,7 @@
-// Decides in which order a pop visits a topic and the group's retry topics. The next job is chosen by its priority, and
-// then by the time at which it became ready, which is its place in the log. While retries and new messages both wait,
-// each get a share of the pops. An explicit setting has the meaning that it has in RocketMQ.
+// Decides in which order a pop visits a topic and the group's retry topics. Messages are chosen by priority first, and
+// then by the time at which they became available, which is their position in the log. While both retries and new
+// messages are waiting, each kind gets a share of the pops. If the operator has set the probability of reading retries
+// first, that setting applies as in RocketMQ instead.
 
 import type { BrokerContext } from '../../broker-context.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
@@ -9,12 +10,16 @@ import type { Pop, PopStage } from './pop.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'delivery' | 'pop' | 'isGiven' | 'store' | 'topics'>;
 
-/** In this percentage of pops, the kind that has waited less goes first. It is the default of popFromRetryProbability. */
+/**
+ * Normally a pop begins with the retries or with the new messages, whichever have waited longer. In this percentage of
+ * pops it begins with the other kind, so that neither starves. The value is the default of popFromRetryProbability.
+ */
 const SHARE = 20;
 
 /**
- * A group can have two retry topics, with a V1 and a V2 name. As in RocketMQ, a pop reads one of them beside the topic.
- * Unlike in RocketMQ, it also reads the other one if it finds nothing else.
+ * Returns the topics that a pop visits, in order. A group can have two retry topics, with a V1 and a V2 name. As in
+ * RocketMQ, a pop reads one of them beside the topic. Unlike in RocketMQ, it also reads the other retry topic if it
+ * finds nothing else.
  * @param chance a random number from 0 to 99
  * @param firstQueue the queue of the topic that the pop visits first, or undefined if it follows the priorities
  */
@@ -60,7 +65,10 @@ export function stagesOf(
   return [...(config.priorityOrderAsc ? levels.reverse() : levels).flat(), ...last];
 }
 
-/** Retries are older than anything unfinished in the topic, and are read by key in both orders. */
+/**
+ * Returns the stages of an ordered pop. The retry topics come first, because retries are older than any unfinished
+ * message in the topic itself. They are always read through the key table, even if the group is ordered by queue.
+ */
 function inOrder({ isByKey }: Pop, own: PopStage, retries: readonly PopStage[]): PopStage[] {
   const stages = (isByKey ? [...retries, own] : retries).map(
     (stage): PopStage => ({ ...stage, only: -1, keys: 'prepare' }),
@@ -69,13 +77,19 @@ function inOrder({ isByKey }: Pop, own: PopStage, retries: readonly PopStage[]):
   return isByKey ? stages : [...stages, own];
 }
 
-/** Whether the next retry is known to have become ready before the next message of a queue. */
+/**
+ * Returns whether the group's next retry was stored before its next message in a queue of the topic. Returns false if
+ * either is missing.
+ */
 function isOlder(context: Context, group: string, retries: PopStage, topic: string, queueId: number): boolean {
   const position = nextPosition(context, group, retries.topic, queueId < retries.queues ? queueId : 0);
   return position !== undefined && position < (nextPosition(context, group, topic, queueId) ?? 0);
 }
 
-/** Returns undefined if the queue has no next message. If its unit needs a wait, the last popped message stands for it. */
+/**
+ * Returns the log position of the group's next message in a queue, or undefined if there is no such message. If the
+ * lookup would have to wait for the disk, the position of the last popped message is used as an estimate.
+ */
 function nextPosition(
   { delivery, pop, store }: Context,
   group: string,

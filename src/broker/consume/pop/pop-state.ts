@@ -1,11 +1,10 @@
 // Everything that the broker knows about pops, in one object for all services and request processors.
 //
 // A pop delivers messages and hides them from the rest of the group for an "invisible time". The group's offset moves
-// past them immediately, so that other members can pop the next ones. The offset alone therefore can't bring back a
+// past them immediately, so that other members can pop the next messages. The offset alone therefore can't bring back a
 // message that is never acknowledged. A check point does that: it is a record that says which messages were delivered,
-// to which group, and until when. Acknowledgements are records too. When the time is up, the revive service
-// matches the two. It copies every message without an acknowledgement to the group's retry topic, which pops read as
-// well.
+// to which group, and until when. Acknowledgements are records too. When the time is up, the revive service matches the
+// two. It copies every message without an acknowledgement to the group's retry topic, which pops read as well.
 //
 // One rule holds all of this together: the saved offset of a group passes a message only if that message is
 // acknowledged or a durable check point covers it. So a crash can deliver a message twice, but can't lose one.
@@ -14,7 +13,7 @@
 // are three trackers, each with its folder: unordered/, by-queue/ and by-key/. Requests and tools reach them through
 // `pending`.
 //
-// This is an example without order. A group pops offsets 10 to 12 with an invisible time of 30 s:
+// This is an example of an unordered pop. A group pops offsets 10 to 12 with an invisible time of 30 s:
 //
 //    0 s   The check point {10, 11, 12} is stored, and the group's offset becomes 13. Then the client gets its answer.
 //          consumerOffset.json may say 13 only once the check point is synced. A power failure before that leaves 10 in
@@ -27,7 +26,8 @@
 //
 // A pop that finds nothing is held in `waiting`. A new message wakes it through `Arrivals`. But messages can also
 // become available without any arrival, so the constructor connects three more events to `waiting`: the block of an
-// ordered queue ends, a queue no longer has too many unacknowledged messages, or the time of a job without a record is up.
+// ordered queue ends, a queue no longer has too many unacknowledged messages, or the invisible time of a job without a
+// check point is up.
 
 import type { Clock, FailStop, Findings, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
@@ -55,7 +55,7 @@ import { PopLongPolling } from './pop-long-polling.ts';
 
 export interface PopStateDependencies extends RevivePutDependencies, ConsumptionTables {
   readonly fs: FileSystem;
-  /** Measures how long clients wait. */
+  /** The clock that measures how long clients wait. */
   readonly peerClock: Clock;
   readonly logger: Logger;
   readonly failStop: FailStop;
@@ -68,13 +68,16 @@ export interface PopStateDependencies extends RevivePutDependencies, Consumption
 }
 
 export class PopState {
-  /** Settles receipts, and says what is unfinished. Its trackers are `jobs`, `keys` and `order.byQueue`. */
+  /**
+   * The interface through which requests and tools reach the three trackers of unfinished messages: `jobs`, `keys` and
+   * `order.byQueue`.
+   */
   readonly pending: PendingMessages;
   readonly jobs: JobTracker;
   readonly keys: KeyTracker;
   readonly rebuild: JobRebuild;
   readonly inherited: InheritedKeys;
-  /** How far each group has popped each queue, and how much of that may be saved. */
+  /** How far each group has popped each queue, and up to which offset that progress may be saved. */
   readonly queues: PopQueues;
   /** Stores check points and acknowledgements. The service that reads them again is `BrokerContext.revive`. */
   readonly revive: RevivePut;
@@ -169,7 +172,10 @@ export class PopState {
     this.notifications.notifyGroups(normalTopicOf(topic, group), queueId);
   }
 
-  /** A retry, or a pop under the group's former order, may have held back any queue of its topic. */
+  /**
+   * Wakes waiting pops after an ordered queue or key has become free. A retry, or a pop from before the group switched
+   * to order by key, may have blocked any queue of the topic. In those cases the pops of all queues are woken.
+   */
   #freed(queue: GroupQueue): void {
     if (this.waiting.size + this.notifications.size === 0) return;
     const { groups, topics } = this.#deps;
@@ -180,7 +186,7 @@ export class PopState {
     for (let id = 0; id < (topics.select(asked)?.readQueueNums ?? 0); id++) this.waiting.notifyAnyOr(asked, group, id);
   }
 
-  /** The pops in the merge buffer, and those that wait for their check points. */
+  /** The number of pops in the merge buffer, and the number of pops that wait for their check points to be stored. */
   get sizes(): { buffered: number; uncommitted: number } {
     return { buffered: this.buffer.size, uncommitted: this.queues.uncommitted };
   }
@@ -205,7 +211,10 @@ export class PopState {
     this.rebuild.start();
   }
 
-  /** Ends that work. The pops in `buffer` are stored. Those that can't be are forgotten, and will be popped again. */
+  /**
+   * Stops the work that only a master does. The pops in `buffer` are stored. A pop that can't be stored is forgotten,
+   * so its messages will be popped again.
+   */
   stop(): void {
     this.rebuild.stop();
     this.inherited.forget();

@@ -24,9 +24,12 @@ export interface PopWants {
   readonly bornTime: number;
   readonly initMode: number;
   readonly isOrder: boolean;
-  /** The order that the client asks for. With one, it gets at most one message of each key or queue. */
+  /**
+   * The kind of order that the client asks for. If this is set, the answer has at most one message of each key or
+   * queue.
+   */
   readonly order: GroupOrderKind | undefined;
-  /** Whether the client renews the messages while it handles them (leases.ts). */
+  /** Whether the client keeps extending the invisible time of the messages while it handles them (leases.ts). */
   readonly isLease: boolean;
   readonly attemptId: string | undefined;
   readonly filter: TagFilter;
@@ -42,7 +45,10 @@ export interface PopStage {
   readonly only: number;
   /** If this is true, the stage is visited only if the earlier stages have found no message. */
   readonly isLast?: boolean;
-  /** `prepare` only finds the offsets of the queues. A later stage with `take` takes from all of them, by key. */
+  /**
+   * Set for the stages that use the key table. A `prepare` stage only determines the group's offset in each queue. The
+   * `take` stage that follows takes messages from all those queues, in key order.
+   */
   readonly keys?: 'prepare' | 'take';
 }
 
@@ -59,7 +65,9 @@ export interface PopRunner {
  */
 export const INIT_MIN = 0;
 
-/** A longer body is in a buffer of the server's memory budget. */
+/**
+ * A body above this size uses a pooled buffer from the server's memory budget, instead of a buffer of the pop's own.
+ */
 export const MAX_OWN_BODY_BYTES: number = 1024 * 1024;
 
 export const POP: ReadWay = {
@@ -80,9 +88,12 @@ export class Pop extends ReadRequest implements WaitingPop {
   readonly #runner: PopRunner;
   /** Pops are numbered in the order of their arrival. */
   serial = 0;
-  /** These two come from the group's settings. */
+  /** Whether the pop is ordered by key. Like `maxRetries`, this comes from the group's settings. */
   isByKey = false;
-  /** The answer to a lease tells the group's order and its policy of retries. */
+  /**
+   * The group's settings, if the pop is a lease. The answer then tells the client whether the group is ordered, and its
+   * retry policy.
+   */
   leasingGroup: SubscriptionGroupConfig | undefined = undefined;
   maxRetries = 0;
 
@@ -101,13 +112,19 @@ export class Pop extends ReadRequest implements WaitingPop {
   hasMore = false;
   /** The run had to wait for something, so it may have missed messages that arrived meanwhile. */
   hasWaited = false;
-  /** The answer has a message's last attempt, and so takes no other message. */
+  /** Whether the answer contains a message on its last attempt. Such a message is delivered alone. */
   hasLastAttempt = false;
-  /** A queue that decides the order of keys is blocked, so the run takes no message by key. */
+  /**
+   * Whether one of the queues is blocked. Keys are ordered across all queues, so this run can then take no message in
+   * key order.
+   */
   areKeysBlocked = false;
-  /** Consecutive runs that waited and found nothing. */
+  /** The number of consecutive passes over the queues that had to wait and then found no message. */
   emptyRuns = 0;
-  /** The time for which those runs and this one have waited for the disk. */
+  /**
+   * How long the pop has waited for the disk, in the current pass over the queues and in the passes that `emptyRuns`
+   * counts.
+   */
   diskWaitMs = 0;
   /** These three become the answer's fields startOffsetInfo, msgOffsetInfo and orderCountInfo. */
   starts = '';
@@ -151,14 +168,17 @@ export class Pop extends ReadRequest implements WaitingPop {
   get deadline(): number {
     return this.wants.bornTime + this.wants.pollTimeMs;
   }
-  /** The number of messages that this run may still take. */
+  /** The number of messages that the answer may still take. */
   get room(): number {
     return this.allowedMessages - this.count;
   }
   get isFull(): boolean {
     return this.room <= 0 || this.lackedBytes > 0 || this.hasLastAttempt || this.isOutOfTime;
   }
-  /** A pop reads many queues one after the other, so the limit of one scan also holds for their sum. */
+  /**
+   * Whether the pop has waited too long for the disk. A pop reads many queues in sequence, so the time limit for
+   * scanning one queue is also applied to the total.
+   */
   get isOutOfTime(): boolean {
     return this.diskWaitMs >= MAX_SCAN_MS;
   }
@@ -168,7 +188,7 @@ export class Pop extends ReadRequest implements WaitingPop {
     return { popTime: this.popTime, invisibleTimeMs, isLease, holder: this.consumer, attemptId };
   }
 
-  /** Starts a run. */
+  /** Resets the progress and the results for a new pass over the queues. */
   begin(popTime: number, reviveQueueId: number, turn: number, stages: PopStage[]): void {
     this.popTime = popTime;
     this.reviveQueueId = reviveQueueId;

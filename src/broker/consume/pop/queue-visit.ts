@@ -38,7 +38,10 @@ export class QueueVisit implements PoppedMessages {
   readonly #queue: PopQueue;
   readonly #request: GetRequest;
   #cursor: Cursor | undefined;
-  /** It is set while the members of the group differ in their filters. */
+  /**
+   * Stops the read before a message that only other consumers of the group want. It is set only while their filters
+   * differ.
+   */
   #guard: GuardedRead | undefined = undefined;
   #step: () => boolean;
   #hasMoved = false;
@@ -79,7 +82,8 @@ export class QueueVisit implements PoppedMessages {
 
   readonly #ready = (error?: GantryError): void => {
     if (error !== undefined) {
-      // Retention has just deleted these messages: skip them.
+      // REMOVED is not reported as a failure. It means that retention has just deleted these messages, so they are
+      // skipped.
       if (error.code !== 'REMOVED') this.#failed(error);
       this.#end();
     } else if (!this.run()) return;
@@ -153,8 +157,8 @@ export class QueueVisit implements PoppedMessages {
   }
 
   /**
-   * Returns whether the visit goes on to read the queue. After a change of the group's order, the messages that are out
-   * under the former one block the queue too.
+   * Prepares the queue for an ordered pop, and returns whether this visit should read it. After a group has switched
+   * between order by queue and order by key, messages that consumers received before the switch still block the queue.
    */
   #beginInOrder(offset: number): boolean {
     const handouts = this.#handouts;
@@ -177,7 +181,10 @@ export class QueueVisit implements PoppedMessages {
 
   // --- Read
 
-  /** Takes the next step when a call of the cursor has finished. Returns as `run` does. */
+  /**
+   * Runs `step` when a call to the store has finished. Returns true if the visit is finished, and false if it has to
+   * wait and continues later.
+   */
   #continueAfter(call: Promise<void> | undefined, step: () => boolean): boolean {
     this.#step = step;
     if (call === undefined) return this.#step();
@@ -236,7 +243,7 @@ export class QueueVisit implements PoppedMessages {
 
   /**
    * Wakes the other members' pops for a message that this pop doesn't want. That is done once for each message.
-   * Otherwise two members would wake each other without end for a message that only a third one wants.
+   * Otherwise two members would wake each other without end for a message that only a third member wants.
    */
   #leaveToOthers(): boolean {
     const queue = this.#queue;
@@ -250,7 +257,7 @@ export class QueueVisit implements PoppedMessages {
     const pop = this.#pop;
     const { result } = this.#cursor!;
     splitCopied(pop, result, this.#request);
-    // All records were damaged, or have no message from the wanted offset on.
+    // Nothing is left if all records were corrupt, or were batches without a message at or after the wanted offset.
     if (result.count === 0) return this.#nothing(result);
     // The client is gone; the messages would be hidden although nobody receives them.
     if (!pop.isWanted) return true;
@@ -261,7 +268,11 @@ export class QueueVisit implements PoppedMessages {
     return true;
   }
 
-  /** Returns false if the read begins with copies that are done. The group moves past them, and the pop looks again. */
+  /**
+   * Applies the results that consumers have reported after their leases expired to the retries that were just read. If
+   * the first retries belong to messages that have succeeded after all, the group's offset skips them, the result is
+   * false, and the pop reads again.
+   */
   #applyLateResults(result: GetResult): boolean {
     const { queues } = this.#deps.context.pop;
     const pop = this.#pop;
@@ -293,7 +304,10 @@ export class QueueVisit implements PoppedMessages {
     keepFirst(result, countToTake(pop, result.count, attemptsOf));
   }
 
-  /** Moves past messages that don't match or no longer exist. RocketMQ calls this addCkMock. */
+  /**
+   * Handles a read that has found nothing. The group's offset moves past messages that don't match the filter or no
+   * longer exist. RocketMQ calls this addCkMock.
+   */
   #nothing(result: GetResult): boolean {
     if (this.#isAgain) {
       this.#handouts.giveUp(this.#queue, this.#request.offset);
@@ -354,11 +368,15 @@ export class QueueVisit implements PoppedMessages {
     }
   }
 
-  /** The answer says how often each message was delivered before, and the lowest of these numbers. */
+  /**
+   * Records a pop that is ordered by queue. The answer tells the client how often each message was delivered before,
+   * and the lowest of these counts.
+   */
   #takeInOrder(result: GetResult): boolean {
     const pop = this.#pop;
     const { topic, queueId } = this.#queue;
-    // The handle of a lease stands for a single message (adoption.ts).
+    // Only a pop that is limited to one message for each queue is recorded as a lease, because adoption.ts relies on
+    // that limit.
     const isLease = pop.wants.isLease && pop.wants.order !== undefined;
     this.#handouts.takeByQueue(this.#queue, offsetsOf(result, 0), { ...pop.handout, isLease });
     let least = Number.MAX_SAFE_INTEGER;

@@ -30,13 +30,17 @@ export interface VisitDependencies {
   readonly retries: RetryRecords;
   takeResult(): GetResult;
   giveResult(result: GetResult): void;
-  /** Is called when a visit that had to wait is finished. */
+  /** Called when a visit that had to wait is finished. */
   goOn(pop: Pop): void;
 }
 
-/** The pop goes on with its other queues, unless the error is a broken invariant. */
+/**
+ * Reports an error that occurred while a pop read one queue. The pop continues with its other queues, unless the error
+ * is a failed assertion.
+ */
 export function reportVisitFailure({ context }: VisitDependencies, pop: Pop, place: string, error: unknown): void {
-  // A pop that finds nothing may run again immediately. This one would only hit the same error.
+  // A pop that finds nothing may normally run again immediately. That is prevented here, because it would only hit the
+  // same error.
   pop.emptyRuns = Number.POSITIVE_INFINITY;
   reportFailure(context.logger, context.failStop, `a pop of ${pop.group} from ${place}`, error);
 }

@@ -1,23 +1,30 @@
-// A lease is a pop whose consumer renews it for as long as its handler runs. No consumer can do that while there is no
-// master. So a broker that begins to lead grants a grace period, in which the leases of before don't expire.
+// A lease is a pop whose invisible time the consumer keeps renewing while its handler runs. No consumer can renew a
+// lease while there is no master. So a broker that becomes master grants a grace period, during which earlier leases
+// don't expire.
 
 import { type Clock, isSlaveRole, type Timer } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 
 const GRACE_MS = 5000;
-/** For this long, a new master adopts ordered pops that it has not heard of. */
+/**
+ * For this long after it has become master, a broker accepts the receipts of ordered pops that it has no record of
+ * (pending/adoption.ts).
+ */
 export const ADOPTION_MS = 60_000;
 
 export class Leases {
-  /** The end of the log when this broker began to lead. No former master has delivered a later record. */
+  /**
+   * The end of the log when this broker became master. A former master can have delivered only records before this
+   * offset.
+   */
   inheritedTo = 0;
   readonly #clock: Clock;
   readonly #store: MessageStore;
   readonly #onGraceEnd: () => void;
-  /** These two are wall-clock times. */
+  /** The wall-clock times at which this broker became master, and at which its grace period ended. */
   #leadMs = Number.NEGATIVE_INFINITY;
   #graceEndMs = 0;
-  /** It is set during the grace period. */
+  /** The timer that ends the grace period. It is undefined outside that period. */
   #timer: Timer | undefined;
   #knowsAllPops: boolean;
 
@@ -45,27 +52,33 @@ export class Leases {
     this.#knowsAllPops = false;
   }
 
-  /** Whether a crash or a failover may have left this broker with an old state of ordered pops. */
+  /** Whether this broker's record of ordered pops may be outdated, because of a crash or a failover. */
   get mayLackPops(): boolean {
     return !this.#knowsAllPops && this.inheritedTo > 0;
   }
 
-  /** Whether consumers may still report ordered pops that a crash or a failover has made this broker miss. */
+  /**
+   * Whether the grace period after a crash or a failover is running, in which consumers may still renew ordered pops
+   * that this broker has no record of.
+   */
   get awaitsUnknown(): boolean {
     return this.#timer !== undefined && !this.#knowsAllPops;
   }
 
-  /** Whether a pop is from before this broker began to lead. */
+  /** Returns whether a pop was made before this broker became master. */
   isInherited(popTime: number): boolean {
     return popTime <= this.#leadMs;
   }
 
-  /** Returns whether the lease of a pop holds now, even if it is overdue. */
+  /** Returns whether the grace period currently keeps the lease of a pop from expiring. */
   protects(popTime: number): boolean {
     return this.#timer !== undefined && popTime <= this.#leadMs;
   }
 
-  /** Works like `protects`, for a caller that has seen the renewals and acknowledgements up to `knownMs` only. */
+  /**
+   * Works like `protects`, for a caller that has read the renewals and acknowledgements only up to the time `knownMs`.
+   * For that caller, a lease stays protected until it has read past the end of the grace period.
+   */
   protectedAt(popTime: number, knownMs: number): boolean {
     return popTime <= this.#leadMs && (this.#timer !== undefined || knownMs < this.#graceEndMs);
   }

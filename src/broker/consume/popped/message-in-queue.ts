@@ -8,8 +8,8 @@ import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 type Queue = Omit<GroupQueue, 'group'>;
 
 /**
- * Returns the message at exactly this offset, which may be one member of a batch record. If that no longer exists, the
- * next one does not take its place.
+ * Returns the message at exactly this queue offset, which may be one message inside a batch record. If that message no
+ * longer exists, the result is undefined, and not the next message.
  */
 export async function messageInQueue(
   store: MessageStore,
@@ -19,7 +19,10 @@ export async function messageInQueue(
   return (await messagesInQueue(store, queue, offset, true))[0];
 }
 
-/** Returns the messages that an offset of a check point names. See `PopCheckPoint.namesMembers`. */
+/**
+ * Returns the messages to which one offset of a check point refers. That is a single message, except that without
+ * `namesMembers` the first offset of a batch record refers to the whole batch.
+ */
 export async function messagesInQueue(
   store: MessageStore,
   { queueId, topic }: Queue,
@@ -30,7 +33,8 @@ export async function messagesInQueue(
   if (result.status !== GetMessageStatus.FOUND) return [];
   const record = await recordsOf(store, result);
   if (!isLightQueue(topic)) return messagesInRecord(record, offset, namesMembers);
-  // The record of a message holds its offset in its own topic's queue, not its offset in a light queue (LMQ).
+  // A record holds the message's offset in its own topic, not its offset in a light queue (LMQ). So the offset is
+  // checked against the result of the read instead.
   return result.nextBeginOffset - 1 === offset ? decodeMessages(record) : [];
 }
 

@@ -1,54 +1,69 @@
-// A popped message that is not finished. The rules for its attempts and its deadline stand here, for every kind of pop.
+// A popped message that is not finished. This file has the rules for counting its attempts and setting its deadline,
+// for every kind of pop.
 
 import type { Holder } from '../../state/progress/queue-flow.ts';
 
-/** The numbers are saved. */
+/** These numbers are saved to disk, so they must not change. */
 export const MessageState = {
-  /** It has not been delivered, or was given back unseen. */
+  /** The message has not been delivered, or its consumer has given it back without processing it. */
   WAITING: 0,
-  /** Only in order by key: its offset is not known yet. It is at `offset` or later. */
+  /** Only for order by key: the key's next message has yet to be found. It lies at `offset` or later. */
   SEARCHING: 1,
   DELIVERED: 2,
-  /** It is delivered to a consumer that renews it for as long as its handler runs. */
+  /** The message is delivered to a consumer that renews its invisible time for as long as the handler runs. */
   LEASED: 3,
   FAILED: 4,
 } as const;
 export type MessageState = (typeof MessageState)[keyof typeof MessageState];
 
-/** Why a consumer changes a message's invisible time. Giving it back `unseen` undoes the attempt. */
+/**
+ * Why a consumer changes the invisible time of a message. `unseen` means that the consumer gives the message back
+ * without having processed it, so the delivery does not count as an attempt.
+ */
 export interface ChangeReason {
   readonly kind: 'renewal' | 'failure' | 'unseen';
   readonly lastError?: string | undefined;
 }
 
-/** `stale`: the message is no longer this consumer's. `repeated`: it had already failed or been given back. */
+/**
+ * The result of changing an invisible time. `stale` means that the consumer no longer holds the message. `repeated`
+ * means that the message had already failed or been given back.
+ */
 export type ChangeOutcome = 'changed' | 'repeated' | 'stale';
 
-/** On what terms a pop hands messages out. */
+/** Describes a delivery by a pop: its time, its invisible time and its consumer. */
 export interface Handout {
   readonly popTime: number;
   readonly invisibleTimeMs: number;
   readonly isLease: boolean;
   readonly holder?: Holder | undefined;
-  /** A client repeats this if the answer to its pop was lost. */
+  /** Identifies the client's request. A client sends the same id again if it did not receive the answer to its pop. */
   readonly attemptId?: string | undefined;
 }
 
 export abstract class UnfinishedMessage {
   abstract readonly offset: number;
-  /** The number of messages that this stands for: in order by key, those of its key in its queue. */
+  /**
+   * The number of messages that this object represents. It is 1, except for order by key, where it counts the key's
+   * unfinished messages in this queue.
+   */
   abstract readonly count: number;
   abstract readonly state: MessageState;
   abstract readonly attempts: number;
-  /** Identifies the last delivery. It is 0 before the first. */
+  /**
+   * The time of the message's last pop, which also identifies that delivery. It is 0 if the message has not been
+   * delivered.
+   */
   abstract readonly popTime: number;
   /** The message is hidden until this wall-clock time. */
   abstract readonly dueMs: number;
   abstract readonly lastError: string | undefined;
-  /** Who has last got it from this broker. */
+  /** The connection of the consumer that last received the message from this broker. */
   abstract readonly holder: Holder | undefined;
 
-  /** Whether a consumer has got it, and has not said how it ended. Its time may be over. */
+  /**
+   * Whether a consumer has received the message and has not reported a result. The invisible time may already be over.
+   */
   get isOut(): boolean {
     return this.state === MessageState.DELIVERED || this.state === MessageState.LEASED;
   }
@@ -57,7 +72,7 @@ export abstract class UnfinishedMessage {
     return this.state === MessageState.LEASED;
   }
 
-  /** When its consumer received it. */
+  /** When the consumer received the message. */
   get sinceMs(): number {
     return this.popTime;
   }
@@ -66,7 +81,7 @@ export abstract class UnfinishedMessage {
     return this.isOut && this.dueMs > nowMs;
   }
 
-  /** An attempt that is still running has not failed. */
+  /** Returns the number of failed attempts. An attempt that is still running is not counted. */
   failures(nowMs: number): number {
     return this.attempts - (this.isHeld(nowMs) ? 1 : 0);
   }
@@ -96,7 +111,7 @@ export class OpenMessage extends UnfinishedMessage {
   }
 
   change({ kind, lastError }: ChangeReason, dueMs: number): ChangeOutcome {
-    // A late renewal must not cut a back-off short.
+    // A renewal that arrives after the failure is ignored, because it would shorten the delay before the retry.
     if (!this.isOut && kind === 'renewal') return 'stale';
     this.dueMs = dueMs;
     if (!this.isOut) return 'repeated';
@@ -111,17 +126,18 @@ export class OpenMessage extends UnfinishedMessage {
   }
 }
 
-/** The answer of a pop, as far as it has come. */
+/** The state of a pop's answer while it is being built. */
 export interface Answer {
   readonly count: number;
   readonly maxRetries: number;
-  /** It is set when the answer has a message's last attempt, and so takes no other. */
+  /** Whether the answer contains a message on its last attempt. The answer then takes no other message. */
   hasLastAttempt: boolean;
 }
 
 /**
- * Returns how many of `count` further messages an answer may take. A last attempt comes alone, so that a consumer that
- * crashes at it makes no other message a dead letter. `attemptsOf` is called with ascending indexes.
+ * Returns how many of `count` further messages an answer may take. Consumers fetch several messages at once, and a
+ * crash fails them all. So a message on its last attempt is delivered alone: if it crashes the process, only that
+ * message becomes a dead letter. `attemptsOf` is called with ascending indexes.
  */
 export function countToTake(answer: Answer, count: number, attemptsOf: (index: number) => number): number {
   for (let index = 0; index < count; index++) {

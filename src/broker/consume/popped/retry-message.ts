@@ -25,7 +25,10 @@ export interface RetryDependencies extends RetryTopicDependencies {
   readonly storeHost: Uint8Array;
 }
 
-/** A retry that waits this long is always copied, and an ordered message is kept for this long after it is due. */
+/**
+ * A failed unordered job that must wait at least this long is stored as a delayed retry. Retention also keeps a waiting
+ * ordered message for this long beyond its due time.
+ */
 export const LONG_WAIT_MS = 3_600_000;
 
 export const FIRST_POP_TIME = '1ST_POP_TIME';
@@ -155,7 +158,10 @@ function expectQueue({ topics }: RetryDependencies, topic: string): void {
   if (!topics.select(topic)?.readQueueNums) throw new Error(`${topic} has no queue`);
 }
 
-/** Resolves to its queue offset. A copy that only lacks a replica's answer is in the log, and must not be made again. */
+/**
+ * Stores a retry, and resolves to its queue offset. A missing confirmation from a replica counts as success, because
+ * the retry is in the log, and storing it again would duplicate it.
+ */
 export function storeRetry({ store, storeHost }: RetryDependencies, retry: InternalMessage): Promise<number> {
   return new Promise((resolve, reject) => {
     putInternal(store, retry, storeHost, (status, { queueOffset }, reason) =>

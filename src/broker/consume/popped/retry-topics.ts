@@ -31,7 +31,10 @@ export function retryTopicsToRead(config: BrokerConfig, topic: string, group: st
   return config.retrieveMessageFromPopRetryTopicV1 ? [v2, v1] : [v2];
 }
 
-/** Unlike in RocketMQ, the retries of a priority topic keep their queue by default, because it is their priority. */
+/**
+ * Returns whether the retry topic has a separate queue for each queue of the topic. Unlike in RocketMQ, that is the
+ * default for a priority topic, where the queue of a message determines its priority.
+ */
 export function hasSeparateRetryQueues(
   { config, isGiven }: Pick<RetryTopicDependencies, 'config' | 'isGiven'>,
   topic: TopicConfig | undefined,
@@ -46,7 +49,10 @@ export function retryQueueOf(deps: RetryTopicDependencies, topic: string, group:
   return isSeparate && queueId < deps.topics.select(topic)!.writeQueueNums ? queueId : 0;
 }
 
-/** Returns the number of queues that a retry topic must get, or 0 if it is already right. It never loses a queue. */
+/**
+ * Returns the number of queues that a retry topic must be given, or 0 if it already has enough. The number of queues is
+ * never reduced.
+ */
 export function missingRetryQueues(deps: RetryTopicDependencies, topic: string, group: string): number {
   const normal = deps.topics.select(normalTopicOf(topic, group));
   const wanted = (hasSeparateRetryQueues(deps, normal) && normal?.writeQueueNums) || 1;

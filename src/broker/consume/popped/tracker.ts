@@ -1,15 +1,19 @@
-// A tracker remembers the unfinished messages of one kind of pop: without order, by queue or lite topic, or by key.
+// A tracker remembers the unfinished messages of one kind of pop: unordered, ordered by queue or lite topic, or ordered
+// by key.
 
 import type { ReceiptHandle } from '../../../message/index.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { ChangeOutcome, ChangeReason, Handout, UnfinishedMessage } from './open-message.ts';
 
-/** What a receipt handle says: from which queue a pop has delivered, and when. */
+/** A parsed receipt handle. It identifies a pop by its group, its queue and its time. */
 export interface Receipt extends GroupQueue {
   readonly handle: Pick<ReceiptHandle, 'invisibleTimeMs' | 'popTime' | 'reviveQueueId' | 'startOffset'>;
 }
 
-/** A consumer renews a message, fails it or gives it back. The invisible time counts from now. */
+/**
+ * A consumer's request to change the invisible time of a message, in order to renew it, report a failure or give the
+ * message back. The new invisible time counts from now.
+ */
 export interface Change extends Receipt, Omit<Handout, 'popTime'> {
   readonly offset: number;
   readonly reason: ChangeReason;
@@ -17,44 +21,56 @@ export interface Change extends Receipt, Omit<Handout, 'popTime'> {
 
 export interface Changed {
   readonly outcome: ChangeOutcome;
-  /** These two are those of the message's new handle. */
+  /** The pop time and the invisible time for the message's new receipt handle. */
   readonly popTime: number;
   readonly invisibleTimeMs: number;
-  /** The answer must wait for the log up to here, or for this promise. */
+  /** The client may be answered only once the log is durable up to `logEnd`, or once `synced` has resolved. */
   readonly logEnd?: number;
   readonly synced?: Promise<void>;
 }
 
-/** In order by key, it is the first message of a key in its queue, and has the optional fields. */
+/**
+ * An unfinished message, as a tracker lists it. The optional fields exist only for order by key, where the object
+ * describes the first unfinished message of a key in one queue.
+ */
 export interface Unfinished extends UnfinishedMessage {
   readonly name?: string;
-  /** The offset of the key's last message in this queue, and the number of its messages in all queues. */
+  /**
+   * `last` is the offset of the key's last scanned message in this queue. `total` is the number of the key's unfinished
+   * messages in all queues.
+   */
   readonly last?: number;
   readonly total?: number;
-  /** Whether another queue has an earlier message of the key. */
+  /** Whether this message is blocked by an earlier message with the same key in another queue. */
   readonly waitsForSibling?: boolean;
 }
 
-/** A method returns a text if it refuses. */
+/** The interface of the three trackers. If a method refuses an operation, it returns the reason as a string. */
 export interface Tracker<Taken> {
   take(taken: Taken, handout: Handout): string | undefined;
   acknowledge(receipt: Receipt, offsets: readonly number[]): string | undefined;
   change(change: Change): Changed | string;
-  /** The order of the list is arbitrary. */
+  /** Returns the unfinished messages of a queue, in no particular order. */
   list(queue: GroupQueue): readonly Unfinished[];
 }
 
-/** As in RocketMQ, the pop time of an ordered pop does not change, and the invisible time is counted from it. */
+/**
+ * Builds the result of a change to an ordered message. As in RocketMQ, the new handle keeps the original pop time, so
+ * its invisible time is counted from that time.
+ */
 export function changedInOrder({ handle: { popTime } }: Change, outcome: ChangeOutcome, dueMs: number): Changed {
   return { outcome, popTime, invisibleTimeMs: dueMs - popTime };
 }
 
-/** Names one delivery of a message. */
+/** Returns a string that identifies one delivery of a message. */
 export function deliveryKey({ group, queueId, topic }: GroupQueue, offset: number, popTime: number): string {
   return `${topic}@${group}@${queueId}@${offset}@${popTime}`;
 }
 
-/** No key has this name, because its first character separates properties. */
+/**
+ * Returns the placeholder key for a queue's messages that have no key. It can't collide with a real key, because its
+ * first character is the separator of message properties.
+ */
 export function keylessName(queue: number | string): string {
   return `\u0002${queue}`;
 }

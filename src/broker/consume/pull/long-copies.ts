@@ -1,5 +1,5 @@
-// Reads the messages of long answers. All pulls that want the same long message at the same time share one copy of it,
-// as the members of a broadcasting group do.
+// Holds the buffers of large answers. All pulls that want the same large message at the same time share one copy of its
+// bytes. That is common among the members of a broadcasting group.
 
 import { AnswerBody, type AnswerMemory } from '../../../remoting/index.ts';
 import type { GetResult, MessageStore } from '../../../store/index.ts';
@@ -14,11 +14,14 @@ export interface LongCopy {
 }
 
 export class LongCopies {
-  /** The key is the record's physical offset. A copy stays for as long as a connection sends it. */
+  /**
+   * The shared buffers, by the physical offset of their record. A buffer stays here for as long as any connection is
+   * sending it.
+   */
   readonly #copies = new Map<number, LongCopy>();
 
   constructor(store: Pick<MessageStore, 'watchLog'>) {
-    // After a truncation, another record may get the same place.
+    // After a truncation, another record may get the same physical offset, so the shared buffers are forgotten.
     store.watchLog({ cut: () => this.#copies.clear() });
   }
 
@@ -42,12 +45,15 @@ export class LongCopies {
     return copy;
   }
 
-  /** Keeps further pulls from finding a copy. */
+  /** Stops sharing a buffer, so that later pulls don't find it. */
   withdraw(copy: LongCopy): void {
     copy.body.onFree?.();
   }
 
-  /** Lets the pulls that waited for a copy run again. Unless it `isWhole`, they read for themselves. */
+  /**
+   * Resumes the pulls that waited for a shared buffer to be filled. If the read was incomplete (`isWhole` is false),
+   * each of them reads the message itself.
+   */
   end(copy: LongCopy, isWhole: boolean): void {
     const { body, waiting = [] } = copy;
     copy.waiting = undefined;

@@ -1,6 +1,7 @@
-// Before 5.2, Java's broadcasting push consumer forgets a move: it drops the queue, and takes it up again at the offset in
-// its file. So it is told to pull again at once from the new offset, which it does. Its file keeps the old offset until it
-// has passed that, and a restart before then would skip messages. A finding says so.
+// Works around Java's broadcasting push consumer before 5.2, which ignores the answer PULL_OFFSET_MOVED: it drops the
+// queue, and later resumes at the offset in its local file. So the broker instead tells such a client to pull again
+// immediately from the new offset, which it does. The client's file keeps the old offset until the client has consumed
+// past that offset, and a restart before then would skip messages. A finding warns about that.
 
 import { type Findings, innerMap, removeInner } from '../../../common/index.ts';
 import { type Channel, PeerVersion } from '../../../remoting/index.ts';
@@ -17,14 +18,20 @@ const FINDING = 'consumers-may-skip';
 
 export class OldBroadcasters {
   readonly #deps: Dependencies;
-  /** The offsets in each moved client's file, by the subject of its finding and the queue. */
+  /**
+   * The outdated offsets that each rewound client still has in its local file, by connection, subject of the finding,
+   * and queue id.
+   */
   readonly #stale = new WeakMap<Channel, Map<string, Map<number, number>>>();
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
   }
 
-  /** Is called for a pull that is moved to `target`. Returns whether its client would forget that. */
+  /**
+   * Called for a pull that is redirected to the offset `target`. Returns whether its client is an old Java broadcasting
+   * consumer, which would ignore the usual answer. If such a client is rewound, a finding is raised.
+   */
   forgetsMove(channel: Channel, wants: PullWants, target: number): boolean {
     const { group, offset, queueId, topic } = wants;
     const online = this.#deps.consumers.find(group);
@@ -49,7 +56,10 @@ export class OldBroadcasters {
     return true;
   }
 
-  /** Is called for every other pull. */
+  /**
+   * Called for every pull that is not redirected. Clears the finding once the client has passed all its outdated
+   * offsets.
+   */
   pulled(channel: Channel, wants: PullWants): void {
     const stale = this.#stale.get(channel);
     if (!stale?.size) return;

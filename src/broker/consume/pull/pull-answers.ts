@@ -23,11 +23,17 @@ export type AnswerContext = Pick<
 >;
 
 const SPARE_RESULTS = 64;
-/** Thousands of pulls can wait at once, so a result has room for more records only if its pull asks for them. */
+/**
+ * The default capacity of a result. It is small because thousands of pulls can wait at once. A larger result is
+ * allocated only for a pull that asks for more records.
+ */
 const USUAL_RECORDS = 32;
-/** Enough for a response header, plus the spare room that its writer reserves. */
+/** The bytes reserved for a response header, including the spare room that the frame writer needs. */
 const HEADER_ROOM = 1024;
-/** Longer answers get a buffer of their own: making room in the connection's output would copy what it holds. */
+/**
+ * An answer above this size gets a buffer of its own, because growing the connection's output buffer would copy
+ * everything that is already in it.
+ */
 const OUTPUT_BYTES = 64 * 1024;
 
 const GROUP_SYS_FLAG = Buffer.from('"groupSysFlag":"');
@@ -193,7 +199,10 @@ export class PullAnswers {
     pull.sendWithBody(writer.take().bytes, body);
   }
 
-  /** Leaves the result object to a pull that waits for the disk, so other pulls need another one. */
+  /**
+   * Lets a pull that waits for the disk keep the shared result object, and provides a different object for the
+   * following pulls.
+   */
   leaveResult(result: GetResult): void {
     if (this.result === result) this.result = this.#spareResults.pop() ?? new GetResult(USUAL_RECORDS);
   }
@@ -227,7 +236,8 @@ export class PullAnswers {
   }
 
   #suggestedBroker({ guard, wants }: Pull, result: GetResult): number {
-    // A slave may not know yet that the group's members differ, and would skip the messages of the others.
+    // While the group's consumers have different filters, they are sent to the master. A slave may not know those
+    // filters yet, and would skip messages that another consumer wants.
     if (!this.#context.config.slaveReadEnable || guard !== undefined) return MASTER_ID;
     if (result.suggestPullingFromSlave) return wants.slowBrokerId;
     return this.#context.role.hasMaster ? MASTER_ID : wants.brokerId;

@@ -105,7 +105,8 @@ export class PullFilters {
     const difference = consumers.differences.of(group, topic);
     if (difference?.hasSeveralFilters) {
       const own = info.subscriptionsOf(channel)?.get(topic);
-      // With another member's filter, the client would drop messages. Its next heartbeat brings its own.
+      // The pull is refused until a heartbeat has brought this client's own filter. If it were served with another
+      // member's filter, the client would drop messages.
       if (own === undefined || own.data.subVersion < subVersion) return NOT_LATEST;
       const { expressionType } = own.data;
       const filter = difference.filterOf(own.key);
@@ -120,13 +121,17 @@ export class PullFilters {
       : this.#refusalOfExpression(group, topic, subVersion, data.expressionType);
   }
 
-  /** Returns undefined unless the pull could pass over, or take away, a message that only other members want. */
+  /**
+   * Returns a guard that stops the pull before a message that only other members of the group want. Returns undefined
+   * if the members' subscriptions need no such protection.
+   */
   guardOf({ group, askedTopic: topic, filter }: PullWants, channel: Channel): GuardedRead | undefined {
     const { consumers } = this.#context;
     const differences = consumers.differences.ofGroup(group);
     if (differences === undefined) return undefined;
     if (topic !== retryTopic(group)) return differences.get(topic)?.guardOf(filter);
-    // All members read the retry topic without a filter, whatever they subscribe to.
+    // All members read the retry topic without a filter, whatever they subscribe to. So each retry is checked against
+    // the filters of its original topic.
     const own = consumers.find(group)?.subscriptionsOf(channel);
     if (own === undefined || ![...differences.values()].some(({ isProtecting }) => isProtecting)) return undefined;
     const split = splitRetries((retried) => {

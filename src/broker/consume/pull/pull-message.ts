@@ -92,7 +92,10 @@ export class PullMessageProcessor {
     else this.#pullStatic(request, way, detail);
   }
 
-  /** Pulls from a logic queue: from its part on this broker, or from another broker. */
+  /**
+   * Pulls from a logic queue of a static topic. The pull is served here if this broker has the wanted offset, and is
+   * otherwise forwarded to the broker that has it.
+   */
   #pullStatic(request: Request, way: ReadWay, detail: TopicQueueMappingDetail): void {
     const { header } = request;
     const logic = logicQueueOf(detail, header.int('queueId'));
@@ -117,8 +120,9 @@ export class PullMessageProcessor {
   }
 
   /**
-   * A pull that arrives late on a replaced connection has been repeated, and its offset would undo newer commits. If the
-   * newer connection is a second client with the same id, the first one's periodic commits still count.
+   * Returns whether the offset in a pull should be committed. It is not committed if the client has since reconnected,
+   * because a late pull on the old connection would overwrite newer commits. If the newer connection really belongs to
+   * a second client with the same id, the first client's periodic commits still apply.
    */
   #commits({ channel }: Request, group: string, sysFlag: number): boolean {
     return (sysFlag & COMMIT_OFFSET) !== 0 && this.#context.consumers.find(group)?.successorOf(channel) === undefined;
@@ -229,7 +233,7 @@ export class PullMessageProcessor {
   resume(pull: Pull): void {
     const { wants } = pull;
     if (wants.mapped !== undefined && this.#context.mappings.find(wants.askedTopic) !== wants.mapped.queue.detail) {
-      // The static topic was mapped anew during the wait, so the queue may have moved. The client asks again.
+      // The static topic was mapped again during the wait, so the queue may have moved. The client asks again.
       pull.answer(ResponseCode.PULL_RETRY_IMMEDIATELY, 'the topic is mapped again', wants.mapped.samePlace());
       return;
     }
@@ -300,8 +304,9 @@ export class PullMessageProcessor {
       return;
     }
     if (!delivery.hasRights(pull)) return;
-    // A reset is reported once, and the client of a pull that has waited may have given up the queue. Only the queue's
-    // owner pulls again. Unlike Gantry, RocketMQ reports the reset to the pull that has waited.
+    // A reset is reported only once, so it must reach the consumer that owns the queue. The client of a pull that has
+    // waited may have lost the queue in a rebalance. So that client is only told to pull again, which it does if it is
+    // still the owner. RocketMQ reports the reset to the pull that has waited.
     if (!mayHold && offsets.hasReset(wants.group, wants.askedTopic, wants.queueId)) {
       this.#moveTo(pull, result, wants.offset);
       return this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
@@ -326,7 +331,7 @@ export class PullMessageProcessor {
     if (delivery.hasQuotas && moved < 0 && !this.#isWithinQuota(pull)) return;
     if (moved >= 0) this.#moveTo(pull, result, moved);
     else if (this.#context.role.isSlave && mayLackMembers(this.#context, wants)) {
-      // The answer is the same as at the end of the queue.
+      // This slave can't safely apply the filter yet, so it answers as if the pull had reached the end of the queue.
       this.#moveTo(pull, result, wants.offset);
       result.status = GetMessageStatus.OFFSET_OVERFLOW_ONE;
     } else if (selected === undefined && this.#waitsToSelect(pull, cursor, mayHold)) return;
@@ -358,7 +363,10 @@ export class PullMessageProcessor {
     this.#answers.answerEmpty(pull, code, result);
   }
 
-  /** Selects the pull's records. If that has to wait, the pull is checked again afterwards, since much may change. */
+  /**
+   * Selects the records of a pull. Returns true if that has to wait for the disk. The pull then goes through its checks
+   * again, since rights and offsets may change during the wait.
+   */
   #waitsToSelect(pull: Pull, cursor: Cursor, mayHold: boolean): boolean {
     const { guard, wants } = pull;
     const selecting = guard === undefined ? cursor.select(wants) : guard.select(cursor, wants);
@@ -371,7 +379,10 @@ export class PullMessageProcessor {
     return true;
   }
 
-  /** Returns false if the pull waits for its turn. A pull at the end of its queue needs none. */
+  /**
+   * Returns false if a quota makes the pull wait. A pull at the end of its queue has nothing to read, so it bypasses
+   * the quota.
+   */
   #isWithinQuota(pull: Pull): boolean {
     const { wants } = pull;
     const { delivery, store } = this.#context;

@@ -49,11 +49,14 @@ interface PullRunner {
 export class Pull extends ReadRequest implements HeldPull, ColdPull {
   /** True if the pull was already delayed because its group read too much old data. */
   hasBeenCold = false;
-  /** True if the pull is moved back because its queue has lost its end. */
+  /** True if the pull is rewound because the newest messages of its queue were lost. */
   isAfterLoss = false;
-  /** Whether its queue's first message is recent, once that has been looked up. */
+  /** Whether the first message of the queue is recent. Undefined until that has been looked up. */
   youngQueue: boolean | undefined;
-  /** It is set while the members of the pull's group differ in their subscriptions. */
+  /**
+   * Stops the read before a message that only other members of the group want. It is set only while their subscriptions
+   * differ.
+   */
   guard: GuardedRead | undefined = undefined;
   readonly wants: PullWants;
   readonly #processor: PullRunner;
@@ -82,7 +85,10 @@ export class Pull extends ReadRequest implements HeldPull, ColdPull {
   get offset(): number {
     return this.wants.offset;
   }
-  /** A pull that stands before another member's message gains nothing from new ones, so they don't wake it. */
+  /**
+   * The filter that decides which new messages wake this pull. If the pull is blocked by a message that only another
+   * member wants, new messages can't help it, so none of them matches.
+   */
   get filter(): TagFilter {
     return this.guard?.isBlocked ? MATCH_NONE : this.wants.filter;
   }
@@ -102,7 +108,10 @@ export class Pull extends ReadRequest implements HeldPull, ColdPull {
     return this.deadline === 0 ? undefined : this.deadline - peerClock.monotonic();
   }
 
-  /** A pull need not hold its room, because the connection counts the answer from the moment that it is begun. */
+  /**
+   * Only checks that the memory is available. A pull need not reserve it, because the connection counts an answer
+   * against the budget as soon as writing begins.
+   */
   override takeMemory(bytes: number): boolean {
     return this.channel.memory?.hasRoom(bytes) ?? true;
   }

@@ -1,4 +1,4 @@
-// What a slave answers to a pull that finds no message, and which pulls it leaves to its master.
+// Decides how a slave answers a pull that finds no message, and which pulls the slave must leave to its master.
 
 import { ResponseCode } from '../../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
@@ -26,8 +26,9 @@ export function slaveCode(
 }
 
 /**
- * Returns whether a slave must not serve a pull, because the filter could skip what a member wants that has not sent it
- * a heartbeat yet. The master's table of differing subscriptions tells of such members.
+ * Returns whether a slave must not serve a filtered pull. Another member of the group may have a different filter, and
+ * may not have sent this slave a heartbeat yet. The pull could then skip messages which that member wants. The slave
+ * learns of such members from the master's table of differing subscriptions.
  */
 export function mayLackMembers(
   {
@@ -44,7 +45,8 @@ export function mayLackMembers(
   const { isOver, members, sinceMs } = savedClients.differences.entry(`${askedTopic}@${group}`) ?? {};
   if (!Array.isArray(members)) return state.lacksSnapshot && role.hasMaster;
   const known = consumers.differences.of(group, askedTopic)?.variants.size ?? 1;
-  // The master says when the grace period is over, because it notes in the group's history what may be skipped.
+  // While there is a master, only the master ends the grace period for differing filters, because it must record in the
+  // group's history which messages may be skipped.
   const mayBeOver = !role.hasMaster && peerClock.now() - Number(sinceMs) >= config.gantrySubscriptionGracePeriodMs;
   return members.length > known && isOver !== true && !mayBeOver;
 }

@@ -1,12 +1,12 @@
-// Keeps a popped message from expiring while it runs, or waits for its retry.
+// Keeps retention from deleting a popped message while it is being processed or waits for its retry.
 //
-//   it runs, or waits briefly        retention leaves its file alone
-//   it waits long, without order     at the failure, a copy goes through the timer to the retry topic
-//                                    (unordered/delayed-retry-put.ts)
-//   it waits in order                when its file is to go, a copy in the retry topic takes its place. That holds back
-//                                    its key or queue (by-key/key-table.ts)
+//   the message                    what protects it
+//   runs, or waits briefly         retention keeps its log file
+//   is unordered, and waits long   its failure stores a delayed retry in the timer (unordered/delayed-retry-put.ts)
+//   is ordered, and waits          when its log file expires, a retry in the retry topic replaces it, and goes on
+//                                  blocking its key or queue (by-key/key-table.ts)
 //
-// So no job holds the log for weeks.
+// So no job keeps old log files from being deleted for weeks.
 
 import { type BaseDependencies, errorText, RateLimitedWarning, sumBy } from '../../../common/index.ts';
 import { popQueueKey } from '../../../message/index.ts';
@@ -27,7 +27,7 @@ export class KeptJobs implements RetentionFloor {
   readonly name = 'popped messages that run or wait for a retry';
   readonly #deps: Dependencies;
   readonly #warnings: RateLimitedWarning;
-  /** The queues in which ordered messages are being replaced. */
+  /** The queues whose waiting ordered messages are currently being moved to the retry topic. */
   readonly #replacing = new Set<string>();
   #isMaster = false;
 
@@ -53,14 +53,20 @@ export class KeptJobs implements RetentionFloor {
     });
   }
 
-  /** The result is before `move.from` if this broker has hidden an unfinished message while it was a slave. */
+  /**
+   * Returns the first offset of a queue that retention must keep. The result can be lower than `move.from`, if this
+   * broker advanced the start of the queue past an unfinished message while it was a slave.
+   */
   firstNeeded(move: QueueMove): number {
     if (this.#isUnknown(move)) return Math.min(move.from, move.to);
     const kept = [...this.#orderedIn(move), ...this.#unorderedBefore(move)];
     return kept.reduce((first, { offset }) => Math.min(first, offset), move.to);
   }
 
-  /** Begins to replace the ordered messages that wait, so that a later look finds them gone. */
+  /**
+   * Starts to move the waiting ordered messages of an expiring range to the retry topic, so that a later run of
+   * retention can delete the range.
+   */
   moveOutOf({ moves }: Pick<Removal, 'moves'>): void {
     if (!this.#isMaster) return;
     for (const move of moves.filter((one) => !this.#isUnknown(one))) {
@@ -92,7 +98,7 @@ export class KeptJobs implements RetentionFloor {
     const { pending, clock } = this.#deps;
     const found = pending.queries.of(queue);
     if (found === undefined || found.order === 'none') return [];
-    // In order by queue, the others are successors of the first.
+    // In order by queue, only the first unfinished message is kept. The other messages merely wait behind it.
     const heads = found.order === 'queue' ? found.unfinished.slice(0, 1) : found.unfinished;
     return heads.filter(({ dueMs, offset }) => offset >= from && offset < to && dueMs + LONG_WAIT_MS > clock.now());
   }
@@ -110,8 +116,9 @@ export class KeptJobs implements RetentionFloor {
   }
 
   /**
-   * Where a copy could not keep its place, the message holds its file: the queues of a priority topic are not merged, and
-   * a renewed copy would come after the other copies of its key.
+   * Returns whether a waiting ordered message may be moved to the retry topic. It must stay, and keep its log file, if
+   * the move would break its order. That applies to keys in a priority topic, which are not ordered across queues. It
+   * also applies to a retry that is followed by other retries of its key, because its new record would come after them.
    */
   #mayReplace({ topic }: GroupQueue, waiting: Unfinished): boolean {
     const { clock, topics } = this.#deps;
@@ -120,7 +127,10 @@ export class KeptJobs implements RetentionFloor {
     return waiting.name === undefined || topics.select(topic)?.attributes.get('message.type') !== 'PRIORITY';
   }
 
-  /** A failure in between repeats the message. */
+  /**
+   * Stores a retry of a waiting ordered message, and then finishes the original. A crash between the two steps delivers
+   * the message twice.
+   */
   async #replace(queue: GroupQueue, waiting: Unfinished): Promise<void> {
     const { pending, store } = this.#deps;
     const { attempts, dueMs, lastError, name, offset, popTime } = waiting;
@@ -131,9 +141,10 @@ export class KeptJobs implements RetentionFloor {
     retry.properties.set(DUE_PROPERTY, String(dueMs));
     if (!name && !isRetryTopic(queue.topic)) retry.properties.set(HELD_QUEUE_PROPERTY, String(queue.queueId));
     await storeRetry(this.#deps, retry);
-    // What ends the original is saved outside the log, so the copy is synced first.
+    // The retry is synced first. The fact that the original is finished is saved outside the log, and could otherwise
+    // survive a crash that loses the retry.
     await store.flushLog();
-    // The successors may go on only when a pop can see the copy that holds them back.
+    // The original must keep blocking its key or queue until pops can see the retry, which blocks it from then on.
     await store.whenDispatched(store.watermarks.wrote);
     if (this.#isMaster) await pending.interventions.finish(queue, offset);
   }

@@ -1,11 +1,12 @@
-// Pulls and pops have different retry topics. When a group changes from one to the other, as with a move to a gRPC client,
-// its waiting retries fall due in a topic that nobody reads. A master copies them to the one that the group reads now.
-// In RocketMQ they stay until they expire.
+// Pulls and pops use different retry topics. When a group switches between pulling and popping, for example by moving
+// to a gRPC client, its waiting retries arrive in a topic that nobody reads. The master moves them to the retry topic
+// that the group reads now. In RocketMQ they stay until they expire.
 //
-//   %RETRY%group ◄──► %RETRY%group_topic        read ─► store the copies ─► sync ─► commit
+//   %RETRY%group ◄──► %RETRY%group_topic        read ─► store in the other topic ─► sync ─► commit
 //
-// All topics share the queue on the left, so a retry leaves it even if nobody pops its topic yet. It would hold up the others.
-// A failure in between repeats a retry. What has nowhere to go, as for lite topics, stays and counts as lag.
+// The retries of all topics share %RETRY%group. So a retry is moved out of it even if nobody pops its topic yet,
+// because it would block the retries behind it. A crash before the commit duplicates a retry. A retry that has no
+// destination, as for lite topics, stays and counts as lag.
 
 import { type BaseDependencies, type Findings, RateLimitedWarning, Rounds, TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../../message/index.ts';
@@ -70,7 +71,10 @@ export class StrandedRetries {
     this.#rounds?.stop();
   }
 
-  /** One queue that fails does not hold up the others. */
+  /**
+   * Moves the stranded retries of all connected groups. An error in one queue is thrown only at the end, so that the
+   * other queues are still handled.
+   */
   async #check(rounds: Rounds): Promise<void> {
     const { clock, consumers, topics } = this.#deps;
     const slice = new TimeSlice(clock);
@@ -100,14 +104,20 @@ export class StrandedRetries {
       .filter((topic) => offsets.find(group, topic)?.committed.size);
   }
 
-  /** Every pop but that of a lite topic reads the same retry topics, whatever its order. */
+  /**
+   * Returns how a group reads a topic. Ordered pops count as 'pop', because they read the same retry topics. Pops of
+   * lite topics are the exception.
+   */
   #modeOf(group: string, topic: string): string | undefined {
     const { groups, subscriptions } = this.#deps;
     const mode = subscriptions.find(group, topic)?.mode;
     return mode === 'ordered-pop' && bindTopicOf(groups.find(group)) === undefined ? 'pop' : mode;
   }
 
-  /** Decides where a retry goes that lies in the unread retry topic of pulls, or else in one of pops. */
+  /**
+   * Decides what to do with a retry in a retry topic that the group no longer reads. `isPulled` is true if that is the
+   * retry topic of pulls, and false if it is a retry topic of pops.
+   */
   #wayOf(group: string, origin: string, isPulled: boolean): 'pop' | 'pull' | 'drop' | 'stay' {
     const { groups, store, topics } = this.#deps;
     const mode = this.#modeOf(group, origin);
@@ -122,7 +132,10 @@ export class StrandedRetries {
     return 'drop';
   }
 
-  /** Returns whether the queue has advanced. */
+  /**
+   * Moves the next batch of retries out of a queue that the group no longer reads. Returns whether the group's offset
+   * in the queue has advanced.
+   */
   async #moveSome({ group, queueId, topic }: GroupQueue, rounds: Rounds): Promise<boolean> {
     const { beginnings, offsets, pop, store } = this.#deps;
     const committed = offsets.query(group, topic, queueId);

@@ -1,5 +1,6 @@
-// A job that waits long for its retry is copied to the timer or to a delay level, on its way to a retry topic of pops.
-// Otherwise it would hold its log file for all that time. These functions relate such a record to its entry in a table.
+// A failed job that must wait a long time is stored as a delayed retry: a new record of its message, which waits in the
+// timer or at a delay level and then goes to the retry topic. Otherwise the job would keep its log file from being
+// deleted for all that time. These functions convert such a record into its entry in a job table.
 
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
@@ -25,7 +26,7 @@ export interface DelayedEntry {
   readonly retry: DelayedRetry;
 }
 
-/** The delivery whose failure has made a copy. The topic may be a retry topic. */
+/** Identifies the failed delivery for which a delayed retry was stored. `topic` may itself be a retry topic. */
 export interface FailedPop extends Omit<GroupQueue, 'group'> {
   readonly offset: number;
   readonly sinceMs: number;
@@ -43,7 +44,10 @@ export function failedPopOf(properties: ReadonlyMap<string, string>): FailedPop 
     : { sinceMs: Number(sinceMs), topic, queueId: Number(queueId), offset: Number(offset) };
 }
 
-/** Takes a record of the timer or of a delay level. Returns undefined unless it is the copy of a popped message. */
+/**
+ * Builds the job table's entry for a record of the timer or of a delay level. Returns undefined if the record is not
+ * the delayed retry of a popped message.
+ */
 export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecord): DelayedEntry | undefined {
   const { bornTimestamp: bornMs, properties, queueOffset, reconsumeTimes: failures } = record;
   const topic = properties.get(PropertyName.REAL_TOPIC) ?? '';
@@ -64,7 +68,8 @@ export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecor
   const lastError = properties.get(PropertyName.LAST_ERROR);
   return {
     queue: { group, topic, queueId: Number(properties.get(PropertyName.REAL_QID)) },
-    // The timer stores a message again for each round, so there its place does not identify it.
+    // During a long wait the timer stores the record again, at a new queue offset. So a retry in the timer is
+    // identified by its offset only if it has no id.
     id: timerId ?? (level === 0 && msgId ? `${msgId} ${bornMs} ${dueMs}` : `${level} ${queueOffset}`),
     retry: {
       place: Place.DELAYED,
@@ -83,12 +88,18 @@ export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecor
   };
 }
 
-/** Returns the id by which a delete order and the index name the record of a copy in the timer. */
+/**
+ * Returns the id under which a delayed retry is stored in the timer. Cancellations and the index refer to the record by
+ * this id.
+ */
 export function recordIdOf({ msgId, timerId }: DelayedRetry): string | undefined {
   return timerId ?? msgId;
 }
 
-/** Whether the same attempt of a message waits already. That is unknown, and so false, for a message without an id. */
+/**
+ * Returns whether `waiting` already has a delayed retry for the same attempt of the same message. A message without an
+ * id can't be recognized, so the result is false for it.
+ */
 export function isAmong(
   waiting: Iterable<DelayedRetry>,
   { bornTimestamp, properties, reconsumeTimes }: Pick<DelayedRecord, 'bornTimestamp' | 'properties' | 'reconsumeTimes'>,
@@ -101,7 +112,10 @@ export function isAmong(
   return false;
 }
 
-/** Returns a test of whether the progress of a copy's service has passed it, so that it is in its retry topic. */
+/**
+ * Returns a function that tells whether a delayed retry has already been delivered to its retry topic, judging by the
+ * progress of the timer or of the delay level.
+ */
 export function deliveredRetries({ schedule, timer }: DelayServices): (retry: DelayedRetry) => boolean {
   const { queueOffset: readTo = 0, readMs = 0 } = timer.position ?? {};
   return ({ dueMs, level, queueOffset }) =>

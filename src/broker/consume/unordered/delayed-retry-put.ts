@@ -1,5 +1,6 @@
-// Decides whether a failed job waits for its retry as a copy, and stores that. Otherwise it waits as a check point, whose
-// receipt handle stays valid and which needs no read of the body, but which holds the message's log file.
+// Decides whether a failed job becomes a delayed retry, and stores that retry. The alternative is a new check point
+// with a later deadline. A check point keeps the receipt handle valid and needs no read of the message, but it keeps
+// the message's log file from being deleted.
 
 import { type Clock, isSlaveRole, type Random } from '../../../common/index.ts';
 import { PropertyName, setTimerId, type UniqueIds } from '../../../message/index.ts';
@@ -27,7 +28,10 @@ export interface FailureDependencies extends RetryDependencies, DelayServices {
   readonly timerIds: UniqueIds;
 }
 
-/** A shorter wait is not worth reading the message's age. */
+/**
+ * A failure with a shorter delay always gets a check point. For such a delay it is not worth reading the message to see
+ * whether it expires soon.
+ */
 const MIN_DELAYED_MS = 60_000;
 
 export function mayBeDelayed({ config, store }: FailureDependencies, { invisibleTimeMs, reason }: Change): boolean {
@@ -35,7 +39,11 @@ export function mayBeDelayed({ config, store }: FailureDependencies, { invisible
   return reason.kind === 'failure' && invisibleTimeMs >= minMs && !isSlaveRole(store.config.brokerRole);
 }
 
-/** Returns undefined if the job can wait as a check point. @throws if its message can't be read */
+/**
+ * Builds the delayed retry for a failure, if the delay is long or the message would expire before long. Returns
+ * undefined if a check point is sufficient.
+ * @throws if the message can't be read, or its retry can't be built
+ */
 export async function retryOfFailure(deps: FailureDependencies, change: Change): Promise<InternalMessage | undefined> {
   const { clock, config, late, store } = deps;
   const { group, handle, invisibleTimeMs, offset, reason, topic } = change;
@@ -52,7 +60,11 @@ export async function retryOfFailure(deps: FailureDependencies, change: Change):
   return retry;
 }
 
-/** Appends a copy to the log. Returns undefined if it can't wait for that long. @throws if the store refuses it */
+/**
+ * Appends a delayed retry to the log. Returns undefined, and stores nothing, if neither the timer nor a delay level can
+ * delay it for `delayMs`.
+ * @throws if the store refuses the record
+ */
 export function appendDelayed(
   deps: FailureDependencies,
   retry: InternalMessage,

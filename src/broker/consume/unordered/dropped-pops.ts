@@ -1,4 +1,5 @@
-// Says which stored check points bring nothing back from this broker's queues.
+// Decides which stored check points must not redeliver messages from this broker's queues, for example because their
+// topic or group was deleted.
 
 import { normalTopicOf, type PopCheckPoint } from '../../../message/index.ts';
 import type { ConsumptionTables, PutDependencies } from '../../state/dependencies.ts';
@@ -6,8 +7,8 @@ import type { ConsumptionTables, PutDependencies } from '../../state/dependencie
 export type PopTables = ConsumptionTables & Pick<PutDependencies, 'config' | 'store'>;
 
 /**
- * Returns why a check point is no longer valid, or undefined. `physicalOffset` is its position in the log, and `startMs`
- * is when this broker began to lead.
+ * Returns why a check point is no longer valid, or undefined. `physicalOffset` is the check point's position in the
+ * log, and `startMs` is when this broker became master.
  */
 export function whyDropped(
   deps: PopTables,
@@ -24,7 +25,10 @@ export function whyDropped(
 
 const GROUP_DELETED = 'the group is deleted';
 
-/** Returns those reasons of `whyDropped` that are final. A topic or group that is merely missing may still be created. */
+/**
+ * Returns a reason if the topic or the group of a check point was deleted after the pop. Unlike `whyDropped`, this
+ * ignores a topic or group that is merely missing, since that may still be created.
+ */
 export function deletionAfter(deps: PopTables, ck: PopCheckPoint, physicalOffset: number): string | undefined {
   const { config, offsets, store } = deps;
   if (config.popReviveSkipIfGroupAbsent && ck.popTime < offsets.starts.deletedMs(ck.group)) return GROUP_DELETED;

@@ -11,7 +11,7 @@ const FAILURE = { gantryFailed: true };
 const ALL = { topic: 'T', queueId: 0, from: 0, to: 6 };
 const REMOVAL = { start: 0, end: 1, forced: false, moves: [ALL] };
 
-/** Of six messages, 0 and 2 are done, 1 runs, 3 waits as a check point, and 4 and 5 as copies. */
+/** Of six messages, 0 and 2 are done, 1 runs, 3 waits as a check point, and 4 and 5 as delayed retries. */
 async function withJobs(options: Parameters<typeof PopWorld.open>[0] = {}) {
   const w = await PopWorld.open(options);
   w.context.keptJobs.start();

@@ -1,7 +1,8 @@
-// Derives the tables of jobs from what is stored, when a broker begins to lead. Pops go on meanwhile, and the account is
-// unknown. This class repeats a RebuildAttempt until one succeeds.
+// Rebuilds the job tables from the stored records when a broker becomes master. Pops are served meanwhile, but the
+// pending messages count as unknown. This class repeats a RebuildAttempt until an attempt succeeds.
 //
-// A table has a limit. If the jobs of a group exceed it, only that group is unknown, and only its jobs are counted again.
+// A job table has a size limit. If a group exceeds it, only that group's jobs count as unknown, and only they are
+// counted again later.
 
 import {
   countText,
@@ -40,11 +41,14 @@ export class JobRebuild {
   constructor(deps: Dependencies) {
     this.#deps = deps;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
-    // A failed write may have taken acknowledgements with it.
+    // A truncation after a failed write may have removed acknowledgements, so the tables must be rebuilt.
     deps.store.watchLog({ cut: () => this.repeat() });
   }
 
-  /** A broker that does not lead keeps no account. It knows only if nothing was ever popped. */
+  /**
+   * Whether the job tables are complete. A broker that is not master does not build them, so there this is true only if
+   * the store can't contain any pops.
+   */
   get isKnown(): boolean {
     return this.#state === 'stopped' ? !this.#mayHavePops() : this.#state === 'done';
   }
@@ -58,7 +62,10 @@ export class JobRebuild {
     return this.#state === 'rebuilding';
   }
 
-  /** Whether this master has yet to count for the first time. During a repetition, the account keeps its pops. */
+  /**
+   * Whether the first rebuild since this broker became master is still running. During a later rebuild, the tables keep
+   * the pops that they already have.
+   */
   get isFirstUnderway(): boolean {
     return this.isUnderway && !this.#wasDone;
   }
@@ -101,12 +108,12 @@ export class JobRebuild {
     if (this.#full.size === 0) return;
     this.#recount ??= this.#deps.clock.after(RECOUNT_MS, () => {
       this.#recount = undefined;
-      // A rebuild of all groups counts these too.
+      // If a rebuild of all groups is running or planned, it covers these groups too.
       if (this.#state === 'done' && this.#attempt === undefined) void this.#run(new Set(this.#full));
     });
   }
 
-  /** Makes the account unknown until it has been derived once more. */
+  /** Schedules another rebuild. The pending messages count as unknown until it has finished. */
   repeat(): void {
     if (this.#state === 'stopped' || this.#retry !== undefined || !this.#mayHavePops()) return;
     this.#wasDone ||= this.#state === 'done';
@@ -124,7 +131,10 @@ export class JobRebuild {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Must be called for each delivery that ends. One that is replaced is acknowledged; one that is revived is not. */
+  /**
+   * Must be called whenever a delivery ends, so that a running rebuild does not add it again. `isAcknowledged` is also
+   * true if a new record has replaced the delivery, and is false if the delivery has expired.
+   */
   ended(queue: GroupQueue, handle: JobHandle, offsets: readonly number[], isAcknowledged: boolean): void {
     this.#attempt?.ended(queue, handle, offsets, isAcknowledged);
   }

@@ -1,20 +1,27 @@
 // The unfinished jobs of one group in one queue. `change` is the only function that adds, replaces or removes an entry,
 // and `Step` lists what it allows. docs/design/delivery.md has the diagram.
 //
-// The stored records are the truth. A job comes back because its check point has no acknowledgement, whatever this
-// table says. So a full table stops no delivery, and job-rebuild.ts can restore it when a broker begins to lead.
+// The stored records are authoritative: a job is redelivered because its check point has no acknowledgement, whatever
+// this table says. So a full table does not stop deliveries, and job-rebuild.ts can rebuild the table when a broker
+// becomes master.
 
 import { assert, type FailStop } from '../../../common/index.ts';
 import type { UnfinishedMessage } from '../popped/open-message.ts';
 import { type DelayedRetry, type Job, type JobHandle, Place } from './job.ts';
 
-/** With more popped messages or more copies than this in one queue, the jobs of its group are unknown. */
+/**
+ * A table tracks at most this many popped messages, and as many delayed retries. Beyond that, the jobs of its group
+ * count as unknown.
+ */
 export const MAX_TRACKED = 1_000_000;
 
 const { BUFFER, CHECK_POINT, DELAYED, NONE, QUEUE, ROW } = Place;
 const RECORD = CHECK_POINT | ROW;
 
-/** The places from which and to which a step may take a job. */
+/**
+ * An allowed transition of a job. `from` and `to` are bit masks of `Place` values: where the job may be recorded before
+ * and after the transition.
+ */
 export interface Step {
   readonly from: number;
   readonly to: number;
@@ -22,22 +29,31 @@ export interface Step {
 
 export const Step = {
   POP: { from: NONE, to: BUFFER | QUEUE | RECORD } as Step,
-  /** A rebuild has found its record. */
+  /** A rebuild has found the job's stored record. */
   FIND: { from: NONE, to: RECORD | DELAYED } as Step,
-  /** Its time in the merge buffer is over. */
+  /** The job's time in the merge buffer is over, so its check point is stored. */
   STORE: { from: BUFFER, to: RECORD } as Step,
-  /** It has a new record with another deadline. The table may have lacked the old one. */
+  /** The job gets a new record with another deadline. The table may not have known the old record. */
   CHANGE: { from: NONE | BUFFER | RECORD, to: RECORD } as Step,
-  /** It is changed or popped again while nothing can be stored. */
+  /** A job that exists only in memory, because no check point could be stored, is changed or popped again. */
   CHANGE_UNSTORED: { from: QUEUE, to: QUEUE } as Step,
-  /** Another record takes over. A waiting copy is an entry of another table, where it takes this step too. */
+  /**
+   * A new record, such as a delayed retry, replaces the job. A delayed retry belongs to the table of its retry queue,
+   * so this step both removes the job from one table and adds the retry to the other.
+   */
   DELAY: { from: NONE | BUFFER | RECORD, to: NONE | DELAYED } as Step,
   ACKNOWLEDGE: { from: BUFFER | QUEUE | RECORD, to: NONE } as Step,
-  /** An operator has taken its copy out of the timer. */
+  /** An operator has cancelled the delayed retry in the timer. */
   RECALL: { from: DELAYED, to: NONE } as Step,
-  /** Its retry is in the retry topic, or it has been given up and named. */
+  /**
+   * The job's time is over. Either its retry is now in the retry topic, or the broker has given up on the job and
+   * logged that.
+   */
   EXPIRE: { from: RECORD | DELAYED, to: NONE } as Step,
-  /** Its record is truncated or elsewhere, its topic or group is deleted, or another broker serves the group. */
+  /**
+   * The job is no longer tracked here: its record was truncated or is on another broker, its topic or group was
+   * deleted, or another broker now serves the group.
+   */
   FORGET: { from: BUFFER | QUEUE | RECORD | DELAYED, to: NONE } as Step,
 } as const;
 
@@ -45,7 +61,10 @@ export class JobTable {
   readonly #failStop: FailStop | undefined;
   /** The newest entry of each message, by queue offset. */
   readonly #newest = new Map<number, Job>();
-  /** A message that is popped again after a crash or a reset has further ones. No list is empty. */
+  /**
+   * The older entries of messages that were popped again after a crash or a reset, by queue offset. Empty lists are
+   * removed.
+   */
   #older: Map<number, Job[]> | undefined;
   #delayedRetries: Map<string, DelayedRetry> | undefined;
   #list: UnfinishedMessage[] | undefined;
@@ -57,7 +76,7 @@ export class JobTable {
     this.#failStop = failStop;
   }
 
-  /** The number of popped messages, without the copies. */
+  /** The number of popped messages, not counting delayed retries. */
   get size(): number {
     return this.#newest.size;
   }
@@ -67,14 +86,14 @@ export class JobTable {
   }
 
   /**
-   * The number of entries that limits further pops. As RocketMQ's PopInflightMessageCounter does, it leaves out the pops
-   * from before a restart or a reset.
+   * The number of jobs that count towards popInflightMessageThreshold. Like RocketMQ's PopInflightMessageCounter, it
+   * leaves out the pops from before a restart or a reset.
    */
   get inFlight(): number {
     return this.#inFlight;
   }
 
-  /** The number of entries whose place is the queue itself. */
+  /** The number of jobs for which no check point could be stored (`Place.QUEUE`). */
   get unstored(): number {
     return this.#unstored;
   }
@@ -90,8 +109,8 @@ export class JobTable {
   }
 
   /**
-   * Replaces the entry `from` by `to`. The key of a popped message is its offset, and that of a copy its id. Returns false
-   * if there is no room.
+   * Replaces the entry `from` by `to`. An undefined `from` adds an entry, and an undefined `to` removes it. `key` is
+   * the queue offset of a popped message, or the id of a delayed retry. Returns false if the table is full.
    */
   change(step: Step, key: number, from: Job | undefined, to: Job | undefined): boolean;
   change(step: Step, key: string, from: DelayedRetry | undefined, to: DelayedRetry | undefined): boolean;
@@ -128,8 +147,9 @@ export class JobTable {
   }
 
   /**
-   * A repeated request can store two check points with one handle. An acknowledgement ends both, so they share an entry,
-   * and the timer must forward that acknowledgement.
+   * Returns whether the message already has another entry with the same handle as `to`. That happens when a repeated
+   * request stores a second check point. One acknowledgement finishes both check points, so they share one entry. The
+   * timer must then not drop that acknowledgement together with just one of them.
    */
   #joinsTwin(offset: number, from: Job | undefined, to: Job): boolean {
     const { handle } = to;
@@ -152,7 +172,7 @@ export class JobTable {
     else this.#older.delete(offset);
   }
 
-  /** Takes a step that ends each entry for which `isEnded` holds. */
+  /** Removes every job for which `isEnded` returns true, using the transition `step`. */
   endIf(step: Step, isEnded: (job: Job) => boolean): void {
     for (const [offset, jobs] of this.#older ?? []) {
       for (const job of jobs.filter(isEnded)) this.change(step, offset, job, undefined);
@@ -186,7 +206,10 @@ export class JobTable {
     return this.#list;
   }
 
-  /** This includes the copies that were delivered since the last sweep (delayed-retries.ts). */
+  /**
+   * Returns the delayed retries by id. Retries that have already reached their retry topic stay in this map until the
+   * next sweep, and `deliveredRetries` recognizes them.
+   */
   delayedRetries(): ReadonlyMap<string, DelayedRetry> {
     return this.#delayedRetries ?? NO_DELAYED_RETRIES;
   }

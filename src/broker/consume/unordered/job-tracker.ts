@@ -1,5 +1,5 @@
-// Keeps the pops without order. Each method stores a record first, and then takes the job's step in its table. The new
-// record of a job always precedes the acknowledgement of the old one, so a crash can repeat a job but can't lose it.
+// Tracks unordered pops. Each method stores a record first, and then updates the job table. The new record of a job
+// always precedes the acknowledgement of its old record, so a crash can repeat a job but can't lose it.
 //
 // A pop is remembered in one of three ways. They are tried in this order:
 //
@@ -8,7 +8,8 @@
 //   enablePopBufferMerge is on    memory, for some seconds            it is acknowledged, or stored
 //   otherwise                     a check point, or rows of kvStore   that is stored
 //
-// A receipt handle does not say which it was, so an acknowledgement is stored unless the table has its job in memory.
+// A receipt handle does not say which way was used. So an acknowledgement is always stored, unless the table shows that
+// its job exists only in memory.
 
 import { type BaseDependencies, errorText, isSlaveRole, RateLimitedWarning } from '../../../common/index.ts';
 import {
@@ -42,9 +43,15 @@ import { MAX_UNACKNOWLEDGED, UnstoredPops } from './unstored-pops.ts';
 /** One record names at most this many messages, because readers reject records above 64 KiB. */
 const MAX_OFFSETS = 1024;
 
-/** A pop has read from `start` up to `next`, and takes the messages at these distances from `start`. */
+/**
+ * The messages that a pop takes from one queue. The pop has read the offsets from `start` up to `next`. `distances` are
+ * the offsets of the taken messages, relative to `start`.
+ */
 export interface Taken {
-  /** Its answer must wait for the log up to `logEnd`, which the tracker sets. */
+  /**
+   * The tracker sets `pop.logEnd` to the end of the check point. The pop's answer must wait until the log is durable up
+   * to there.
+   */
   readonly pop: { readonly reviveQueueId: number; readonly wants: PopOrigin; logEnd: number };
   readonly queue: PopQueue;
   readonly start: number;
@@ -61,9 +68,12 @@ export interface JobTrackerDependencies extends BaseDependencies, ConsumptionTab
   readonly queues: PopQueues;
   readonly rebuild: JobRebuild;
   readonly revive: RevivePut;
-  /** Is called when a queue's number of jobs in flight has dropped back to popInflightMessageThreshold. */
+  /** Called when a queue's number of jobs in flight has dropped back to popInflightMessageThreshold. */
   readonly onRelief: (queue: PopQueue) => void;
-  /** Is called when a message can be popped again from its own queue. */
+  /**
+   * Called when the invisible time of a job without a check point is over, so that its message can be popped again from
+   * its own queue.
+   */
   readonly onDue: (queue: PopQueue) => void;
 }
 
@@ -83,7 +93,8 @@ export class JobTracker implements Tracker<Taken> {
   take(taken: Taken, handout: Handout): string | undefined {
     const { offsets, revive, store, traffic } = this.#deps;
     const { distances, next, pop, queue, start } = taken;
-    // The next offset can fail to advance only in a corrupt batch queue, because its units store their own offsets.
+    // A read normally advances the offset. It can fail to do so only in a corrupt batch queue, whose entries store
+    // their own offsets.
     if (next <= start) return `queue ${queue.queueId} of ${queue.topic} is corrupt at offset ${start}`;
     const ck = this.checkPointOf(queue, start, handout, distances);
     offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
@@ -147,7 +158,11 @@ export class JobTracker implements Tracker<Taken> {
 
   // --- Acknowledgements
 
-  /** The answer must wait for `revive.logEnd`. With `isBatch`, even one offset is stored as a batch, as in RocketMQ. */
+  /**
+   * Acknowledges messages of one pop, and returns the reason if that fails. The answer to the client must wait until
+   * the log is durable up to `revive.logEnd`. With `isBatch`, even a single offset is stored in the batch format, as in
+   * RocketMQ.
+   */
   acknowledge(receipt: Receipt, offsets: readonly number[], isBatch: boolean = offsets.length > 1): string | undefined {
     const { revive } = this.#deps;
     if (this.acknowledgeInMemory(receipt, offsets)) return undefined;
@@ -159,7 +174,10 @@ export class JobTracker implements Tracker<Taken> {
     return undefined;
   }
 
-  /** Returns false if the acknowledgements must be stored. */
+  /**
+   * Acknowledges messages of a pop that exists only in memory. Returns false if the acknowledgements must be stored
+   * instead.
+   */
   acknowledgeInMemory(receipt: Receipt, offsets: readonly number[]): boolean {
     const { buffer, clock, late } = this.#deps;
     const { handle } = receipt;
@@ -178,7 +196,10 @@ export class JobTracker implements Tracker<Taken> {
     return true;
   }
 
-  /** Must be called while the table still has the jobs. */
+  /**
+   * Stores an acknowledgement record. Call this before the jobs are removed from their table, because `#noteAckRecord`
+   * looks them up.
+   */
   #storeAck(receipt: Receipt, offsets: readonly number[], isBatch: boolean): boolean {
     const { config, revive } = this.#deps;
     const { group, handle, queueId, topic } = receipt;
@@ -193,7 +214,10 @@ export class JobTracker implements Tracker<Taken> {
     return isStored;
   }
 
-  /** Tells the timer of a check point whose last job the record that has just been stored acknowledges. */
+  /**
+   * Called after an acknowledgement has been stored. If all messages of its check point are now acknowledged, the timer
+   * is told that it may drop the records of that pop.
+   */
   #noteAckRecord(receipt: Receipt, offsets: readonly number[]): void {
     const { revive, timer } = this.#deps;
     const queue = this.#find(receipt);
@@ -227,7 +251,11 @@ export class JobTracker implements Tracker<Taken> {
 
   // --- Changes
 
-  /** Returns the handle that has replaced that of a lease, if its consumer has missed the answer, and else its own. */
+  /**
+   * Returns the current handle for a change. A consumer that has missed the answer to a renewal of its lease sends the
+   * old handle again, and the result is then the handle that replaced it. Otherwise the result is the handle in the
+   * request.
+   */
   latestHandle(change: Change): Change['handle'] {
     const { handle, isLease, offset } = change;
     const jobs = isLease ? this.#find(change)?.jobs.all(offset) : undefined;
@@ -235,7 +263,10 @@ export class JobTracker implements Tracker<Taken> {
     return job === undefined ? handle : { ...job.handle, reviveQueueId: handle.reviveQueueId };
   }
 
-  /** Works like `change`, but lets a failed job wait as a copy if it would otherwise hold its log file. */
+  /**
+   * Works like `change`, but stores a failure with a long delay as a delayed retry, so that the job does not keep its
+   * log file from being deleted.
+   */
   changeOrDelay(change: Change): Changed | string | Promise<Changed | string> {
     return mayBeDelayed(this.#deps, change) ? this.#delayOrChange(change) : this.change(change);
   }
@@ -254,7 +285,8 @@ export class JobTracker implements Tracker<Taken> {
     ck.suspend = kind === 'unseen';
     ck.lastError = isLease && kind === 'failure' ? (lastError ?? '') : lastError;
     if (kind === 'failure' && ck.lastError === undefined) ck.isFailed = true;
-    // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
+    // The new pop time is recorded too, because it can be earlier than the old pop time if the clock was set back, or
+    // if the former master's clock was ahead.
     offsets.starts.popped(group, popTime);
     if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
     if (!revive.checkPoint(ck, handle.reviveQueueId)) return revive.reason;
@@ -265,7 +297,8 @@ export class JobTracker implements Tracker<Taken> {
     const old = queue?.jobs.find(offset, handle);
     const held = old?.state === MessageState.FAILED ? undefined : old;
     const job = this.#storedJob(ck, handle.reviveQueueId);
-    // A proxy renews over a connection of its own.
+    // The original consumer stays the holder while it is connected, because a proxy sends renewals over a connection of
+    // its own.
     job.continues({ holder: held?.holder?.isOpen ? held.holder : asked.holder, sinceMs: held?.sinceMs ?? popTime });
     if (isLease) job.answers(asked.handle);
     const durability = this.#replace({ group, topic, queueId, handle }, queue, offset, job, job.logEnd);
@@ -291,7 +324,11 @@ export class JobTracker implements Tracker<Taken> {
     return this.change(change);
   }
 
-  /** Returns undefined if the job has to wait as a check point. @throws if the copy can't be stored */
+  /**
+   * Stores the delayed retry of a failed job, and finishes the job's current delivery. Returns undefined if the job
+   * must get a new check point instead.
+   * @throws if the retry can't be stored
+   */
   #waitAsDelayedRetry(change: Change, retry: InternalMessage): Changed | undefined {
     const { config, failing, queues, rebuild, store } = this.#deps;
     const { group, invisibleTimeMs, offset, queueId, topic } = change;
@@ -299,10 +336,12 @@ export class JobTracker implements Tracker<Taken> {
     const popTime = this.#nextPopTime(handle, invisibleTimeMs);
     const isKnown = rebuild.knows(group);
     if (isKnown && this.#hasEnded(change, handle, retry)) {
-      // The consumer repeats a failure whose answer it has missed, or the job has come back already.
+      // Either the consumer is reporting the same failure again because it missed the answer, or the job has expired
+      // and already has a retry.
       return { outcome: 'repeated', popTime, invisibleTimeMs, logEnd: store.watermarks.wrote };
     }
-    // Without the table, a repeated failure would store a second copy. So the job waits as a check point if it can.
+    // While the job table is incomplete, a repeated report of a failure can't be recognized, and would store a second
+    // retry. So the job gets a check point instead, unless the delay is too long for that.
     if (!isKnown && invisibleTimeMs < config.timerMaxDelaySec * 1000) return undefined;
     const sinceMs = this.#find(change)?.jobs.find(offset, handle)?.sinceMs ?? handle.popTime;
     const entry = appendDelayed(this.#deps, retry, invisibleTimeMs, { topic, queueId, offset, sinceMs });
@@ -314,27 +353,34 @@ export class JobTracker implements Tracker<Taken> {
     return { outcome: 'changed', popTime, invisibleTimeMs, ...durability };
   }
 
-  /** Whether the delivery that a failure names is over, so that `retry` would repeat its job. */
+  /**
+   * Returns whether the delivery for which a failure is reported has already ended, so that storing `retry` would
+   * duplicate the job.
+   */
   #hasEnded(change: Change, handle: Change['handle'], retry: InternalMessage): boolean {
     const { clock, leases } = this.#deps;
     const { group, offset } = change;
     if (this.#find(change)?.jobs.find(offset, handle) !== undefined) return false;
-    // A former master may have kept the pop where this one can't see it, such as in the kvStore of a Java broker. Then
-    // only the waiting copies show that the job is safe.
+    // A former master may have recorded the pop where this master can't see it, such as in the kvStore of a Java
+    // broker. Such a delivery counts as ended only if a delayed retry for it already exists.
     const mayBeElsewhere = leases.isInherited(handle.popTime) && clock.now() < handle.popTime + handle.invisibleTimeMs;
     const waiting = this.#find({ group, topic: retry.topic, queueId: retry.queueId })?.jobs.delayedRetries();
     return !mayBeElsewhere || isAmong(waiting?.values() ?? [], retry);
   }
 
-  /** Ends a job for which the last record of the log has taken over. `onRefusal` learns if its old record stays. */
+  /**
+   * Finishes a job that is replaced by the record which was last appended to the log. `onRefusal` is called if the
+   * acknowledgement of the job's old record can't be stored.
+   */
   endByRecord(receipt: Receipt, offset: number, onRefusal?: (reason: string) => void): Durability {
     const { wrote } = this.#deps.store.watermarks;
     return this.#replace(receipt, this.#find(receipt), offset, undefined, wrote, onRefusal);
   }
 
   /**
-   * Acknowledges the old record of a job, after the new one has been stored up to `logEnd`. That is the check point of
-   * `job`, or else a copy of the message. A failure is only logged, and both records then bring the job back.
+   * Acknowledges the old record of a job, after its new record has been appended and ends at `logEnd`. The new record
+   * is the check point of `job` or, if `job` is undefined, a retry or a dead letter. If the acknowledgement can't be
+   * stored, the error is logged and both records stay in effect, which duplicates the job.
    */
   #replace(
     receipt: Receipt,
@@ -361,7 +407,10 @@ export class JobTracker implements Tracker<Taken> {
     return synced ? { synced } : { logEnd: isInMemory ? logEnd : Math.max(logEnd, revive.logEnd) };
   }
 
-  /** The new check point needs a pop time that differs from the old one's. Otherwise one acknowledgement would end both. */
+  /**
+   * Returns the pop time for the check point that replaces `handle`. It must differ from the old pop time, because
+   * otherwise the acknowledgement of the old check point would also finish the new check point.
+   */
   #nextPopTime(handle: Change['handle'], invisibleTimeMs: number): number {
     const { clock, config } = this.#deps;
     const now = clock.now();
@@ -375,7 +424,10 @@ export class JobTracker implements Tracker<Taken> {
 
   // --- What the revive service reports
 
-  /** Ends a job whose time is over. `message` is given if it has just been copied to the retry topic. */
+  /**
+   * Removes a job whose invisible time is over, and updates the group's failure statistics. `message` is given if a
+   * retry of it has just been stored.
+   */
   expired(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
     const { group, popTime, suspend, topic } = ck;
     const { failing } = this.#deps;
@@ -389,7 +441,10 @@ export class JobTracker implements Tracker<Taken> {
     }
   }
 
-  /** Notes that the jobs of `ck` could not be revived, and that `later` has been stored for them. */
+  /**
+   * Notes that the retries for some messages of `ck` could not be stored, and that the check point `later` has been
+   * stored in order to try again.
+   */
   postponed(ck: PopCheckPoint, offsets: readonly number[], later: Job): void {
     const jobs = this.#find(ck)?.jobs;
     for (const offset of offsets) {
@@ -404,7 +459,7 @@ export class JobTracker implements Tracker<Taken> {
     return this.#find(queue)?.jobs.list() ?? [];
   }
 
-  /** Lists the copies that will go to a queue of a retry topic. */
+  /** Lists the delayed retries that have yet to arrive in this queue of a retry topic. */
   delayedRetries(queue: GroupQueue): DelayedRetry[] {
     const delayedRetries = this.#find(queue)?.jobs.delayedRetries();
     if (!delayedRetries?.size) return [];
@@ -420,7 +475,10 @@ export class JobTracker implements Tracker<Taken> {
     if (!queue.jobs.change(step, offset, old, job)) this.#deps.rebuild.overflowed(queue.group);
   }
 
-  /** Ends the entries that a handle names, or replaces them by `next`. Returns their job, if the table had any. */
+  /**
+   * Removes the entries at `offsets` that belong to a handle, or replaces them by `next`. Returns the removed job, or
+   * undefined if the table had no such entry.
+   */
   #end(
     step: Step,
     place: GroupQueue,
@@ -436,7 +494,7 @@ export class JobTracker implements Tracker<Taken> {
     let ended: Job | undefined;
     for (const offset of offsets) {
       const job = queue.jobs.find(offset, handle);
-      // A record says nothing about a delivery that has none.
+      // A job without a check point (`Place.QUEUE`) is skipped, because stored records don't affect it.
       if (job === undefined || (step.from & job.place) === 0 || job.place === Place.QUEUE) continue;
       queue.jobs.change(step, offset, job, next);
       ended = job;
@@ -453,5 +511,5 @@ export class JobTracker implements Tracker<Taken> {
   }
 }
 
-/** What the answer to a change must wait for. */
+/** What must be durable before a change may be answered: the log up to an offset, or the writes behind a promise. */
 export type Durability = Pick<Changed, 'logEnd' | 'synced'>;

@@ -1,34 +1,47 @@
-// The entries of a JobTable. A job is a message that a group has popped without order, and has not finished.
+// The entries of a JobTable. Each entry describes unfinished messages of an unordered pop, or a delayed retry.
 
 import type { PopCheckPoint, ReceiptHandle } from '../../../message/index.ts';
 import type { Holder } from '../../state/progress/queue-flow.ts';
 import { MessageState, OpenMessage, UnfinishedMessage } from '../popped/open-message.ts';
 
-/** What brings a job back if nobody acknowledges it. The values are bits, so that a step can allow several. */
+/**
+ * Where a job is recorded, which decides how it is redelivered if nobody acknowledges it. The values are bits, so that
+ * a `Step` can allow several places.
+ */
 export const Place = {
-  /** There is no such job. */
+  /** The job is not in the table, either not yet or no longer. */
   NONE: 1,
-  /** Nothing is stored yet. The merge buffer will store a check point. */
+  /** The job is only in the merge buffer, which stores a check point unless the job is acknowledged soon. */
   BUFFER: 2,
-  /** Nothing can be stored. The group's offset stays before the message, which is popped again from its queue. */
+  /**
+   * No check point could be stored. The group's offset stays before the message, which is popped again from its own
+   * queue.
+   */
   QUEUE: 4,
   CHECK_POINT: 8,
-  /** A row of kvStore. */
+  /** The job is a row of the RocksDB database kvStore. */
   ROW: 16,
-  /** A copy of the message, in the timer or at a delay level. */
+  /** The job is a delayed retry: a new record of its message, which waits in the timer or at a delay level. */
   DELAYED: 32,
 } as const;
 export type Place = (typeof Place)[keyof typeof Place];
 
-/** The revive service does not say from which of its queues it has read a check point. */
+/**
+ * Identifies the check point of a job. `reviveQueueId` is optional, because the revive service does not report from
+ * which queue it has read a check point.
+ */
 export type JobHandle = Pick<ReceiptHandle, 'popTime' | 'startOffset'> & { readonly reviveQueueId?: number };
 
-/** A lease that is renewed for longer than this counts as received that long ago. */
+/**
+ * The longest time span that a Job stores, so that the value fits into 32 bits. The age of a lease that is renewed for
+ * even longer is capped at this value.
+ */
 const MAX_SPAN_MS = 2 ** 31 - 1;
 
 /**
- * The jobs of one check point share one such object, so it is replaced and not changed when one of them moves on. Times
- * are kept as distances from `popTime`, because V8 allocates 16 bytes for each number that is no small integer.
+ * The table entry for the messages of one check point. All these messages share the object, so a message whose state
+ * changes gets a new object. Times are stored relative to `popTime`, because V8 allocates 16 extra bytes for each
+ * number that is not a small integer.
  */
 export class Job extends UnfinishedMessage {
   /** The start offset of the check point. */
@@ -37,17 +50,20 @@ export class Job extends UnfinishedMessage {
   readonly invisibleTimeMs: number;
   readonly reviveQueueId: number;
   readonly place: Place;
-  /** A truncation before this offset of the log removes the record. */
+  /** Where the job's record ends in the log. If the log is truncated before this offset, the record is lost. */
   readonly logEnd: number;
-  /** These two follow from the check point alone, so that they are the same after a restart. */
+  /** `state` and `lastError` are derived from the check point alone, so that they are the same after a restart. */
   readonly state: MessageState;
   readonly lastError: string | undefined;
   holder: Holder | undefined = undefined;
-  /** The table sets this, and counts the job as in flight while it equals its own. */
+  /** Set by the job table. The job counts as in flight only while this value equals the table's current epoch. */
   epoch = 0;
   #heldMs = 0;
   #replacedMs = 0;
-  /** With `watchAcks`, the number of its jobs that lack a stored acknowledgement, and where the others' end in the log. */
+  /**
+   * Used after `watchAcks`. `#left` counts the check point's messages that have no stored acknowledgement yet.
+   * `#ackEnds` has the log offsets at which the stored acknowledgements end.
+   */
   #left = 0;
   #ackEnds: number[] | undefined = undefined;
 
@@ -67,7 +83,7 @@ export class Job extends UnfinishedMessage {
     return 1;
   }
 
-  /** Earlier attempts are counted in the message's record. */
+  /** Counts only the current delivery. Earlier attempts are counted in the `reconsumeTimes` of the stored message. */
   get attempts(): number {
     return this.state === MessageState.WAITING ? 0 : 1;
   }
@@ -76,7 +92,10 @@ export class Job extends UnfinishedMessage {
     return this.popTime + this.invisibleTimeMs;
   }
 
-  /** A change of the invisible time gives a job a new pop time, but keeps this. */
+  /**
+   * When the consumer received the message. Unlike the pop time, this stays the same when the invisible time is
+   * changed.
+   */
   override get sinceMs(): number {
     return this.popTime - this.#heldMs;
   }
@@ -86,20 +105,29 @@ export class Job extends UnfinishedMessage {
     return { invisibleTimeMs, popTime, reviveQueueId, startOffset };
   }
 
-  /** Whether an acknowledgement with this handle would end the stored record. A row has no start offset and no queue. */
+  /**
+   * Returns whether an acknowledgement with this handle would finish the job's stored record. For a row of kvStore only
+   * the pop time is compared, because a row has neither a start offset nor a revive queue.
+   */
   hasHandle({ popTime, reviveQueueId = this.reviveQueueId, startOffset }: JobHandle): boolean {
     if (popTime !== this.popTime) return false;
     return this.place === Place.ROW || (startOffset === this.offset && reviveQueueId === this.reviveQueueId);
   }
 
-  /** Takes over from the entry that it replaces since when the consumer has the message. */
+  /**
+   * Copies the consumer and the start of its lease from the replaced entry, so that a renewal does not reset the job's
+   * age.
+   */
   continues({ holder, sinceMs }: Pick<Job, 'holder' | 'sinceMs'>): this {
     this.holder = holder;
     this.#heldMs = span(this.popTime - sinceMs);
     return this;
   }
 
-  /** Notes the handle with which a consumer has asked for this entry. It repeats that handle if the answer is lost. */
+  /**
+   * Remembers the old handle with which the consumer requested this change. If the answer is lost, the consumer sends
+   * the old handle again, and `isAnswerTo` recognizes it.
+   */
   answers({ popTime }: JobHandle): void {
     this.#replacedMs = span(this.popTime - popTime);
   }
@@ -108,12 +136,19 @@ export class Job extends UnfinishedMessage {
     return this.#replacedMs !== 0 && this.popTime - this.#replacedMs === popTime;
   }
 
-  /** Must be called only if this master has stored the check point in its own log, and sees all `count` jobs end. */
+  /**
+   * Starts to collect the acknowledgements of the check point's `count` messages, or stops if `count` is 0. This
+   * requires that the check point is in this master's own log, and that all its acknowledgements will pass through this
+   * master.
+   */
   watchAcks(count: number): void {
     this.#left = count;
   }
 
-  /** Notes the record that has acknowledged `count` of its jobs. After the last job, it returns the ends of all of them. */
+  /**
+   * Notes a stored acknowledgement of `count` messages, which ends at `recordEnd` in the log. Once all messages of the
+   * check point are acknowledged, returns the end offsets of all acknowledgements.
+   */
   acknowledgedBy(recordEnd: number, count: number): number[] | undefined {
     if (this.#left === 0) return undefined;
     if (this.#ackEnds === undefined) this.#ackEnds = [recordEnd];
@@ -122,13 +157,13 @@ export class Job extends UnfinishedMessage {
     return this.#left === 0 ? this.#ackEnds : undefined;
   }
 
-  /** Describes one of its messages. */
+  /** Returns the state of the single message at `offset`, which must belong to this check point. */
   at(offset: number): UnfinishedMessage {
     return offset === this.offset ? this : new JobMessage(this, offset);
   }
 }
 
-/** A description of one message that can be changed without changing its entry. */
+/** The state of a single message of a Job. It can be modified without affecting the shared Job. */
 export class JobMessage extends OpenMessage {
   readonly #job: Job;
 
@@ -148,23 +183,35 @@ export class JobMessage extends OpenMessage {
   }
 }
 
-/** A failed job whose copy waits for its retry. It belongs to the queue of the retry topic that it will go to. */
+/**
+ * A retry of a failed job that waits in the timer or at a delay level. It is tracked in the table of the retry queue in
+ * which it will arrive.
+ */
 export interface DelayedRetry {
   readonly place: typeof Place.DELAYED;
   readonly msgId: string | undefined;
-  /** Its own id in the timer. A copy that version 0.9.0 or an earlier one has stored has only the id of its message. */
+  /**
+   * The unique id of this retry in the timer. Undefined for a retry that release 0.9.0 or earlier has stored, which has
+   * only the id of its message.
+   */
   readonly timerId: string | undefined;
-  /** The label under which lists show it. It may be shortened, so no selection compares it. */
+  /** The key that lists show for this job. It may be shortened, so it must not be used to select jobs. */
   readonly key: string | undefined;
-  /** See `keyBitsOf`. */
+  /** A Bloom filter of the message's keys. See `keyBitsOf`. */
   readonly keyBits: number;
   readonly failures: number;
   readonly lastError: string | undefined;
   readonly bornMs: number;
-  /** When its consumer received the message. If the record does not say that, it is the time of the record. */
+  /**
+   * When the consumer received the message for the attempt that failed. If the retry's record lacks that time, this is
+   * the record's store time.
+   */
   readonly sinceMs: number;
   readonly dueMs: number;
-  /** Its delay level, or 0 for the timer, and its offset in that one's queue. */
+  /**
+   * `level` is the delay level at which the retry waits, or 0 for the timer. `queueOffset` is the retry's offset in the
+   * queue of that level or of the timer.
+   */
   readonly level: number;
   readonly queueOffset: number;
 }

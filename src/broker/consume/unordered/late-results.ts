@@ -1,7 +1,8 @@
-// A consumer may report on a lease without order after that has expired, as when its event loop was blocked. By then the
-// message may have a copy in the retry topic. The report still counts unless somebody has popped that copy: after a
-// success the copy is skipped, and for a message that never reached its handler it counts no attempt. This is not saved,
-// so a restart in between only repeats the message.
+// Remembers results that consumers report after an unordered lease has expired, for example because their event loop
+// was blocked. By then the retry topic may already have a retry of the message. The late result still applies as long
+// as nobody has popped that retry. After a success, the retry is skipped. If the message never reached its handler, the
+// expired delivery does not count as an attempt. These results are not saved, so after a restart the retry is simply
+// delivered.
 
 import { setNewest } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
@@ -15,7 +16,7 @@ type ExpiredLease = { result?: LateResult };
 
 export class LateResults {
   readonly #byDelivery = new Map<string, ExpiredLease>();
-  /** The key is the physical offset of the copy. */
+  /** The expired leases, by the physical offset of the retry that was stored for each. */
   readonly #byRetry = new Map<number, ExpiredLease>();
 
   constructor(store: MessageStore) {
@@ -34,7 +35,10 @@ export class LateResults {
     return this.#byRetry.get(physicalOffset)?.result;
   }
 
-  /** Other records may come to lie at these offsets. */
+  /**
+   * Forgets where the retries are. After a truncation or a change of role, other records may get the same physical
+   * offsets.
+   */
   forget(): void {
     this.#byRetry.clear();
   }

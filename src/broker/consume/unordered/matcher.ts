@@ -1,16 +1,17 @@
-// Folds the records of one revive queue into its unfinished pops, as a stream: a check point adds its messages, and an
-// acknowledgement removes them. The revive service brings back what remains when a pop's time is up, and a rebuild enters
-// it into the tables of jobs. An acknowledgement can come before its check point, and may then wait here for it.
+// Matches the check points of one revive queue with their acknowledgements, record by record. A check point adds its
+// messages, and an acknowledgement removes them. The revive service redelivers the messages that remain when the
+// invisible time is over, and a rebuild adds them to the job tables. An acknowledgement that is read before its check
+// point can wait here for that check point.
 //
 //   revive queue   . . ck1 . ack2 . . ack1 . ck2 . . scanned
 //                      ^ position + 1: the first record that is still needed
 //   Here ack2 came before ck2, so the position stays before ack2 until ck2 is done.
 //
-// A check point arrives a second before its acknowledgements, so nearly every entry reaches V8's old generation. Their
-// size decides how often a broker with popping groups needs a major collection. So arrays are created at their final
-// length: the first `push` would reserve 17 elements.
+// A check point arrives a second before its acknowledgements, so nearly every entry lives long enough to reach V8's old
+// generation. The size of the entries therefore decides how often the broker needs a major garbage collection. That is
+// why arrays are created at their final length: the first `push` would reserve 17 elements.
 //
-// Their number is limited. When the table is full, new check points are skipped. Reading continues, because
+// The number of entries is limited. When the table is full, new check points are skipped. Reading continues, because
 // acknowledgements make room, and later returns to the first skipped record (`resumeAt`).
 
 import {
@@ -32,7 +33,7 @@ export type PopRecord =
   | { readonly ack: AckMsg; readonly offsets: readonly number[] }
   | { readonly fault: string };
 
-/** What an acknowledgement and its check point have in common. */
+/** The fields that identify a pop. An acknowledgement and its check point both have them. */
 export type PopName = Omit<AckMsg, 'ackOffset'>;
 
 /** One check point with unfinished messages. */
@@ -40,20 +41,20 @@ export interface OpenPoint {
   readonly ck: PopCheckPoint;
   /** The wall-clock time in ms at which the pop's time is up. */
   readonly reviveMs: number;
-  /** The position of its record in the CommitLog. */
+  /** The position of the check point in the CommitLog. */
   readonly physicalOffset: number;
   /** The queue offsets of messages that are neither acknowledged nor revived. */
   readonly pending: number[];
 }
 
-/** All records with the same key. */
+/** The check points and acknowledgements that have the same merge key, and so belong to the same pop. */
 export interface OpenEntry {
   readonly key: string;
-  /** The first record of the revive queue that belongs to this entry. */
+  /** The offset in the revive queue of the first record that belongs to this entry. */
   readonly from: number;
-  /** There is more than one only if different check points have the same key. */
+  /** The check points of this entry. There are several only if different check points have the same key. */
   readonly points: OpenPoint[];
-  /** Acknowledged offsets that wait for their check point. */
+  /** The offsets of messages whose acknowledgements were read before their check point. */
   early: number[] | undefined;
   /** The wall-clock time in ms at which the latest of the `early` acknowledgements was due. */
   earlyMs: number;
@@ -88,7 +89,7 @@ export class Matcher {
   readonly #maxOpen: number;
   /** The entries are ordered by `from`. */
   readonly #entries = new Map<string, OpenEntry>();
-  /** The first record that was skipped. */
+  /** The offset of the first record that was skipped because the table was full. Reading must return to it later. */
   resumeAt: number | undefined;
 
   constructor(brokerName: string, maxOpen: number = MAX_OPEN) {
@@ -104,13 +105,16 @@ export class Matcher {
     return this.#entries.values();
   }
 
-  /** Returns the first record that is still needed, or `scanned` if there is none. */
+  /**
+   * Returns the offset of the first record of the revive queue that is still needed, or `scanned` if no record is
+   * needed.
+   */
   neededFrom(scanned: number): number {
     for (const entry of this.#entries.values()) return entry.from;
     return this.resumeAt ?? scanned;
   }
 
-  /** Adds the check point in record `offset` of the queue. */
+  /** Adds a check point. `offset` is the offset of its record in the revive queue. */
   add(ck: PopCheckPoint, offset: number, physicalOffset: number): void {
     const key = this.#keyOf(ck);
     const entry = this.#entries.get(key);
@@ -129,7 +133,10 @@ export class Matcher {
     this.settle(entry);
   }
 
-  /** Ends messages of a pop. Returns false if its check point has not been read, or is finished. */
+  /**
+   * Removes acknowledged messages from their pop. Returns false if the pop's check point has not been read yet, or is
+   * already finished.
+   */
   acknowledge(pop: PopName, messages: readonly number[]): boolean {
     const entry = this.#entries.get(this.#keyOf(pop));
     if (entry === undefined || entry.early !== undefined) return false;
@@ -143,7 +150,10 @@ export class Matcher {
     return true;
   }
 
-  /** Lets the acknowledgements in record `offset` of the queue wait for their check point. They were due at `dueMs`. */
+  /**
+   * Keeps acknowledgements that were read before their check point, until the check point arrives. `offset` is the
+   * offset of their record in the revive queue, and `dueMs` is when that record was due.
+   */
   keepEarly(pop: PopName, messages: readonly number[], offset: number, dueMs: number): void {
     const key = this.#keyOf(pop);
     const entry = this.#entries.get(key);
@@ -159,7 +169,7 @@ export class Matcher {
     entry.earlyMs = Math.max(entry.earlyMs, dueMs);
   }
 
-  /** Removes an entry if nothing is left to do. */
+  /** Removes an entry if it has neither unfinished messages nor acknowledgements that wait for a check point. */
   settle(entry: OpenEntry): void {
     if (entry.early !== undefined) return;
     for (const { pending } of entry.points) if (pending.length > 0) return;
@@ -175,7 +185,10 @@ export class Matcher {
     return this.#entries.size < this.#maxOpen / 2;
   }
 
-  /** As in RocketMQ, a record that names no broker means this one. */
+  /**
+   * Returns the key that matches a check point with its acknowledgements. As in RocketMQ, a record without a broker
+   * name refers to this broker.
+   */
   #keyOf(pop: PopName): string {
     pop.brokerName ||= this.#brokerName;
     return mergeKey(pop);
@@ -189,7 +202,8 @@ export class Matcher {
 }
 
 /**
- * Returns the queue offsets of the messages whose bit is not set. RocketMQ calls this PopCheckPoint#ackOffsetByIndex.
+ * Returns the queue offsets of a check point's messages, except those that its `bitMap` marks as acknowledged. RocketMQ
+ * calls this PopCheckPoint#ackOffsetByIndex.
  */
 export function messagesOf(ck: PopCheckPoint): number[] {
   const { bitMap, num, offsetDiffs } = ck;

@@ -1,6 +1,7 @@
-// With enablePopBufferMerge, a pop that is acknowledged within seconds is never stored. Its jobs are in their table,
-// and this class stores those that stay too long. The group's offset moves only once the pop is fully acknowledged or
-// stored. If the process is killed, the messages are popped again, even acknowledged ones.
+// With enablePopBufferMerge, a pop that is acknowledged within seconds is never stored. Its jobs exist only in the job
+// table, and this class stores a check point for a pop that stays unfinished for too long. The group's offset moves
+// only once the pop is fully acknowledged or stored. If the process is killed, the messages are popped again, even
+// acknowledged ones.
 //
 //   pop ─► each acknowledgement ends a job ─► none is left: the offset moves
 //          │ after popCkStayBufferTime, or popCkStayBufferTimeOut before the messages become visible again
@@ -28,7 +29,10 @@ export interface PopBufferMergeDependencies extends BaseDependencies, Pick<Consu
   readonly stats: BrokerStats;
 }
 
-/** As in RocketMQ, a pop stops accepting acknowledgements this long before it must be stored. */
+/**
+ * As in RocketMQ, the acknowledgements of a buffered pop are no longer merged in memory from this long before the pop
+ * must be stored.
+ */
 const MARGIN_MS = 1500;
 /** The time in ms between two checks for pops that must be stored. The timer runs only while there are pops. */
 const TICK_MS = 100;
@@ -37,7 +41,10 @@ export class BufferedJob extends Job {
   readonly ck: PopCheckPoint;
   readonly queue: PopQueue;
   readonly range: PoppedRange;
-  /** These acknowledgements have yet to follow the stored check point. */
+  /**
+   * Once the check point is stored, these are the offsets that were acknowledged in memory and whose acknowledgements
+   * must still be stored.
+   */
   unstoredAcks: number[] | undefined = undefined;
   isOver = false;
 
@@ -58,7 +65,10 @@ export class PopBufferMerge {
   /** The number of pops in memory. */
   size = 0;
   readonly #deps: PopBufferMergeDependencies;
-  /** The pops, by the tick (time / TICK_MS) in which they must be stored. One that is over stays listed. */
+  /**
+   * The pops, by the tick (time / TICK_MS) in which they must be stored. A pop that finishes earlier stays in its list,
+   * and is skipped then.
+   */
   readonly #ticks = new Map<number, BufferedJob[]>();
   #timer: Timer | undefined;
   #stopped = false;
@@ -67,13 +77,17 @@ export class PopBufferMerge {
     this.#deps = deps;
   }
 
-  /** Returns the entry for the jobs of a pop, or undefined if its check point must be stored instead. */
+  /**
+   * Keeps a pop in memory, and returns the table entry for its jobs. Returns undefined if the pop can't be buffered, so
+   * that its check point must be stored now.
+   */
   add(ck: PopCheckPoint, reviveQueueId: number, queue: PopQueue, next: number): Job | undefined {
     const { clock, config, queues } = this.#deps;
     if (!config.enablePopBufferMerge || this.#stopped) return undefined;
     if (reviveTimeOf(ck) - clock.now() < config.popCkStayBufferTimeOut + MARGIN_MS) return undefined;
     if (this.size > config.popCkMaxBufferSize || queue.uncommitted >= config.popCkOffsetMaxQueueSize) return undefined;
-    // A job that the table lacks would count as acknowledged.
+    // A pop is buffered only if the job table can track all its messages, because a message that is missing from the
+    // table would count as acknowledged.
     if (!queue.jobs.hasRoomFor(ck.num)) return undefined;
     if (messagesOf(ck).some((offset) => queue.jobs.find(offset, ck) !== undefined)) return undefined;
     const job = new BufferedJob(ck, reviveQueueId, queue, queues.add(queue, ck.startOffset, next, -1));
@@ -84,7 +98,7 @@ export class PopBufferMerge {
     return job;
   }
 
-  /** Whether the acknowledgement of a job needs no record. */
+  /** Returns whether a job can be acknowledged in memory, without storing a record. */
   accepts(job: Job | undefined): boolean {
     if (!(job instanceof BufferedJob)) return false;
     const { clock, config } = this.#deps;
@@ -96,7 +110,10 @@ export class PopBufferMerge {
     return !isNearlyDue && now - job.popTime <= config.popCkStayBufferTime - MARGIN_MS;
   }
 
-  /** Must be called after jobs have left their table. `logEnd` is the end of the record that has taken over, or 0. */
+  /**
+   * Must be called after jobs of a buffered pop have been removed from their table. If a stored record replaces those
+   * jobs, `logEnd` is where it ends in the log, and otherwise 0.
+   */
   ended(job: BufferedJob, offsets: readonly number[], logEnd: number): void {
     if (this.#deps.config.enablePopLog) this.#log(job, `acknowledged ${offsets.join()}`);
     job.range.successorsEnd = Math.max(job.range.successorsEnd, logEnd);
@@ -107,7 +124,7 @@ export class PopBufferMerge {
     this.#stopped = false;
   }
 
-  /** Stores everything that is in memory. Later pops are refused. */
+  /** Stores all buffered pops. Later pops are no longer buffered. */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -159,7 +176,10 @@ export class PopBufferMerge {
     this.#timer = undefined;
   }
 
-  /** Stores a pop. Returns false if some of it could not be stored. */
+  /**
+   * Stores the check point of a buffered pop, and the acknowledgements that it has received. Returns false if any of
+   * these records could not be stored.
+   */
   #leave(job: BufferedJob): boolean {
     const { groups, logger } = this.#deps;
     if (job.unstoredAcks === undefined) {
@@ -167,7 +187,7 @@ export class PopBufferMerge {
         logger.warn(`${mergeKey(job.ck)} is dropped, since the group is not there`);
         this.#forget(job);
       }
-      // A deleted topic or group has taken its jobs along.
+      // If the topic or the group was deleted, the pop has no jobs left, and nothing needs to be stored.
       if (job.openOffsets.length === 0) {
         this.#finish(job);
         return true;

@@ -20,14 +20,17 @@ import { JobTable, Step } from './job-table.ts';
 /** `#joinFinished` runs each time the number of uncommitted pops has grown by this much. */
 const MANY_WAITING = 1024;
 
-/** One pop whose offset may not be saved yet. */
+/** The range of offsets that one pop has read. It is kept until the group's saved offset is allowed to pass it. */
 export interface PoppedRange {
   /** The group's offset before this pop, assuming that earlier pops are committed. */
   readonly start: number;
   readonly next: number;
   /** The end of the check point in the log; 0 if none is needed, -1 if it isn't stored yet. */
   logEnd: number;
-  /** For a pop in the merge buffer: the end of the records that have taken over some of its jobs, or 0. */
+  /**
+   * For a pop in the merge buffer: where the stored records that replace some of its jobs end in the log, or 0 if there
+   * are no such records.
+   */
   successorsEnd: number;
 }
 
@@ -35,14 +38,22 @@ export class PopQueue extends ReadLock {
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
-  /** The jobs outlast a reset of the offset, as their check points do. */
+  /**
+   * The unfinished jobs of this queue. They survive a reset of the group's offset, because their check points do too.
+   */
   readonly jobs: JobTable;
-  /** When the consumer had received the newest of the messages that it has acknowledged, and when it last did that. */
+  /**
+   * `newestDoneSinceMs` is the latest delivery time among the acknowledged messages. `lastDoneMs` is the time of the
+   * last acknowledgement.
+   */
   newestDoneSinceMs = 0;
   lastDoneMs = 0;
   /** The wall-clock time in ms of the last pop. */
   usedMs = 0;
-  /** Only in queue 0: when a consumer of the topic last said that it has no free slot. */
+  /**
+   * When a consumer of the topic last reported that all its handlers were busy. This is recorded only in queue 0, for
+   * the whole topic.
+   */
   busyMs = 0;
   /**
    * The start offset and the pop time of the last check point. The next check point must differ in one of them, or an
@@ -50,11 +61,17 @@ export class PopQueue extends ReadLock {
    */
   lastStart = -1;
   lastPopTime = -1;
-  /** Whether the group has begun to read this queue under this master. */
+  /**
+   * Whether the group got its first offset in this queue from the current master. If so, it can have no pops from a
+   * former master.
+   */
   isNew = false;
   /** The physical offset of the last message that was popped. */
   lastPosition = -1;
-  /** The last message that a pop has left to the members with other filters. */
+  /**
+   * The offset of the last message that a pop's filter has rejected, and for which the consumers with other filters
+   * were woken.
+   */
   offeredOffset = -1;
   /**
    * This number rises when earlier knowledge about the queue becomes invalid: its topic or group was deleted, or its
@@ -94,7 +111,7 @@ export class PopQueue extends ReadLock {
     return this.#offsets;
   }
 
-  /** Returns the number of pops whose offset may not be saved yet. */
+  /** Returns the number of pops that the group's saved offset is not yet allowed to pass. */
   get pending(): number {
     return this.#ranges.length;
   }
@@ -181,7 +198,10 @@ export class PopQueue extends ReadLock {
     this.#committed -= done;
   }
 
-  /** The log was truncated at `end`. Pops whose check points or successors were cut off are undone. */
+  /**
+   * Called after the log was truncated at `end`. Rewinds the queue to the first pop that has lost its check point, or a
+   * record that replaced one of its jobs.
+   */
   cut(end: number): void {
     const offsets = this.#groupOffsets;
     const ranges = this.#ranges;
@@ -198,7 +218,10 @@ export class PopQueue extends ReadLock {
     if (at === 0) offsets.unsaved?.delete(this.queueId);
   }
 
-  /** Ends the jobs that only the group's offset would bring back. */
+  /**
+   * Forgets the jobs that have no check point. The group's offset alone decides whether their messages are delivered
+   * again.
+   */
   forgetUnstored(): void {
     if (this.jobs.unstored > 0) this.jobs.endIf(Step.FORGET, ({ place }) => place === Place.QUEUE);
   }

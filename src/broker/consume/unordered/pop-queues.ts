@@ -25,9 +25,15 @@ import { type PoppedRange, PopQueue } from './pop-queue.ts';
 const UNUSED_MS = 300_000;
 /** The time between two searches for unused queues. */
 const SWEEP_MS = 30_000;
-/** A pop that the revive service has passed by this much never comes back here: its record is corrupt or elsewhere. */
+/**
+ * A job is forgotten once the revive service has passed its deadline by this much without handling it. The job's check
+ * point must then be corrupt, or on another broker.
+ */
 const STALE_MS = 10_000;
-/** Each time a queue's number of unsaved pops reaches a multiple of this, it forgets those that are already synced. */
+/**
+ * Each time a queue's list of pops grows to a multiple of this length, the pops whose check points are synced are
+ * removed from the list.
+ */
 const MANY_PENDING = 256;
 
 export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables, DelayServices {
@@ -47,7 +53,7 @@ export class PopQueues {
   readonly #log: OwnLog;
   readonly #options: PopQueuesOptions;
   readonly #topics = new Map<string, Map<string, PopQueue[]>>();
-  /** Queues with pops whose offset may not be saved yet. */
+  /** The queues with pops that the group's saved offset is not yet allowed to pass. */
   readonly #pending = new Set<PopQueue>();
   readonly #upkeep: InTurns;
   #timer: Timer | undefined;
@@ -197,7 +203,8 @@ export class PopQueues {
       // The array has gaps if only queues with high ids are popped.
       if (queue === undefined) continue;
       queue.clear();
-      // The merge buffer still refers to the table, and must not store its pops.
+      // The merge buffer still refers to this job table. The buffered jobs are removed, so that it stores no check
+      // points for them.
       queue.jobs.endIf(Step.FORGET, ({ place }) => place === Place.BUFFER);
       this.#pending.delete(queue);
     }
@@ -218,7 +225,7 @@ export class PopQueues {
     for (const [topic, groups] of this.#topics) {
       for (const [group, queues] of groups) {
         yield;
-        // The queues were removed, and perhaps created again, during the pause.
+        // While this generator was paused, the queues may have been removed, and perhaps created again.
         if (groups.get(group) !== queues) continue;
         for (const queue of queues) if (queue !== undefined) this.#endOverdue(queue);
         if (this.#options.topics.has(topic) && this.#options.groups.has(group)) {

@@ -1,17 +1,19 @@
-// Reads the stored records of unfinished jobs once, in the order in which they pass through their places:
+// One attempt to rebuild the job tables. It reads the stored records in the order in which records move between these
+// places, so that a record which moves meanwhile is not missed:
 //
-//   kvStore ─► timer ─► revive topic       check points, less their acknowledgements
-//   timer, delay levels                    copies
+//   kvStore ─► timer ─► revive topic       check points, minus their acknowledgements
+//   timer, delay levels                    delayed retries
 //
-// Only what these services have yet to handle is read, so the cost does not grow with the log.
+// Only the records that these services have yet to handle are read, so the cost does not grow with the log.
 //
-// The records are matched as a stream, so memory follows the unfinished messages. Whatever the invisible time, the
-// timer has the check point one second before its acknowledgements, so a finished pop is held only while that second is
-// read.
+// The records are matched as a stream, so the memory needed is proportional to the number of unfinished messages.
+// Whatever the invisible time, a check point is due one second before its acknowledgements. So a finished pop stays in
+// memory only while the records of that second are read.
 //
-// An acknowledgement can also be read before its check point: that may have moved on to the revive topic meanwhile, or
-// be there twice after a crash. Remembering every acknowledgement for this case would take memory for each finished
-// pop. Instead, a second pass applies the acknowledgements once more to whatever the first has left.
+// An acknowledgement can also be read before its check point, because the check point may have moved to the revive
+// topic meanwhile, or may be there twice after a crash. Remembering every acknowledgement for this case would take
+// memory for each finished pop. Instead, a second pass applies the acknowledgements again to the check points that
+// remain after the first pass.
 
 import { type BaseDependencies, bufferOf, getOrCreate, innerMap, TimeSlice } from '../../../common/index.ts';
 import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -36,26 +38,32 @@ export interface RebuildDependencies extends BaseDependencies, PopTables, DelayS
   readonly rows: PopRows | undefined;
 }
 
-/** The pops of one group in one revive queue may belong to several tables. */
+/**
+ * The limit on one group's unfinished pops in one revive queue. It is higher than the limit of a job table, because
+ * these pops may belong to several tables.
+ */
 const MAX_MATCHED = 4 * MAX_TRACKED;
 /** The rows of kvStore are matched as if they were a revive queue with this id. */
 const ROWS = -1;
 
 export class RebuildAttempt {
   isCancelled = false;
-  /** The groups whose jobs have not all found room. */
+  /** The groups that have more jobs than the tables can hold. */
   readonly full: Set<string> = new Set();
   readonly #groups: ReadonlySet<string> | undefined;
   readonly #deps: RebuildDependencies;
   readonly #slice: TimeSlice;
-  /** The keys are the groups, and then the ids of the revive queues. */
+  /** The matchers, by group and then by the id of the revive queue. */
   readonly #matchers = new Map<string, Map<number, Matcher>>();
-  /** The deliveries that have ended here, and whose check points may yet be read, by `deliveryKey`. */
+  /**
+   * The deliveries that have ended during this rebuild, by `deliveryKey`. Their check points may still be read, and
+   * must not become jobs again.
+   */
   readonly #ended = new Set<string>();
   readonly #startMs: number;
   #phase: 'rows' | 'first pass' | 'second pass' = 'rows';
 
-  /** With `groups`, the tables of all other groups are left as they are. */
+  /** If `groups` is given, only the tables of those groups are rebuilt. */
   constructor(deps: RebuildDependencies, groups?: ReadonlySet<string>) {
     this.#deps = deps;
     this.#groups = groups;
@@ -77,23 +85,30 @@ export class RebuildAttempt {
       else if (id === (reviveQueueId ?? id)) matcher.acknowledge(pop, offsets);
     }
     if (this.#phase === 'second pass') return;
-    // The pops that are made meanwhile have no bound, and need no note: if their check point is in this log, so are their
-    // acknowledgements. Those of an older pop may go to another broker, and in kvStore they only delete a row.
+    // An acknowledged pop that was made during the rebuild is not remembered, since there can be any number of such
+    // pops. That is safe: if its check point is in this log, its acknowledgements are too, and the rebuild will read
+    // them. By contrast, the acknowledgements of an older pop may go to another broker, and in kvStore they leave no
+    // record.
     if (isAcknowledged && popTime > this.#startMs && this.#phase !== 'rows') return;
     for (const offset of offsets) this.#ended.add(deliveryKey(queue, offset, popTime));
   }
 
-  /** @throws if something can't be read now, or after a cancellation */
+  /**
+   * Reads the stored records, and fills the job tables.
+   * @throws if a record can't be read now, or if this attempt is cancelled
+   */
   async run(): Promise<void> {
     const { config, offsets, queues, revive, rows, schedule, store, topics } = this.#deps;
-    // The revive service may pass an acknowledgement after its check point has been read here.
+    // The positions of the revive service are copied at the start. Otherwise the service could move past an
+    // acknowledgement whose check point has already been read here, and the rebuild would miss that acknowledgement.
     const positions = new Map(offsets.find(REVIVE_GROUP, revive.topic)?.committed);
     const { wrote } = store.watermarks;
-    // The name of a retry topic of pops has a separator between group and topic.
+    // Only the retry topics of pops are needed. Their names have "_" or "+" between the group and the topic.
     const retryTopics = Array.from(topics.all(), ({ topicName }) => topicName).filter(
       (name) => isRetryTopic(name) && /[_+]/.test(name),
     );
-    // A truncation may have removed some, and their entries don't say where they lie in the log.
+    // All delayed retries are forgotten and read again. A truncation may have removed some of them, and their entries
+    // have no log position by which to tell which.
     for (const { group, jobs } of queues.all())
       if (this.covers(group)) jobs.endDelayedRetriesIf(Step.FORGET, () => true);
     await rows?.scanAll((_, value) => {
@@ -116,7 +131,10 @@ export class RebuildAttempt {
     return [...this.#matchers.values()].flatMap((ofGroup) => [...ofGroup]);
   }
 
-  /** A delete order may be read before or after the copy that it names. */
+  /**
+   * Removes the delayed retries that have been cancelled. This is a separate step, because a cancellation may be read
+   * before or after its retry.
+   */
   async #endCancelledRetries(): Promise<void> {
     const { config, queues, timer } = this.#deps;
     for (const { jobs, topic } of queues.all()) {
@@ -129,7 +147,10 @@ export class RebuildAttempt {
     }
   }
 
-  /** Reads the records for the revive topic from `positions` on, and the timer's copies for `retryTopics`. */
+  /**
+   * Reads the check points and acknowledgements in the timer, and in the revive topic from `positions` on. Also reads
+   * the timer's delayed retries for `retryTopics`.
+   */
   async #pass(positions: ReadonlyMap<number, number>, retryTopics: readonly string[]): Promise<void> {
     const { revive, store, timer } = this.#deps;
     const { topic } = revive;
@@ -167,7 +188,10 @@ export class RebuildAttempt {
     if (!jobs.change(Step.FIND, entry.id, undefined, entry.retry)) this.full.add(entry.queue.group);
   }
 
-  /** The revive service names the records that are invalid. */
+  /**
+   * Passes a check point or an acknowledgement to its matcher. Invalid records are ignored here, because the revive
+   * service reports them.
+   */
   #match(reviveQueueId: number, { body, physicalOffset, properties }: StoredMessage): void {
     const tag = properties.get(PropertyName.TAGS);
     if (!(reviveQueueId >= 0) || (tag === CK_TAG && this.#phase === 'second pass')) return;

@@ -11,7 +11,7 @@ const UNFINISHED = 3000;
 /** Of this many pops, one is unfinished. */
 const POPS_FOR_EACH = 11;
 const POPS_A_SECOND = 330;
-/** The heap is measured after this many of the timer's batches, and when the pops enter the account. */
+/** The heap is measured after this many of the timer's batches, and when the pops enter the job tables. */
 const SAMPLE_BATCHES = 150;
 /** This includes what the test and the compiler allocate meanwhile. Holding the finished pops takes over 2,500. */
 const MAX_BYTES_FOR_EACH = 1400;

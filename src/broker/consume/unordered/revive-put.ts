@@ -81,7 +81,7 @@ export class RevivePut {
     request.isOwn = true;
   }
 
-  /** Where `checkPoint` stores at present. */
+  /** Where `checkPoint` currently stores pops: in the log, or in kvStore. */
   get place(): Place {
     return Place.CHECK_POINT;
   }
@@ -99,8 +99,8 @@ export class RevivePut {
   /**
    * Ends the old pop after a change of the invisible time, by calling `end`. A crash must not keep that acknowledgement
    * and lose the new check point. In the log, the order of the two records prevents that, so `end` runs immediately.
-   * KvPut may have to sync first; it then returns a promise that resolves when both are durable. With `isDelayedRetry`, what takes
-   * over is no check point, but a message in the log.
+   * KvPut may have to sync first; it then returns a promise that resolves when both are durable. With `isDelayedRetry`,
+   * the old pop is replaced by a message in the log instead of a new check point.
    */
   replace(_old: Receipt['handle'], end: () => void, _isCopy: boolean): Promise<void> | undefined {
     end();
@@ -124,21 +124,29 @@ export class RevivePut {
     return isStored;
   }
 
-  /** Appends an acknowledgement, as `checkPointInLog` does. `reviveTime` is that of its check point. */
+  /**
+   * Appends an acknowledgement to the log, and reports the result as `checkPointInLog` does. `reviveTime` is when the
+   * invisible time of the pop ends.
+   */
   ack(ack: AckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeAckMsg(ack), ackUniqueId(ack), ACK_TAG, reviveQueueId, reviveTime);
     this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
 
-  /** Appends several acknowledgements of one check point as one record, with the id that client batches get. */
+  /**
+   * Appends several acknowledgements of one check point as one record. Its UNIQ_KEY has the form that RocketMQ uses for
+   * a client's batch.
+   */
   batchAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeBatchAckMsg(ack), ackUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
     this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
 
-  /** Works like `batchAck`, but uses the id for acknowledgements from the merge buffer. */
+  /**
+   * Works like `batchAck`, but the UNIQ_KEY has the form that RocketMQ uses for acknowledgements from the merge buffer.
+   */
   bufferedAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeBatchAckMsg(ack), batchAckUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
     this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
@@ -175,7 +183,8 @@ export class RevivePut {
     let properties = `TIMER_DELIVER_MS\u0001${longText(due)}\u0002UNIQ_KEY\u0001${uniqKey}\u0002TAGS\u0001${tag}\u0002`;
     const isLater = due > now;
     if (isLater) {
-      // Unlike in RocketMQ, a congested slot takes an acknowledgement. A refusal would repeat the job, and add to the load.
+      // Unlike in RocketMQ, an acknowledgement is accepted even if its timer slot is congested. Refusing it would
+      // redeliver the message, which adds to the load.
       const out = tag === CK_TAG ? timerSlotOf(this.#deps, due, now) : slotHoweverFull(this.#deps.config, due, now);
       if (typeof out !== 'number') {
         result.status = out.status;

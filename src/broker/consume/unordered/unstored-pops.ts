@@ -1,7 +1,7 @@
-// A slave that acts as master can't store check points. If no other master takes them, its jobs are only in their table,
-// and the group's offset moves past a message only when it is acknowledged. A message whose time is over is popped again
-// from its own queue. So nothing is lost if the slave dies or the master returns: the group goes on at its first
-// unacknowledged message.
+// A slave that acts as master can't store check points. If no other master accepts its check points either, its jobs
+// exist only in memory, and the group's offset moves past a message only when it is acknowledged. A message whose
+// invisible time is over is popped again from its own queue. So nothing is lost if the slave dies or the master
+// returns: the group goes on at its first unacknowledged message.
 //
 // This is unlike RocketMQ, which hands the messages out and loses their check points.
 
@@ -15,19 +15,25 @@ import { messagesOf } from './matcher.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 
-/** A queue with this many unacknowledged messages hands out only those whose time is over. */
+/**
+ * A queue with this many unacknowledged messages delivers no new messages. It only redelivers those whose invisible
+ * time is over.
+ */
 export const MAX_UNACKNOWLEDGED = 10_000;
 /** The time in ms between two checks for messages whose time is over. */
 const CHECK_INTERVAL_MS = 200;
 
-/** The pop that has first delivered a message. `left` is the number of its messages that are not acknowledged. */
+/** The pop that first delivered a message. `left` counts the messages of that pop that are not acknowledged yet. */
 interface FirstPop {
   readonly ck: PopCheckPoint;
   readonly range: PoppedRange;
   left: number;
 }
 
-/** No record counts the attempts of this job, so it has an entry of its own that does. */
+/**
+ * A job without a check point. No stored retry counts its attempts, so each message has its own entry, which counts
+ * them in memory.
+ */
 class UnstoredJob extends Job {
   readonly first: FirstPop;
   readonly #attempts: number;
@@ -46,8 +52,8 @@ class UnstoredJob extends Job {
   }
 
   /**
-   * Any delivery of this slave may end the job. An older handle is a master's, whose log may have had another message at
-   * that offset.
+   * Accepts the handle of any delivery of this message by this slave. An older handle is rejected, because it comes
+   * from a master whose log may have had a different message at this offset.
    */
   override hasHandle({ popTime }: Receipt['handle']): boolean {
     return popTime >= Math.min(this.first.ck.popTime, this.popTime);
@@ -58,7 +64,9 @@ export class UnstoredPops {
   readonly #clock: Clock;
   readonly #queues: PopQueues;
   readonly #wake: (queue: PopQueue) => void;
-  /** The queues with such jobs, each with a time before which none of them is due. */
+  /**
+   * The queues that have jobs without a check point. The value is a time before which none of the queue's jobs is due.
+   */
   readonly #dueMs = new Map<PopQueue, number>();
   #timer: Timer | undefined;
 
@@ -73,7 +81,7 @@ export class UnstoredPops {
     return this.#dueMs.size > 0;
   }
 
-  /** Keeps a pop. Returns false if its queue has too many unacknowledged messages. */
+  /** Records a pop in memory. Returns false if its queue has too many unacknowledged messages. */
   add(ck: PopCheckPoint, queue: PopQueue, next: number, handout: Handout): boolean {
     if (queue.jobs.unstored >= MAX_UNACKNOWLEDGED || !queue.jobs.hasRoomFor(ck.num)) return false;
     const first = { ck, range: this.#queues.add(queue, ck.startOffset, next, -1), left: ck.num };
@@ -96,14 +104,17 @@ export class UnstoredPops {
     return undefined;
   }
 
-  /** Hides a message that is popped again. Returns how often it has come back. */
+  /** Makes a message invisible again when it is redelivered. Returns the number of its earlier attempts. */
   poppedAgain(queue: PopQueue, offset: number, handout: Handout): number {
     const job = jobAt(queue, offset);
     if (job !== undefined) this.#deliver(queue, job.first, job, new JobMessage(job, offset), handout);
     return job?.attempts ?? 0;
   }
 
-  /** Changes when a message comes back, and gives it a new pop time. Returns undefined if it is not kept here. */
+  /**
+   * Changes the invisible time of a message, and gives it a new pop time. Returns undefined if this class does not
+   * track the message.
+   */
   change(queue: PopQueue, change: Change, popTime: number): ChangeOutcome | undefined {
     const { handle, invisibleTimeMs, offset, reason } = change;
     const job = jobAt(queue, offset);
@@ -117,7 +128,10 @@ export class UnstoredPops {
     return outcome;
   }
 
-  /** Applies acknowledgements, of which the broker's own have no handle. Returns false if their messages are not kept here. */
+  /**
+   * Acknowledges messages. `handle` is omitted when the broker itself finishes them. Returns false if this class tracks
+   * none of the messages.
+   */
   acknowledge(queue: PopQueue, offsets: readonly number[], handle?: Receipt['handle']): boolean {
     let isKept = false;
     for (const offset of offsets) {

@@ -1,5 +1,6 @@
-// A retry that is due lies in a queue of a retry topic, where the next consumer finds it. It is in no table of jobs, so it
-// can only be counted, or skipped together with the retries before it.
+// Counts and skips the retries that are due. Such a retry is already in a queue of a retry topic, where the next pop
+// will find it. No job table tracks it, so it can't be changed individually. It can only be skipped together with all
+// retries before it, by moving the group's offset.
 
 import { countOf } from '../../../common/index.ts';
 import { decodeMessages, normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -23,7 +24,10 @@ export function retryQueuesOf(context: RetryContext, { group, topic }: GroupTopi
   return retryTopicsToRead(context.config, topic, group).flatMap((name) => queuesOf(context, { group, topic: name }));
 }
 
-/** Counts the retries that the group's offset has yet to pass. In order by key, that includes those that have failed again. */
+/**
+ * Counts the retries in a queue that the group's offset has not passed yet. For an ordered group, that includes retries
+ * that were delivered and have failed again.
+ */
 export function retriesAhead(
   { unconsumed, pop, store }: RetryContext,
   queue: GroupQueue,
@@ -34,16 +38,23 @@ export function retriesAhead(
   return from < end ? unconsumed.between(queue, from, end).count : 0;
 }
 
-/** Counts the retries that wait for the next consumer. It returns 0 for a queue of the topic itself. */
+/**
+ * Counts the retries in a queue that are due and have not been popped yet. Returns 0 if the queue does not belong to a
+ * retry topic.
+ */
 export function readyRetries(context: RetryContext, queue: GroupQueue): number {
   if (normalTopicOf(queue.topic, queue.group) === queue.topic) return 0;
   const inQueue = context.pop.pending.queries.of(queue);
-  // In order, the offset stays before the jobs that have been delivered.
+  // The offset of an ordered group stays before messages that are delivered but unfinished, so those must be
+  // subtracted.
   const delivered = inQueue?.order === 'key' ? inQueue.unfinished.filter(hasRun).length : 0;
   return Math.max(0, retriesAhead(context, queue) - delivered);
 }
 
-/** Returns the retries with a message's id that wait for the next consumer. Without an index it finds none. */
+/**
+ * Returns the retries with a given message id that are due and have not been popped yet. The search uses the message
+ * index, and finds nothing if the index is off.
+ */
 export async function readyRetriesWithId(
   { config, pop, store, topics }: RetryContext,
   { group, topic }: GroupTopic,
@@ -61,8 +72,9 @@ export async function readyRetriesWithId(
 }
 
 /**
- * Moves the group past the due retries of the jobs that it had popped before a reset of `topic`, and returns their number.
- * Once the group has popped the topic again, a retry that was stored after the reset may be a new failure, so it stays.
+ * After a reset of `topic`, moves the group's offsets in the retry topics past the due retries from before the reset.
+ * Returns how many were skipped. If the group has popped the topic since the reset, retries that were stored after the
+ * reset are kept, because they may come from new failures.
  */
 export async function skipDueRetries(
   context: SkipContext,
@@ -84,7 +96,8 @@ export async function skipDueRetries(
     offsets.assignReset(group, retryTopic, queueId, to);
   }
   if (skipped === 0) return 0;
-  // In order, a skipped retry may have held back any queue of the topic.
+  // For an ordered group, a skipped retry may have been blocking any queue of the topic, so the pops of all queues are
+  // woken.
   for (const { queueId } of queuesOf(context, { group, topic })) pop.wakeIfAny(topic, group, queueId);
   const text = `Group ${group} is reset in the retries of ${topic}. It skips ${countOf(skipped, 'message')}.`;
   recordEvent({ kind: 'reset', text, topic, group, by, count: skipped });

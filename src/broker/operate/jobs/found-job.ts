@@ -11,14 +11,18 @@ import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 
 export type ReadContext = Pick<BrokerContext, 'schedule' | 'store' | 'timer'>;
 
-/** Returns the topic to which the messages of a queue were sent, which differs from its own for a retry topic. */
+/**
+ * Returns the topic to which the messages of a queue were originally sent. That is the queue's own topic, unless the
+ * queue belongs to a retry topic.
+ */
 export function originOf({ group, topic }: GroupQueue): string {
   return normalTopicOf(topic, group);
 }
 
 /**
- * Returns the message of a job, or undefined if it is gone or corrupt. A copy is returned as it will be in its retry topic.
- * @throws if it can't be read now
+ * Returns the message of a job, or undefined if the message is deleted or corrupt. A delayed retry is returned with the
+ * topic and the id that it will have in its retry topic.
+ * @throws if the message can't be read now
  */
 export async function messageOf(context: ReadContext, job: FoundJob): Promise<StoredMessage | undefined> {
   if (job.kind !== 'delayed') return await messageInQueue(context.store, job.queue, job.offset);
@@ -33,7 +37,8 @@ async function recordOfRetry(context: ReadContext, { retry, id }: DelayedJob): P
     retry.level === 0 ? { topic: TIMER_TOPIC, queueId: 0 } : { topic: SCHEDULE_TOPIC, queueId: retry.level - 1 };
   const first = await messageInQueue(store, queue, retry.queueOffset);
   if (first !== undefined && isOwn(first)) return first;
-  // The timer stores a long wait again for each round, and retention may have removed the record that the table names.
+  // Retention may have removed the record to which the job table points. During a long wait the timer stores the retry
+  // again from time to time, so a newer record is looked up by its id.
   const recordId = retry.level === 0 ? recordIdOf(retry) : undefined;
   const rounds =
     recordId === undefined ? [] : await recordsWithId(store, TIMER_TOPIC, recordId, store.config.maxMsgsNumBatch);

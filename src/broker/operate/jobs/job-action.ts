@@ -1,11 +1,13 @@
-// Hastens, drops or dead-letters waiting jobs. What takes over from a job is stored first, so a crash can only repeat it.
+// Carries out an operator's action on waiting jobs: retry now, drop or dead-letter. The record that replaces a job is
+// stored before the job is finished, so a crash can duplicate a job but can't lose it.
 //
-//                  what is stored first         what ends the job
-//   check point    its retry or dead letter     an acknowledgement, which follows in the log
-//   copy           the same                     a delete order for the timer, which follows in the log
-//   ordered head   its dead letter              the saved state of its key or queue, once the log is durable
+//   the job waits as   what is stored first       what finishes the job
+//   a check point      its retry or dead letter   an acknowledgement, which follows in the log
+//   a delayed retry    its retry or dead letter   a cancellation for the timer, which follows in the log
+//   an ordered head    its dead letter            the saved state of its key or queue, once the log is durable
 //
-// An ordered head is hastened in place, so it keeps its order.
+// An ordered head is the first unfinished message of a key or queue. To retry it now, only its due time is changed, so
+// it keeps its place in the order.
 
 import { countOf, errorText, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -56,14 +58,17 @@ export class JobActionRun {
   readonly #tally: JobTally;
   readonly #asked: AskedAction;
   readonly #slice: TimeSlice;
-  /** The ids of the jobs that the current batch has changed, and of the request's first few. */
+  /**
+   * `#batchIds` has the message ids of the jobs that the current batch has changed. `#firstIds` has the first few
+   * changed ids of the whole request, for the recorded event.
+   */
   #batchIds: string[] = [];
   readonly #firstIds: string[] = [];
   /** The topics to which the changed jobs were sent, and those from which they were popped. */
   readonly #topics = new Set<string>();
   readonly #poppedTopics = new Set<string>();
   #failure: string | undefined;
-  /** Each of these notes its failure in `#failure`. */
+  /** The writes that are still under way. They never reject, but record a failure in `#failure`. */
   #writes: Array<Promise<unknown>> = [];
 
   constructor(context: ActionContext, scan: JobScan, tally: JobTally, asked: AskedAction) {
@@ -97,11 +102,12 @@ export class JobActionRun {
   }
 
   /**
-   * Makes the changes outlast a kill and a failover. The group's offsets belong to them: without its offset, the message of
-   * a dropped job would be popped again. The answer to the request waits until they are saved and replicated.
+   * Makes the changes survive a crash and a failover. That includes the group's offsets, because with an older offset
+   * the message of a dropped job would be popped again. The answer to the request waits until the offsets are saved and
+   * replicated.
    */
   async commit(): Promise<void> {
-    // An offset is saved only once the check points of the pops before it are synced, so the log comes first.
+    // The log is synced first, because an offset is saved only once the check points of the pops before it are durable.
     await this.#whenDurable();
     for (const topic of this.#poppedTopics) this.#context.offsets.reportAsChange(this.#scan.group, topic);
   }
@@ -113,7 +119,10 @@ export class JobActionRun {
     await this.#context.store.flushLog();
   }
 
-  /** Must also be called after a failure, since some jobs may have changed. */
+  /**
+   * Logs the action and records it in the broker's history. This must be called even if the action has failed, since
+   * some jobs may have been changed.
+   */
   recordEvent(): void {
     const { logger, recordEvent } = this.#context;
     const { action, by } = this.#asked;
@@ -144,7 +153,8 @@ export class JobActionRun {
     const message = await messageOf(this.#context, found);
     const successors = await this.#successorsOf(found, message, job.attempts, job.lastError);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, message?.messageId);
-    // Nothing waits from here on, so neither a consumer nor the revive service comes between.
+    // There is no `await` below, so neither a consumer nor the revive service can change the job between this check and
+    // the action.
     const meant = queries.jobsAt(queue, offset).filter((one) => {
       const now = poppedJobOf(this.#context, queue, 'popped', offset, one);
       return this.#isMeant(now) && this.#scan.selector.matchesStatus(now) && one.dueMs > clock.now();
@@ -161,7 +171,7 @@ export class JobActionRun {
     this.#expectNoFailure();
   }
 
-  // --- Copies
+  // --- Delayed retries
 
   async #changeDelayed(job: DelayedJob): Promise<void> {
     const context = this.#context;
@@ -172,7 +182,7 @@ export class JobActionRun {
     const message = await messageOf(context, job);
     const successors = await this.#successorsOf(job, message, 0, undefined);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, retry.msgId);
-    // Nothing waits from here on, so the timer can't begin to deliver the copy in between.
+    // There is no `await` below, so the timer can't begin to deliver the retry between the check and the cancellation.
     const { key, slotMs } = recallOf(context, job);
     this.#expectKnownJobs();
     if (!timer.mayRecall(slotMs) || !pop.pending.queries.hasDelayedRetry(queue, id)) {
@@ -188,8 +198,8 @@ export class JobActionRun {
   }
 
   /**
-   * Counts a changed job without order whose message comes again. If a kill or a reset has put the group's offset back
-   * before the message, it is delivered again, whatever has become of its retry.
+   * Counts a changed unordered job as `repeated` if its message is delivered again regardless of the action. That
+   * happens when a crash or a reset has moved the group's offset back before the message.
    */
   #countIfRepeated(queue: GroupQueue, offset: number): void {
     const { clock, offsets, pop } = this.#context;
@@ -232,7 +242,10 @@ export class JobActionRun {
     }
   }
 
-  /** The object of a key goes on to describe its next message. */
+  /**
+   * Returns whether an ordered job is still the delivery that the scan found, and is still eligible for the action. The
+   * offset and the pop time are compared because a key reuses one object for all its messages.
+   */
   #isUnchanged({ offset, popTime, queue }: PoppedJob, now: PoppedJob['job']): boolean {
     const isSame = now.offset === offset && now.popTime === popTime;
     return isSame && this.#isMeant(poppedJobOf(this.#context, queue, 'head', offset, now));
@@ -241,8 +254,9 @@ export class JobActionRun {
   // --- Records
 
   /**
-   * Returns the record that takes over from a job, or none for a drop. The job has had `attempts` more deliveries than its
-   * message says. The result is undefined if the message is needed and can't be read.
+   * Builds the retry or the dead letter that replaces a job. For a drop, the list is empty. `attempts` is the number of
+   * attempts that the stored message does not count yet. Returns undefined if the message is needed but could not be
+   * read.
    */
   async #successorsOf(
     { queue, sinceMs }: FoundJob,
@@ -264,12 +278,18 @@ export class JobActionRun {
     return [letter];
   }
 
-  /** Returns false if the store will never take one of them, which must not hold up the other jobs. */
+  /**
+   * Appends the records that replace a job. Returns false if a record is too large for the store, so that the caller
+   * can skip this job and continue with the others.
+   */
   #appendSuccessors(successors: readonly InternalMessage[]): boolean {
     return successors.every((one) => this.#append(one, TOO_LARGE).status === PutMessageStatus.PUT_OK);
   }
 
-  /** A change of role or a failed write may have come during a wait. */
+  /**
+   * Refuses the request if the group's jobs are no longer fully known. A change of role or a failed write can cause
+   * that during any `await`.
+   */
   #expectKnownJobs(): void {
     if (this.#context.pop.pending.queries.knows(this.#scan.group)) return;
     refuse(ResponseCode.SYSTEM_BUSY, 'this broker has to count its jobs again; try again');
@@ -285,7 +305,10 @@ export class JobActionRun {
     return refuse(ResponseCode.SYSTEM_ERROR, `${message.topic} does not take the job, so it stays: ${result.reason}`);
   }
 
-  /** A record is dispatched only once the replicas have it, so a wait for that must end if they don't answer. */
+  /**
+   * Waits until the replicas have confirmed the log, and refuses the request if they don't do so in time. Waiting for
+   * dispatch instead could hang, because a record is dispatched only after that confirmation.
+   */
   async #whenConfirmed(): Promise<void> {
     const { store } = this.#context;
     await new Promise<void>((resolve) =>
@@ -309,7 +332,8 @@ export class JobActionRun {
   #count(queue: GroupQueue, msgId: string | undefined): void {
     this.#tally.changed++;
     this.#topics.add(originOf(queue));
-    // The message of a copy was popped from one of these two topics.
+    // A delayed retry was popped either from the original topic or from the retry topic, so the offsets of both must be
+    // saved.
     this.#poppedTopics.add(originOf(queue)).add(queue.topic);
     if (msgId === undefined) return;
     this.#batchIds.push(msgId);
@@ -320,9 +344,11 @@ export class JobActionRun {
     const { action, by } = this.#asked;
     const msgIds = this.#batchIds;
     this.#batchIds = [];
-    // After a failure, some of these jobs may still wait, and a trace must not call them dropped.
+    // No drop is noted after a failed write. Some of these jobs may still be waiting, and a trace must not report them
+    // as dropped.
     if (action !== 'drop' || this.#failure !== undefined) return;
-    // The drop for a reset concerns only the deliveries before it. The same messages may have run again since.
+    // A drop that is part of a reset applies only to the deliveries before the reset, so its note is dated just before
+    // then. The same messages may have been delivered again since.
     const { resetMs } = this.#scan.selector;
     const atMs = resetMs === undefined ? this.#context.clock.now() : resetMs - 1;
     for (const note of dropNotes(this.#context, queue, by, msgIds, atMs)) this.#append(note);

@@ -1,5 +1,6 @@
-// Chooses the jobs of one page, and describes them. A page follows the rank of the last job of the one before, so that
-// jobs which end meanwhile shift nothing.
+// Collects one page of a list of jobs. Jobs are sorted by their rank, a string that begins with the due time. A page
+// starts after the rank of the previous page's last job, so jobs that finish between two requests don't shift the
+// pages.
 
 import type { BrokerJobs } from '../../../protocol/index.ts';
 import { detailsOf, type FoundJob } from '../../consume/pending/job-list.ts';
@@ -18,7 +19,7 @@ export class JobPage {
   readonly #after: string;
   readonly #afterMs: number;
   #first: Ranked[] = [];
-  /** The page is full of jobs that are due by this time. */
+  /** Once the page is full, this is the due time of its last job. Jobs that are due later can be ignored. */
   #lastMs: number = Number.POSITIVE_INFINITY;
 
   constructor(brokerName: string, size: number, after: string) {

@@ -1,5 +1,5 @@
-// Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS, which take the same selection. They have two codes because a list
-// needs neither the right to update nor a replica.
+// Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS, which select jobs in the same way. They are separate requests
+// because listing needs neither the Update permission nor a confirmation from replicas.
 
 import { countText, errorText, sumBy } from '../../../common/index.ts';
 import { type BrokerJobs, isRetryTopic, JOB_ACTIONS, MAX_JOB_PAGE } from '../../../protocol/index.ts';
@@ -26,11 +26,12 @@ import { whyNotAlone } from './retry-cancellation.ts';
 
 type Context = ActionContext & SelectorContext & SkipContext & Pick<BrokerContext, 'groups' | 'subscriptions'>;
 
-/** A new master usually has its account within this time. */
+/** How long a request waits for a new master to rebuild its job tables. That is usually enough. */
 const MAX_REBUILD_WAIT_MS = 1000;
 
 export function registerJobs(registry: HandlerRegistry, context: Context): void {
-  // Two actions would both store what takes over from an ordered job, before either has ended it.
+  // Only one action may run on a group at a time. Two concurrent actions could each store a dead letter for the same
+  // ordered job before either has finished the job.
   const changing = new Set<string>();
   registry.register(RequestCode.GANTRY_LIST_JOBS, (request) => listJobs(context, request));
   registry.register(RequestCode.GANTRY_CHANGE_JOBS, (request) => changeJobs(context, request, changing));
@@ -39,7 +40,7 @@ export function registerJobs(registry: HandlerRegistry, context: Context): void 
 function listJobs(context: Context, request: Request): void {
   const { header } = request;
   const size = header.intOr('count', 0);
-  // One more than a page tells the client whether another follows.
+  // A client may ask for one job more than the page size, to learn whether another page follows.
   if (size < 0 || size > MAX_JOB_PAGE + 1)
     refuse(ResponseCode.INVALID_PARAMETER, `count may be at most ${MAX_JOB_PAGE}`);
   const page = new JobPage(context.config.brokerName, size, header.get('after') ?? '');
@@ -52,7 +53,8 @@ function listJobs(context: Context, request: Request): void {
         tally.count(job);
         page.offer(job);
         let obstacle = job.state === 'waiting' ? obstacleOf(job, selector, context.clock.now()) : undefined;
-        // This check reads the index for each copy that an earlier version has stored, so a plain list goes without it.
+        // This check needs an index lookup for each delayed retry that an earlier release has stored. So it runs only
+        // for the preview of an action, and not for a plain list.
         if (isPreview && job.kind === 'delayed') obstacle ??= await whyNotAlone(context, job);
         if (obstacle !== undefined) tally.leave(obstacle, job.kind === 'delayed' ? job.retry.msgId : undefined);
       }
@@ -62,10 +64,11 @@ function listJobs(context: Context, request: Request): void {
   });
 }
 
-/** `changing` has the groups whose jobs a request is changing. */
+/** Handles GANTRY_CHANGE_JOBS. `changing` holds the groups on which an action is currently running. */
 function changeJobs(context: Context, request: Request, changing: Set<string>): void {
   const { header } = request;
-  // A request that version 0.9.0 would misread has `actionV2` instead of `action`, so that this version refuses it.
+  // If release 0.9.0 would misunderstand a request, the client sends `actionV2` instead of `action`. A broker of that
+  // release then finds no action, and refuses the request.
   const action = JOB_ACTIONS.find((one) => one === (header.get('actionV2') ?? header.get('action')));
   if (action === undefined) refuse(ResponseCode.INVALID_PARAMETER, `action must be one of ${JOB_ACTIONS.join(', ')}`);
   const limit = header.longOr('limit', Number.MAX_SAFE_INTEGER);
@@ -88,14 +91,15 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
     changing.add(scan.group);
     const run = new JobActionRun(context, scan, tally, asked);
     try {
-      // Hastened jobs are ready afterwards, so the ready retries are counted before that action, and after the others.
+      // `ready` counts the due retries that the action does not touch. A retry action creates more due retries, so they
+      // are counted before it runs. For the other actions they are counted afterwards.
       if (action === 'retry' && scan.isFirst) tally.ready = readyIn(context, scan);
       if (resetMs !== undefined) tally.ready += await skipDue();
       for await (const batch of scan.batches()) {
         for (const job of batch) tally.count(job);
         await run.change(batch);
       }
-      // Jobs have fallen due during the scan.
+      // More retries may have become due during the scan, and must be skipped too.
       if (resetMs !== undefined) tally.ready += await skipDue();
       await leaveReadyRetries(context, scan, tally);
       await run.commit();
@@ -111,21 +115,27 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
   });
 }
 
-/** The preview of a reset counts all retries that the reset will skip in the retry topics. */
+/**
+ * Counts the selected queues' retries that are due and not yet popped. For the preview of a reset, it counts all
+ * retries that the reset will skip in the retry topics.
+ */
 function readyIn(context: Context, scan: JobScan): number {
   const { group, resetMs, topic } = scan.selector;
   if (resetMs === undefined) return sumBy(scan.queues(), (queue) => readyRetries(context, queue));
   return sumBy(retryQueuesOf(context, { group, topic: topic! }), (queue) => retriesAhead(context, queue));
 }
 
-/** An id that has matched no job may name a retry that is due. The answer must not suggest that this job is over. */
+/**
+ * Looks in the retry topics for the selected ids that have matched no job. A retry that is found there is reported as
+ * due and unchanged, so that the operator does not conclude that its job is finished.
+ */
 async function leaveReadyRetries(context: Context, scan: JobScan, tally: JobTally): Promise<void> {
   const { group, selector } = scan;
   const topics = scan.resume === undefined ? scan.queues().filter((queue) => readyRetries(context, queue) > 0) : [];
   for (const topic of new Set(topics.map(originOf))) {
     for (const msgId of selector.unmatchedIds) {
       for (const retry of await readyRetriesWithId(context, { group, topic }, msgId)) {
-        // A newer retry is one that this command has made.
+        // A retry that was stored after the command began is ignored, because this command may have stored it.
         if (retry.physicalOffset >= scan.logEnd || !selector.matchesReadyRetry(retry, topic)) continue;
         tally.waiting++;
         tally.leave(Left.READY, msgId);

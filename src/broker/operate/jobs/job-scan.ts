@@ -1,9 +1,10 @@
-// Goes through the selected jobs of a group, in an order that a further request can resume: by queue, by the kind of their
-// place, and by offset. One request covers what fits into its time, so that a large backlog needs no long request.
+// Iterates over the selected jobs of a group: by queue, then by kind of job, then by offset. A request scans only for a
+// limited time, and the next request resumes at its position. So a large backlog needs no long-running request.
 //
-// A job that is hastened may fail again while the scan goes on. Its message is then a new record, and the scan takes only
-// the records that the log had when it began. So no job is changed twice by one command. For the same reason it takes no
-// ordered head that was delivered since: dropping one head lets its successor run, which may fail too.
+// A job that is retried now may fail again while the scan is still running. Its message is then a new record, and the
+// scan considers only the records that were in the log when the command began. So one command never changes a job
+// twice. For a similar reason, the scan ignores ordered messages that were delivered after the command began: dropping
+// the first message of a key lets the next message run, which may fail too.
 
 import { attempt, endsWithin, TimeSlice } from '../../../common/index.ts';
 import { compareText, isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
@@ -20,7 +21,7 @@ export type ScanContext = Pick<BrokerContext, 'clock' | 'consumers' | 'peerClock
 
 const KINDS = ['popped', 'head', 'delayed'] as const;
 
-/** The next job to look at. */
+/** Where a scan continues. `logEnd` and `startMs` record the end of the log and the time when the command began. */
 interface Position {
   readonly logEnd: number;
   readonly startMs: number;
@@ -30,17 +31,22 @@ interface Position {
   offset: number;
 }
 
-/** A request takes no further batch after this time, or after so many jobs if the clock stands still. */
+/**
+ * A request stops scanning after this time or this number of jobs. The second limit also works on a simulated clock
+ * that does not advance.
+ */
 const MAX_REQUEST_MS = 2000;
 const MAX_REQUEST_JOBS = 50_000;
 const BATCH_JOBS = 128;
-/** A queue's offsets are sorted once for this many jobs. */
+/**
+ * The scan takes this many jobs from a queue at a time, so that it need not sort the queue's offsets for every batch.
+ */
 const WINDOW_JOBS = 8192;
 const MAX_DISPATCH_MS = 1500;
 
 export class JobScan {
   readonly group: string;
-  /** It is false if this resumes an earlier scan. */
+  /** Whether this is the first request of a command, and does not resume an earlier scan. */
   readonly isFirst: boolean;
   readonly selector: JobSelector;
   readonly #context: ScanContext;
@@ -48,7 +54,7 @@ export class JobScan {
   readonly #slice: TimeSlice;
   #isOver = false;
 
-  /** `resume` is that of an earlier scan. */
+  /** To continue an earlier scan, pass the value of that scan's `resume` property. */
   constructor(context: ScanContext, selector: JobSelector, resume?: string) {
     this.group = selector.group;
     this.selector = selector;
@@ -60,7 +66,7 @@ export class JobScan {
     this.#position = resume === undefined ? first : positionIn(resume);
   }
 
-  /** It is undefined once all jobs have been seen. */
+  /** The token with which the next request continues this scan, or undefined if the scan is complete. */
   get resume(): string | undefined {
     return this.#isOver ? undefined : JSON.stringify(this.#position);
   }
@@ -78,7 +84,10 @@ export class JobScan {
     return selected.sort(compareQueues);
   }
 
-  /** A batch has jobs of one kind and one queue. They may have changed since they were found. */
+  /**
+   * Yields the selected jobs in batches. All jobs of a batch have the same kind and queue. A job may have changed by
+   * the time the caller gets it.
+   */
   async *batches(): AsyncGenerator<FoundJob[]> {
     const { peerClock, store } = this.#context;
     const at = this.#position;
@@ -110,7 +119,8 @@ export class JobScan {
       const window = await this.#window(queue, kind);
       if (window.length === 0) return;
       for (let from = 0, to = 0; from < window.length; from = to) {
-        // Copies at different delay levels can have the same offset, and the position can't stand between them.
+        // Retries at different delay levels can have the same offset. They must stay in one batch, because the scan
+        // resumes at the next higher offset.
         to = Math.min(window.length, from + BATCH_JOBS);
         while (window[to]?.offset === window[to - 1]!.offset) to++;
         if (this.#slice.step(to - from)) await this.#slice.next();
@@ -134,7 +144,8 @@ export class JobScan {
       return entries.map(([id, retry]) => delayedJobOf(queue, id, retry));
     }
     if (kind === 'head') {
-      // A pop time in the future is from before the clock was set back.
+      // Messages that were delivered after the command began are left out. A pop time in the future is not such a
+      // delivery: it dates from before the clock was set back.
       const isNew = (popTime: number): boolean => popTime > startMs && popTime < clock.now() + MAX_AHEAD_MS;
       return orderedJobsIn(this.#context, queue)
         .filter(({ offset, popTime }) => !isNew(popTime) && offset >= from)
@@ -150,7 +161,10 @@ export class JobScan {
     return offsets.flatMap((offset) => unorderedJobAt(this.#context, queue, offset, isSelected) ?? []);
   }
 
-  /** Returns the items with the lowest offsets from `from` on. It makes two passes, in order not to hold all the others. */
+  /**
+   * Returns about WINDOW_JOBS items with the lowest offsets from `from` on, in order. The first pass finds the highest
+   * offset to include, and the second collects the items. That avoids holding all items in memory.
+   */
   async #lowest<T>(items: () => Iterable<T>, offsetOf: (item: T) => number, from: number): Promise<T[]> {
     const offsets: number[] = [];
     let seen = 0;

@@ -1,7 +1,8 @@
-// Decides which jobs a request means. Every list, preview and action goes through this, whichever tool has sent it.
+// Decides which jobs a request selects. Every list, preview and action uses this class, whichever tool has sent the
+// request.
 //
-// A job must be in a topic that the user may see, and match every field of the selection. Ids and keys are compared with
-// the message itself, and never with the shortened label that a list shows.
+// A job must be in a topic that the user may see, and match every field of the selection. Ids and keys are compared
+// with the message itself, and never with the shortened label that a list shows.
 
 import { attempt, innerList, isRecord } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -19,7 +20,7 @@ import { messageOf, originOf, type ReadContext } from './found-job.ts';
 
 export type SelectorContext = ReadContext & Pick<BrokerContext, 'clock' | 'rights'>;
 
-/** One id of the selection. If it is an offset id, `record` is a message of the record that it names. */
+/** One id that the request selects. If it is an offset id, `record` is a message that is stored at that offset. */
 interface NamedId {
   readonly text: string;
   readonly record?: StoredMessage & { readonly sentTo: string };
@@ -29,7 +30,9 @@ export class JobSelector {
   readonly group: string;
   readonly topic: string | undefined;
   readonly state: 'running' | 'waiting' | undefined;
-  /** If this is set, the request drops the retries for a reset that was made at this time, or previews that. */
+  /**
+   * Set if the request drops retries as part of an offset reset, or previews such a drop. It is the time of the reset.
+   */
   readonly resetMs: number | undefined;
   /** Whether a topic of the group was left out, because the user lacks the right to it. */
   hasHiddenTopics = false;
@@ -39,7 +42,7 @@ export class JobSelector {
   readonly #keys: ReadonlySet<string>;
   readonly #keyBits: readonly number[];
   readonly #allows: (topic: string) => boolean;
-  /** The keys are the ids that producers have given, in their `comparable` form. */
+  /** The selected ids, by the message id that the producer has assigned, normalized with `comparable`. */
   readonly #byId = new Map<string, NamedId[]>();
   readonly #matchedIds = new Set<string>();
   readonly #matchedKeys = new Set<string>();
@@ -64,14 +67,15 @@ export class JobSelector {
     this.#keys = new Set(keys);
     this.#keyBits = [...new Set(keys.map((key) => keyBitsOf([key])))];
 
-    // The most specific rule for any of these actions decides, so a user who is denied Update on a topic changes no job.
+    // Access control applies the most specific rule that mentions any of these actions. Update is included for a
+    // change, so that a user who is denied Update on a topic can't change its jobs.
     const actions = isChange ? (['Sub', 'Get', 'Update'] as const) : (['Sub', 'Get'] as const);
     const caller = rights.callerOf(request);
     if (this.topic !== undefined) rights.expect(caller, code, this.topic, actions, this.group);
     this.#allows = (topic) => rights.permits(caller, topic, actions, this.group);
   }
 
-  /** Must be called once before `select`. It finds the messages that offset ids name. */
+  /** Looks up the messages to which the selected offset ids refer. Must be called once before `select`. */
   async resolveIds(): Promise<void> {
     const add = (id: string, named: NamedId): void => void innerList(this.#byId, comparable(id)).push(named);
     for (const text of this.#msgIds) {
@@ -92,7 +96,10 @@ export class JobSelector {
     return { msgIds: [...this.#matchedIds], keys: [...this.#matchedKeys] };
   }
 
-  /** The ids that producers have given the messages of the selection's ids that have matched no job so far. */
+  /**
+   * The selected ids that have matched no job so far. For an offset id, the list also has the id that the producer gave
+   * the message.
+   */
   get unmatchedIds(): string[] {
     const open = [...this.#byId.values()].flat().filter(({ text }) => !this.#matchedIds.has(text));
     return [...new Set(open.map(({ record, text }) => record?.messageId ?? text))];
@@ -106,7 +113,10 @@ export class JobSelector {
     return isAllowed;
   }
 
-  /** Returns the selected ones among some jobs of included queues. @throws if a message can't be read now */
+  /**
+   * Returns the jobs that match the selection. Their queues must already have passed `includesQueue`.
+   * @throws if a message can't be read now
+   */
   async select(jobs: readonly FoundJob[]): Promise<FoundJob[]> {
     const likely = jobs.filter((job) => this.matchesStatus(job));
     if (!this.isByName) return likely;
@@ -115,13 +125,19 @@ export class JobSelector {
     return selected;
   }
 
-  /** Checks the fields that can change while a job keeps its place. */
+  /**
+   * Checks a job's state, last error and delivery time against the selection. Unlike ids and keys, these can change, so
+   * an action checks them again just before it changes the job.
+   */
   matchesStatus(job: Pick<FoundJob, 'kind' | 'lastError' | 'sinceMs' | 'state'>): boolean {
     if (this.state !== undefined && (this.state === 'waiting') !== (job.state === 'waiting')) return false;
     return this.#matchesError(job.lastError) && this.#isFromBeforeReset(job);
   }
 
-  /** A list shows errors that differ only in their numbers as one kind, and that text selects exactly this kind. */
+  /**
+   * Returns whether a job's last error contains the selected text. Lists group errors that differ only in their
+   * numbers, and print "#" for each number. Such a text selects exactly the errors of its group.
+   */
   #matchesError(lastError: string | undefined): boolean {
     const error = this.#error;
     if (error === undefined || lastError === undefined) return error === undefined;
@@ -131,12 +147,14 @@ export class JobSelector {
   }
 
   /**
-   * The reset itself has forgotten the ordered heads. Dropping one would release its successors. A job that was popped
-   * after the reset is a new failure, which must keep its retry.
+   * For the drop that accompanies a reset, returns whether a job is an unordered job from before the reset. Ordered
+   * jobs are excluded, because the reset has already cleared them, and dropping a new ordered job would let the
+   * messages behind it run. A job that was popped after the reset is a new failure, which must keep its retry.
    */
   #isFromBeforeReset({ kind, sinceMs }: Pick<FoundJob, 'kind' | 'sinceMs'>): boolean {
     if (this.resetMs === undefined) return true;
-    // A time in the future is from before the clock was set back.
+    // A delivery time in the future also counts as before the reset, because the clock must have been set back since
+    // that delivery.
     return kind !== 'head' && (sinceMs < this.resetMs || sinceMs > this.#context.clock.now() + MAX_AHEAD_MS);
   }
 
@@ -146,19 +164,25 @@ export class JobSelector {
     return message !== undefined && this.#matchesMessage(message, originOf(job.queue));
   }
 
-  /** Rules out most copies by what the table knows of them, so that they need not be read. */
+  /**
+   * Returns false if the ids and the Bloom filter in the job table show that a delayed retry can't match. That saves
+   * reading most messages.
+   */
   #mayHaveNames({ keyBits, msgId = '', timerId = '' }: DelayedRetry): boolean {
     const mayHaveId = this.#msgIds.length === 0 || this.#byId.has(comparable(msgId)) || this.#byId.has(timerId);
     return mayHaveId && (this.#keys.size === 0 || this.#keyBits.some((bits) => (keyBits & bits) === bits));
   }
 
-  /** Checks a retry that is due and waits in its retry topic. */
+  /** Returns whether the selection matches a retry that is due and already in its retry topic. */
   matchesReadyRetry(retry: StoredMessage, sentTo: string): boolean {
     const lastError = retry.properties.get(PropertyName.LAST_ERROR);
     return this.state !== 'running' && this.#matchesError(lastError) && this.#matchesMessage(retry, sentTo);
   }
 
-  /** Checks the ids and keys, and notes those that match. `sentTo` is the topic to which the message was sent. */
+  /**
+   * Returns whether a message matches the selected ids and keys, and records which of them it has matched. `sentTo` is
+   * the topic to which the message was sent.
+   */
   #matchesMessage(message: StoredMessage, sentTo: string): boolean {
     const candidates = [message.messageId, message.properties.get(PropertyName.TIMER_ID) ?? []].flat();
     const ids = candidates
@@ -172,7 +196,10 @@ export class JobSelector {
   }
 }
 
-/** A single id or key is in the header, where version 0.9.0 expects it. Lists of them are in the body. */
+/**
+ * Reads the selected ids and keys from a request. A single id or key is in the header, where release 0.9.0 expects it.
+ * Lists of ids or keys are in the body.
+ */
 function namesIn(request: Request): JobNames {
   const body = request.bodyCopy().toString() || '{}';
   const lists: unknown = attempt(() => JSON.parse(body));
@@ -189,12 +216,19 @@ function namesIn(request: Request): JobNames {
   return { msgIds: listOf('msgIds', 'msgId'), keys: listOf('keys', 'key') };
 }
 
-/** A generated id is hexadecimal, and may be typed in either case. An id of the application's own must match exactly. */
+/**
+ * Normalizes an id for comparison. A generated id is hexadecimal, so its case is ignored. An id that the application
+ * has chosen must match exactly.
+ */
 function comparable(id: string): string {
   return /^[\da-f]{32,}$/i.test(id) ? id.toUpperCase() : id;
 }
 
-/** A producer may give several messages one id. Their offset ids tell them apart. */
+/**
+ * Returns whether two records with the same id are the same message, since a producer may give one id to several
+ * messages. Two originals are compared by their position in the log. A retry has another position, so it is compared by
+ * born time and body.
+ */
 function isSameMessage(a: StoredMessage, b: StoredMessage): boolean {
   if (a.topic === b.topic && !isRetryTopic(a.topic)) return a.physicalOffset === b.physicalOffset;
   return a.bornTimestamp === b.bornTimestamp && Buffer.compare(a.body, b.body) === 0;

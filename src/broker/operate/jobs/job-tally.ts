@@ -6,7 +6,10 @@ import type { FoundJob } from '../../consume/pending/job-list.ts';
 import { Job, Place } from '../../consume/unordered/job.ts';
 import type { JobSelector } from './job-selector.ts';
 
-/** Each text continues a sentence such as "3 jobs stay as they are, because". */
+/**
+ * The reasons why an action leaves a job unchanged. Each text continues a sentence such as "3 jobs stay as they are,
+ * because".
+ */
 export const Left = {
   DUE: 'they are due, and their retries are being stored',
   IN_LEVEL: 'they wait at a delay level, from which nothing can be recalled',
@@ -68,14 +71,19 @@ export class JobTally {
   }
 }
 
-/** Returns why no action can change a waiting job, as far as its entry tells. */
+/**
+ * Returns the reason why an action can't change a waiting job, or undefined if there is none. Only the checks that need
+ * no read from the store are made here.
+ */
 export function obstacleOf(job: FoundJob, { isByName }: JobSelector, nowMs: number): string | undefined {
-  // The consumer of such a head has been killed, and the head is either the cause or a bystander.
+  // If an ordered message has timed out without a reported failure, its consumer has probably crashed. The message may
+  // have nothing to do with that crash, so it is changed only if the operator selects it by id or key.
   if (job.kind === 'head') return job.state === 'waiting' && job.job.isOut && !isByName ? Left.NOT_FAILED : undefined;
-  // It would end in memory only, since the group's offset stays behind the other jobs of its pop.
+  // A job in the merge buffer would be finished only in memory. The group's offset still waits for the other jobs of
+  // its pop, so after a crash the job would be delivered again.
   if (job.kind === 'popped' && job.job instanceof Job && job.job.place === Place.BUFFER) return Left.IN_BUFFER;
   if (job.kind === 'delayed' && job.retry.level > 0) return Left.IN_LEVEL;
-  // From its deadline on, the revive service or the timer may be storing the retry.
+  // Once a job is due, the revive service or the timer may already be storing its retry.
   if (job.dueMs <= nowMs) return Left.DUE;
   return job.kind === 'delayed' && !job.retry.msgId ? Left.NO_ID : undefined;
 }

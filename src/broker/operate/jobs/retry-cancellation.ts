@@ -1,8 +1,10 @@
-// Takes the copies of waiting jobs out of the timer, with RocketMQ's delete order, so that a Java broker heeds it too.
+// Cancels delayed retries in the timer. The cancellation is RocketMQ's own delete record (TIMER_DEL_UNIQKEY), so a Java
+// broker honours it too.
 //
-// An order deletes every record with its id in its slot. A copy has an id of its own there (src/message/timer-id.ts), so
-// the order deletes just that copy. Versions up to 0.9.0 have stored their copies under the id of the message, which the
-// retry of another group may share. Such a copy is deleted only if the index shows that it is alone.
+// A cancellation deletes every record that has its id and is due in its timer slot. Each delayed retry has a unique id
+// in the timer (src/message/timer-id.ts), so only that retry is deleted. Releases up to 0.9.0 stored a delayed retry
+// under the id of its message, which another group's retry may share. Such a retry is cancelled only if the index shows
+// that no other message would be deleted with it.
 
 import { CRC_PROPERTY_NAME, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
@@ -18,10 +20,16 @@ import { Left } from './job-tally.ts';
 
 export type TimerContext = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer'>;
 
-/** A producer that fills one object many times gives all its messages one id. */
+/**
+ * At most this many records with the same id are examined. There can be many, because a producer that reuses one
+ * message object gives all its messages the same id.
+ */
 const MAX_RECORDS = 2000;
 
-/** The records of one message's rounds through the timer differ in these properties. */
+/**
+ * The properties that change when the timer stores a long-waiting message again. They are ignored when deciding whether
+ * two records are the same message.
+ */
 const OF_A_ROUND: ReadonlySet<string> = new Set([
   PropertyName.TIMER_ENQUEUE_MS,
   PropertyName.TIMER_DEQUEUE_MS,
@@ -30,7 +38,7 @@ const OF_A_ROUND: ReadonlySet<string> = new Set([
   CRC_PROPERTY_NAME,
 ]);
 
-/** What a delete order names. */
+/** The target of a cancellation: a timer slot, and the key of the records to delete in that slot. */
 export interface Recall {
   readonly slotMs: number;
   readonly key: string;
@@ -40,7 +48,10 @@ export function recallOf({ config, timer }: TimerContext, { retry, queue }: Dela
   return { slotMs: slotOf(retry.dueMs, timer.precisionMs), key: deleteKey(config, queue.topic, recordIdOf(retry)!) };
 }
 
-/** Returns why the delete order for a job could take another message along, or undefined if it takes only that job. */
+/**
+ * Returns the reason why cancelling a delayed retry might also delete another message, or undefined if the cancellation
+ * is safe.
+ */
 export async function whyNotAlone(context: TimerContext, job: DelayedJob): Promise<string | undefined> {
   if (job.retry.timerId !== undefined) return undefined;
   const { config, store } = context;
@@ -83,7 +94,8 @@ export function cancellationOfRetry(context: TimerContext, job: DelayedJob): Int
     messageId: recordIdOf(retry)!,
   };
   const cancellation = cancellationOf(context, handle, key, slotMs, '', storeHost);
-  // These properties let a trace find the order by the id of its message, and tell to which topic that was sent.
+  // These properties let a trace find the cancellation by the message's id, and tell the trace to which topic the
+  // message was sent.
   cancellation.properties.set(PropertyName.RETRY_TOPIC, originOf(queue));
   if (retry.msgId !== undefined && retry.timerId !== undefined) {
     cancellation.properties.set(PropertyName.KEYS, retry.msgId).set(PropertyName.REAL_UNIQ_KEY, retry.msgId);

@@ -1,5 +1,5 @@
-// Counts the retries that a reset of a topic leaves in place. They have records of their own, which no offset of the topic
-// brings back or skips.
+// Counts the retries that a reset of a topic leaves in place. Retries are stored separately, so moving the group's
+// offsets in the topic neither repeats nor skips them.
 
 import { sumBy } from '../../../common/index.ts';
 import { type QueueReset, retryTopic, type StayingRetries } from '../../../protocol/index.ts';
@@ -34,7 +34,8 @@ export async function stayingRetries(
   });
   const elsewhere = ofPops + (pulled?.topics.find((one) => one.topic === retryTopic(group))?.lag ?? 0);
 
-  // The record of a retry does not say where its first message lies.
+  // A retry does not record the offset of its original message. So the original is certain to be delivered again only
+  // if the reset rewinds every queue to its start.
   const repeatsAll =
     steps.length === own.length && steps.every((one) => one.to <= store.minOffsetInQueue(topic, one.queueId));
   const repeatsAny = steps.some(({ from, to }) => to < from);

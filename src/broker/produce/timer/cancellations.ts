@@ -1,6 +1,6 @@
-// Keeps track of recalls. A client recalls a timed message to delete it before it is due. The recall is first stored
-// as a "delete order": a message in the timer's topic that names the recalled message and goes into the same slot. It is
-// then noted here in memory, so that it takes effect before the timer has read that order.
+// Keeps track of cancellations. When a client recalls a timed message, or an operator cancels it, a cancellation is
+// stored: a record in the timer's topic that names the message in TIMER_DEL_UNIQKEY and goes into the same slot. The
+// cancellation is also noted here in memory, so that it takes effect even before the timer has read that record.
 
 import { innerMap } from '../../../common/index.ts';
 import { PropertyBytes } from '../../../message/index.ts';
@@ -13,21 +13,32 @@ import type { TimerState } from './timer-state.ts';
 const { TIMER_DEL_UNIQKEY, TIMER_OUT_MS } = PropertyBytes;
 
 export interface SlotCancellations {
-  /** The indexes of the orders among the slot's units. An order that is on its way to a later slot is not one of them. */
+  /**
+   * The indexes of the cancellations among the slot's units. A cancellation that only passes through this slot on its
+   * way to a later slot is not included.
+   */
   readonly units: ReadonlySet<number>;
   readonly keys: ReadonlySet<string>;
-  /** The topic of each order that was read. */
+  /** The real topic of each cancellation that could be read. */
   readonly topics: readonly string[];
-  /** The last order that the bucket can't deliver now lies at this physical offset, and may name any message before it. */
+  /**
+   * The physical offset of the last cancellation that can't be read from the cold tier at the moment, or -1. Any
+   * message before this offset may be its target.
+   */
   readonly unreadAt: number;
-  /** Whether an unreadable order is due in a later slot. Its message may be there already. */
+  /**
+   * Whether an unreadable cancellation was on its way to a later slot. Its target may already have moved to that slot.
+   */
   readonly hasUnreadRoll: boolean;
 }
 
 export class Cancellations {
   readonly #state: TimerState;
   readonly #fetch: RecordFetch;
-  /** The keys of recalled messages that are not due yet, by slot, each with the end of its delete order. */
+  /**
+   * The keys of cancelled messages that are not due yet, by slot. The value is the log offset at which the cancellation
+   * ends.
+   */
   readonly #cancelled = new Map<number, Map<string, number>>();
 
   constructor(state: TimerState, fetch: RecordFetch) {
@@ -35,28 +46,31 @@ export class Cancellations {
     this.#fetch = fetch;
   }
 
-  /** Notes a recall whose delete order is in the log below the physical offset `logEnd`. */
+  /** Notes a cancellation whose record is in the log before the physical offset `logEnd`. */
   note(slotMs: number, key: string, logEnd: number): void {
     const keys = innerMap(this.#cancelled, slotMs);
     if (!keys.has(key)) keys.set(key, logEnd);
   }
 
-  /** Forgets the recalls whose delete orders were truncated. */
+  /** Forgets the cancellations whose records were removed by a truncation of the log. */
   logCut(logEnd: number): void {
     for (const keys of this.#cancelled.values()) for (const [key, end] of keys) if (end > logEnd) keys.delete(key);
   }
 
-  /** Returns the keys in a slot that were recalled by handle. */
+  /** Returns the keys of a slot's messages whose cancellations have been noted in memory. */
   cancelledIn(slotMs: number): ReadonlyMap<string, number> | undefined {
     return this.#cancelled.get(slotMs);
   }
 
-  /** Removes the recalls of a slot that is delivered. */
+  /** Forgets the cancellations of a slot after the slot has been delivered. */
   forget(slotMs: number): void {
     this.#cancelled.delete(slotMs);
   }
 
-  /** Reads the keys that the delete orders of a slot name; undefined if the slot has no orders. */
+  /**
+   * Reads the cancellations among the units of a slot, and returns the keys that they cancel. Returns undefined if the
+   * slot has no cancellations.
+   */
   async keysOf(due: DueUnits): Promise<SlotCancellations | undefined> {
     const only = due.having(TimerMagic.DELETE);
     if (only.count === 0) return undefined;
@@ -90,8 +104,9 @@ export class Cancellations {
 }
 
 /**
- * Returns whether a message or an order needs another round. One that was postponed past its due time does not: its
- * copy would be delivered without the wheel, where no order reaches it.
+ * Returns whether a message or a cancellation must be stored again, because it is due in a later slot. That is not done
+ * for a record that was postponed past its due time: the new record would be overdue and bypass the wheel, so no
+ * cancellation could stop it.
  */
 export function rollsOn(state: TimerState, magic: number, record: TimerRecord): boolean {
   return (magic & TimerMagic.ROLL) !== 0 && !(record.number(TIMER_OUT_MS) < state.openFrom);

@@ -4,7 +4,10 @@
 import type { TimeSlice } from '../../../common/index.ts';
 import { type TimerLog, TimerMagic, TimerSlot, TimerUnit, type TimerWheel } from '../../../store/index.ts';
 
-/** A step of a time slice follows this many links of a chain. Each may need a read of the log. */
+/**
+ * The time slice is checked after this many units of a slot's chain. Following each link may need a read of the timer
+ * log.
+ */
 const STEP_UNITS = 64;
 
 const FIRST_CAPACITY = 64;
@@ -45,7 +48,7 @@ export class DueUnits {
     this.count += other.count;
   }
 
-  /** Returns the units whose magic has a bit of `TimerMagic`. */
+  /** Returns the units that have the given `TimerMagic` flag. */
   having(bit: number): DueUnits {
     return this.where((i) => (this.magics[i]! & bit) !== 0);
   }

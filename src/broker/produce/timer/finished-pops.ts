@@ -1,42 +1,67 @@
-// The check point of a pop and its acknowledgements wait in the timer. If every message is acknowledged, the revive service
-// would only read, match and drop them. So the timer drops them itself, without reading or storing them again.
+// The check point of a pop and its acknowledgements wait in the timer. If every message is acknowledged, the revive
+// service would only read, match and drop them. So the timer drops them itself, without reading or storing them again.
 //
 //   last acknowledgement ─► `add` ─► the check point's slot begins ─► are the acknowledgements durable?
 //                                                                     ├ yes: drop it, and drop them a second later
 //                                                                     └ no: forward all of them
 //
-// Only a record that is named here is dropped, by where it ends in the log. So whatever this broker does not know or has
-// forgotten is forwarded. Acknowledgements are dropped only after their check point was, and the timer saves its progress
-// in the order of the slots. So after a crash no check point comes without them, and at worst they come without it.
+// A record is dropped only if it is listed here, by the offset at which it ends in the log. So any record that this
+// broker does not know or has forgotten is forwarded. Acknowledgements are dropped only after their check point was
+// dropped, and the timer saves its progress in the order of the slots. So after a crash, the revive service never gets
+// a check point without its acknowledgements. At worst it gets acknowledgements without their check point, which is
+// harmless.
 
 import { getOrCreate } from '../../../common/index.ts';
 import { ACK_TIME_INTERVAL_MS } from '../../../message/index.ts';
 import type { BrokerEvents, OfPop } from '../../base/broker-events.ts';
 import type { DueUnits } from './due-units.ts';
 
-/** A pop with one acknowledgement takes four numbers of 8 bytes. Further pops are forwarded. */
+/**
+ * Limits the memory for finished pops. A pop with one acknowledgement takes four numbers of 8 bytes. Beyond the limit,
+ * the records of further pops are forwarded to the revive topic as usual.
+ */
 const MAX_NUMBERS = 2_700_000;
-/** Pops that are due later would take the room of many others. */
+/**
+ * A pop that is due more than this far ahead is not remembered. It would occupy memory that many shorter pops could use
+ * in that time.
+ */
 const MAX_WAIT_MS = 3_600_000;
 
-/** The pops whose check points wait in one slot. They are packed, since a slot may have very many. */
+/**
+ * The finished pops whose check points wait in one slot. They are packed into flat arrays, since a slot may have very
+ * many pops.
+ */
 interface SlotPops {
-  /** For each pop: the end of its check point, its revive queue, the number of its acknowledgements, and their ends. */
+  /**
+   * For each pop, in sequence: the log offset at which its check point ends, its revive queue id, the number of its
+   * acknowledgements, and the end offset of each acknowledgement.
+   */
   readonly numbers: number[];
   readonly owners: OfPop[];
 }
 
 export class FinishedPops {
   readonly #waiting = new Map<number, SlotPops>();
-  /** The ends of the records that are dropped, by slot. They stay until it is done, since its delivery may be repeated. */
+  /**
+   * The end offsets of the records to drop, by slot. They are kept until the slot is finished, because a failed
+   * delivery of the slot is repeated.
+   */
   readonly #dropped = new Map<number, Set<number>>();
   #numbers = 0;
-  /** A truncation may have taken acknowledgements of the check points up to here. */
+  /**
+   * Check points up to this log offset are never dropped, because a truncation may have removed their acknowledgements.
+   */
   #intactFrom = 0;
-  /** A slot that fails is open again, but may have forwarded some of its check points. */
+  /**
+   * The last slot whose delivery has begun. No pops are added to it even if that delivery fails and is repeated,
+   * because some of its check points may already have been forwarded.
+   */
   #begunMs = 0;
 
-  /** `ackEnds` is ascending. The slot must not have begun, and `openFromMs` is the first such slot. */
+  /**
+   * Remembers a fully acknowledged pop whose check point waits in the slot `slotMs`. `ackEnds` must be ascending.
+   * `openFromMs` is the first slot whose delivery has not begun, and a pop in an earlier slot is ignored.
+   */
   add(
     slotMs: number,
     openFromMs: number,
@@ -55,8 +80,9 @@ export class FinishedPops {
   }
 
   /**
-   * Decides about the pops of a slot that begins. Returns the ends of its records that are to be dropped. They count as read
-   * in `events`, because alerts compare the revive records that were read with those that were written.
+   * Called when the delivery of a slot begins. Returns the end offsets of the slot's records that can be dropped.
+   * Dropped records are reported to `events` as read, because alerts compare the number of revive records that were
+   * read with the number that were written.
    */
   begin(slotMs: number, due: DueUnits, safeEnd: number, events?: BrokerEvents): ReadonlySet<number> | undefined {
     this.#begunMs = slotMs;
@@ -64,7 +90,8 @@ export class FinishedPops {
     const pops = this.#take(slotMs);
     if (pops === undefined) return this.#dropped.get(slotMs);
     const { numbers, owners } = pops;
-    // A check point that the timer has read late was forwarded without the wheel.
+    // Only pops whose check point is really in this slot are dropped. If the timer read a check point after its due
+    // time, it has already forwarded it, so the acknowledgements must follow.
     const present = new Set<number>();
     for (let i = 0; i < due.count; i++) present.add(due.offsets[i]! + due.sizes[i]!);
     const checkPoints = this.#droppedIn(slotMs);
@@ -83,7 +110,10 @@ export class FinishedPops {
     return checkPoints;
   }
 
-  /** Must be called after a truncation, when other records come to end at the same offsets, and at a change of role. */
+  /**
+   * Forgets all finished pops. Must be called at a change of role, and after a truncation, because new records may then
+   * end at the same offsets.
+   */
   forget(logEnd: number): void {
     this.#waiting.clear();
     this.#dropped.clear();
@@ -91,7 +121,10 @@ export class FinishedPops {
     this.#intactFrom = logEnd;
   }
 
-  /** The timer passes a slot without beginning it if all its records were read late. */
+  /**
+   * Removes and returns the pops of a slot, and discards those of earlier slots. An earlier slot can be left over if
+   * all its records were read late and bypassed the wheel, so that the timer skipped the slot.
+   */
   #take(slotMs: number): SlotPops | undefined {
     const own = this.#waiting.get(slotMs);
     for (const [otherMs, { numbers }] of this.#waiting) {

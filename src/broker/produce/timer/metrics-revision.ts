@@ -56,7 +56,7 @@ export class MetricsRevision {
     if (!this.#state.running) return;
     for (const topic of [...metrics.topics]) {
       if (metrics.count(topic) >= config.timerMetricSmallThreshold) continue;
-      // Adds what has changed during the count.
+      // Messages that were added or delivered during the recount must be reflected in the result.
       const since = metrics.count(topic) - (before.get(topic) ?? 0);
       metrics.set(topic, (counts.get(javaStringHash(topic)) ?? 0) + since);
     }

@@ -1,4 +1,4 @@
-// Limits a piece of the timer's work to a number of messages a second.
+// Limits the rate of one of the timer's tasks, in messages per second.
 
 import type { TimerState } from './timer-state.ts';
 
@@ -20,7 +20,7 @@ export class Pace {
     return Math.ceil(BURST_MS / this.#stepMs);
   }
 
-  /** Counts handled messages, and waits if they were too many. */
+  /** Counts handled messages, and pauses if the rate has been exceeded. */
   async after(count: number): Promise<void> {
     const now = this.#state.clock.monotonic();
     this.#dueMs = Math.max(this.#dueMs, now) + count * this.#stepMs;

@@ -27,7 +27,8 @@ export function encodeProgress(state: TimerState): Uint8Array {
 }
 
 /**
- * Returns the present progress, saved or not. A slave may adopt it only once it has copied the log to its present end.
+ * Encodes the current progress, including what is not saved yet. A slave may adopt this progress only after it has
+ * replicated the log up to the log's current end.
  */
 export function encodeLiveProgress(state: TimerState, isRecovering: boolean): Uint8Array {
   const bytes = encodeProgress(state);

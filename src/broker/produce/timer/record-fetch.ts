@@ -6,13 +6,14 @@ import { copyLater } from '../../base/store-reads.ts';
 import type { DueUnits } from './due-units.ts';
 import type { TimerRecord } from './timer-record.ts';
 
-/** These two limit one read. */
+/** The limits of one read. */
 const MAX_MESSAGES = 128;
 const MAX_BYTES = 1024 * 1024;
 const KEPT_BYTES = 4 * MAX_BYTES;
 /**
- * Messages on the disk wait at most this long for one in the bucket. That one is then postponed, and so are all others
- * in the bucket until its read has ended.
+ * How long the delivery of a slot waits for a message from the cold tier. After that the message is postponed, so that
+ * it does not delay the messages on the local disk. All other messages in the cold tier are postponed too, until the
+ * slow read has ended.
  */
 const OLDER_MS = 3000;
 const MAX_LATE_READS = 8 * MAX_MESSAGES;
@@ -20,12 +21,12 @@ const NO_ANSWER: Missing = { isLater: true, isCold: true, reason: 'the bucket do
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Why a unit has no message. If `isLater` is true, the disk can't be read now; otherwise the message will never be
- * found there.
+ * Why the message of a unit could not be read. If `isLater` is true, the problem is temporary. Otherwise the message is
+ * gone for good.
  */
 export interface Missing {
   readonly isLater: boolean;
-  /** Whether it is the bucket that can't be read now. */
+  /** Whether the message is in the cold tier, and the bucket can't be read at the moment. */
   readonly isCold?: boolean;
   readonly reason: string;
 }
@@ -88,9 +89,12 @@ export class RecordFetch {
   #bytes: Uint8Array = new Uint8Array(MAX_BYTES);
 
   readonly #clock: Clock;
-  /** The reads that were too slow, by physical offset. The next attempt uses them, so a slow bucket still gets on. */
+  /**
+   * The reads from the cold tier that have timed out, by physical offset. The next attempt reuses their results, so
+   * that delivery makes progress even with a slow bucket.
+   */
   readonly #late = new Map<number, Promise<Uint8Array | Missing>>();
-  /** How many of them have not ended. */
+  /** The number of timed-out reads from the cold tier that are still running. */
   #unanswered = 0;
 
   constructor(store: MessageStore, clock: Clock) {
@@ -133,7 +137,8 @@ export class RecordFetch {
       const size = due.sizes[i]!;
       const alone = await this.#fetch([i], fetched, new Uint8Array(size), size);
       if (alone === undefined) continue;
-      // Retention may have removed the file meanwhile. A postponed round could separate a message from its recall.
+      // If retention has removed the file meanwhile, the record is read from the cold tier right away. Postponing it
+      // could put a message and its cancellation into different slots.
       if (due.offsets[i]! < this.#store.watermarks.minimum && this.#store.older.isUsed) {
         await this.#fetchOlder(due.offsets[i]!, fetched, i - from);
       } else {
@@ -185,7 +190,7 @@ export class RecordFetch {
     let k = 0;
     let at = 0;
     for (const i of wanted) {
-      // The store has removed damaged records from the result.
+      // The store has removed corrupt records from the result.
       if (k >= result.count || result.positions[k] !== due.offsets[i]) {
         fetched.lacks(i - from, gone('its record is corrupt'));
         continue;

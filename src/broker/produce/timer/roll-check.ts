@@ -1,9 +1,10 @@
-// Keeps a slave from dropping a timed message that its master has not rolled yet.
+// Keeps a slave from dropping a timed message that its master has not rolled yet. A message that is due beyond the
+// wheel's range waits in an intermediate slot, and is then "rolled": stored again for another round.
 //
 // A slave skips each slot that its master has passed. That is safe for a message in the slot of its due time, but not
-// for one in an intermediate slot: the master's may be later, if Java or an earlier version has chosen it, or if
-// timerRollWindowSlot differs. So a slave passes an intermediate slot only when its queue has the copy for the next
-// round of each message there. Until then, a failover repeats the deliveries since that slot.
+// for a message in an intermediate slot. The master may use a later intermediate slot, if it runs Java or an earlier
+// release, or has another timerRollWindowSlot. So a slave skips an intermediate slot only after it has received the
+// rolled record of every message in that slot. Until then, a failover repeats the deliveries since that slot.
 
 import { errorText, TimeSlice, within } from '../../../common/index.ts';
 import { PropertyBytes } from '../../../message/index.ts';
@@ -16,19 +17,30 @@ import { RolledRecords } from './rolled-records.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** The adoption of the other state waits this long for a check, which then continues in the background. */
+/**
+ * A slave that is applying its master's state waits at most this long for a check. After that, the check continues in
+ * the background.
+ */
 const WAIT_MS = 50;
-/** The master's slot is usually within this many ticks of the one that follows from the store time. */
+/**
+ * The master usually rolls a message within this many ticks of the slot that is computed from the message's store time.
+ */
 const NEAR_TICKS = 3;
 const MAX_ROLLED = 100_000;
 
 type Progress = Pick<PeerProgress, 'readMs' | 'queueOffset'>;
 
-/** What it has found is void after a truncation or a change of role, so the timer then takes a new one. */
+/**
+ * The results of a RollCheck become invalid after a truncation or a change of role, so the timer then creates a new
+ * instance.
+ */
 export class RollCheck {
   readonly #state: TimerState;
   readonly #slot = new TimerSlot();
-  /** The slots that may be passed, each with the position of its last unit at the time of the check. */
+  /**
+   * The slots that have been checked and may be skipped. The value is the position of the slot's last unit at the time
+   * of the check, which shows whether units were added since.
+   */
   readonly #checked = new Map<number, number>();
   readonly #rolled: RolledRecords;
   #master: Progress = { readMs: 0, queueOffset: 0 };
@@ -48,7 +60,7 @@ export class RollCheck {
     return this.#unchecked(this.#state.readMs, readMs) ?? readMs;
   }
 
-  /** Checks the slots that the master has passed. It never rejects. */
+  /** Checks whether the slave may skip the slots that the master has passed. The promise never rejects. */
   async run(master: Progress): Promise<void> {
     this.#master = master;
     if (this.#step !== undefined || this.limit(master.readMs) === master.readMs) return;
@@ -99,7 +111,7 @@ export class RollCheck {
     }
   }
 
-  /** Ends when the master has stored the message again, or has delivered it. */
+  /** Yields until the master has either stored the message again for another round, or delivered it. */
   async *#untilRolled(message: TimerRecord, slotMs: number): AsyncGenerator<void> {
     const state = this.#state;
     const dueMs = state.tick(message.number(PropertyBytes.TIMER_OUT_MS));
@@ -110,12 +122,14 @@ export class RollCheck {
     const usual = await state.store.offsetInQueueByTime(TIMER_TOPIC, 0, usualMs - nearMs, 'LOWER');
     this.#rolled.cover(Math.max(usual, message.queueOffset));
     for (let isWide = false; !isDone(); ) {
-      // A copy beyond the master's position may not be durable here.
+      // The search stops at the master's position in the queue, because a rolled record beyond it may not be durable on
+      // this slave.
       if (this.#isFollowing && (await this.#rolled.readOn(this.#master.queueOffset, MAX_ROLLED))) continue;
       if (isWide) this.#warn(`the master has not rolled the message ${message.messageId} yet`);
       if (isWide || this.#master.readMs <= slotMs + nearMs) yield;
       else {
-        // The master's slot may have been earlier than usual.
+        // The master may have rolled the message earlier than usual, so the search is widened to begin at the message
+        // itself.
         isWide = true;
         this.#rolled.cover(message.queueOffset);
       }

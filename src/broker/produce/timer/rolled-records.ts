@@ -1,5 +1,5 @@
-// A message that is due beyond the wheel's range is stored again for each round. This finds those copies in a range of
-// the timer's queue.
+// A message that is due beyond the wheel's range is "rolled": it is stored again in the timer's queue for each round.
+// This class finds the rolled records in a range of that queue.
 
 import { TimeSlice } from '../../../common/index.ts';
 import { nameBytes, PropertyBytes, PropertyName } from '../../../message/index.ts';
@@ -8,7 +8,7 @@ import { copyLater, selectLater } from '../../base/store-reads.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** These two limit one read of the queue. */
+/** The limits of one read of the queue. */
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
 const { REAL_QID, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, UNIQ_KEY } = PropertyName;
@@ -20,7 +20,7 @@ export class RolledRecords {
   #from = 0;
   readonly #state: TimerState;
   readonly #slice: TimeSlice;
-  /** The queue offset of each message's newest copy. */
+  /** The queue offset of the newest rolled record of each message. */
   readonly #rolled = new Map<string, number>();
 
   constructor(state: TimerState) {
@@ -28,12 +28,15 @@ export class RolledRecords {
     this.#slice = new TimeSlice(state.clock, READ_MESSAGES);
   }
 
-  /** Returns whether the range has a later copy of the message. */
+  /** Returns whether the part of the queue that has been read contains a later, rolled record of this message. */
   has(message: TimerRecord): boolean {
     return (this.#rolled.get(identityOf(message)) ?? -1) > message.queueOffset;
   }
 
-  /** Makes the range include the queue from `offset` on. */
+  /**
+   * Prepares a search from `offset` on. If that offset is outside the range that has been read, the range starts again
+   * there, empty.
+   */
   cover(offset: number): void {
     if (offset >= this.#from && offset <= this.to) return;
     this.#rolled.clear();
@@ -42,8 +45,9 @@ export class RolledRecords {
   }
 
   /**
-   * Extends the range towards `end`, and returns false if there is nothing to read. A range that has `maxRecords` first
-   * drops all that it has read. @throws GantryError IO
+   * Reads the next batch of the queue, but not beyond `end`. Returns false if there is nothing to read. If `maxRecords`
+   * rolled records are already remembered, they are forgotten first.
+   * @throws GantryError IO
    */
   async readOn(end: number, maxRecords: number = Number.POSITIVE_INFINITY): Promise<boolean> {
     const { store } = this.#state;
@@ -72,7 +76,10 @@ export class RolledRecords {
   }
 }
 
-/** Returns what a message shares with its copies. Not every client sets UNIQ_KEY, and some reuse it. */
+/**
+ * Returns a string that is the same for a message and all its rolled records. UNIQ_KEY alone is not enough, because
+ * some clients don't set it and others reuse it.
+ */
 function identityOf({ properties, realTopic, record }: TimerRecord): string {
   return `${IDENTITY.map((name) => properties.get(name))} ${realTopic.name} ${record.bornTimestamp} ${record.bodyCrc}`;
 }

@@ -1,6 +1,6 @@
 // A message that waits in RocksDB for a long time would keep retention from removing its file of the CommitLog. So such
-// messages are stored again in the timer's topic from time to time. When TimerQueue reads the copy, it points the
-// message's row at it. RocketMQ calls this TimelineRollService.
+// messages are stored again in the timer's topic from time to time. When TimerQueue reads the new record, it points the
+// message's row at that record. RocketMQ calls this TimelineRollService.
 
 import { HOUR_MS } from '../../../common/index.ts';
 import { DueUnits } from './due-units.ts';
@@ -16,7 +16,7 @@ const PAGE_ROWS = 1024;
 export class RowRolling {
   readonly #state: TimerState;
   readonly #delivery: TimerDelivery;
-  /** When the last round ended, or Infinity during one. */
+  /** When the last run over the rows ended, by the monotonic clock. It is Infinity while a run is in progress. */
   #lastMs: number;
 
   constructor(state: TimerState, delivery: TimerDelivery) {
@@ -38,8 +38,8 @@ export class RowRolling {
   }
 
   /**
-   * Only a real master may do this. A slave that acts as master would send the copies to other brokers while its own
-   * rows stay, so the messages would be delivered twice.
+   * Whether waiting messages may be stored again now. Only a real master may do that. A slave that acts as master would
+   * send the new records to other brokers and keep its own rows, so the messages would be delivered twice.
    */
   get #mayRoll(): boolean {
     const { running, follows, catchingUp, config, store, sink, timeline } = this.#state;
@@ -80,7 +80,10 @@ export async function* messagesOfRows(
   }
 }
 
-/** Yields the places of those messages. */
+/**
+ * Yields, page by page, the log positions of the messages whose rows are due from `fromMs` on and whose records are
+ * stored before `offset`.
+ */
 export async function* pagesOfRows(
   state: TimerState,
   { rows }: Timeline,

@@ -5,15 +5,15 @@ import { firstReached, sumBy } from '../../../common/index.ts';
 export interface RowSlot {
   count: number;
   /**
-   * The ids of recalled messages. row-rolling.ts may have stored a copy of such a message before the recall, and that
-   * copy must not get a new row.
+   * The ids of cancelled messages. row-rolling.ts may have stored such a message again just before the cancellation,
+   * and that newer record must not get a new row.
    */
   recalled: Set<string> | undefined;
 }
 
 export class RowSlots {
   readonly #slots = new Map<number, RowSlot>();
-  /** The keys of `#slots`, rising. */
+  /** The keys of `#slots`, in ascending order. */
   readonly #times: number[] = [];
 
   find(slotMs: number): RowSlot | undefined {
@@ -45,7 +45,7 @@ export class RowSlots {
   }
 }
 
-/** Returns the index of the first of the rising numbers that is at least `value`. */
+/** Returns the index of the first number that is at least `value`, in an ascending array. */
 export function firstFrom(numbers: readonly number[], value: number): number {
   return firstReached(0, numbers.length, (i) => numbers[i]! >= value);
 }

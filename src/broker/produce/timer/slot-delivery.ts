@@ -1,4 +1,4 @@
-// Delivers the messages of a slot whose time is over, oldest first. A message is left out if a delete order in the same
+// Delivers the messages of a slot whose time is over, oldest first. A message is left out if a cancellation in the same
 // slot names it.
 
 import { errorText, RETRY_MS, TimeSlice } from '../../../common/index.ts';
@@ -15,7 +15,7 @@ import type { TimerQueue } from './timer-queue.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** A stop waits this long for the slot in progress. */
+/** A shutdown waits at most this long for the slot that is being delivered. */
 const STOP_MS = 1500;
 const { UNIQ_KEY, REAL_QID, TIMER_ROLL_TIMES } = PropertyBytes;
 const MAY_BE_RECALLED: Missing = { isLater: true, reason: 'an order to recall it may be unreadable' };
@@ -32,12 +32,18 @@ export interface SlotDependencies {
 export class SlotDelivery {
   readonly #deps: SlotDependencies;
   readonly #record = new TimerRecord();
-  /** A slot that was interrupted by a stop, and where its rest begins. */
+  /** The slot whose delivery was interrupted by a shutdown, and how many of its units were done. */
   #partial: { slotMs: number; due: DueUnits; done: number } | undefined;
   readonly #pace: Pace;
-  /** The slot in which all postponed messages wait. There is only one, so that delete orders can follow them. */
+  /**
+   * The slot to which unreadable messages are postponed. All of them go to the same slot, so that their cancellations
+   * can be moved there too.
+   */
   #laterMs: number | undefined;
-  /** Since this slot, an order for a later slot is unreadable. It may name any older message that has had a round. */
+  /**
+   * The slot in which a cancellation for a later slot was first found to be unreadable. Its target may be any older
+   * message that has been rolled, so such messages are postponed while this is set.
+   */
   #unreadRollMs: number | undefined;
   /** Identifies the messages of the current slot that were delivered from rows in RocksDB. `#isRepeat` uses it. */
   readonly #ofRows = new Set<string>();
@@ -117,7 +123,7 @@ export class SlotDelivery {
     const topic = reviveTopic(config.brokerClusterName);
     figures.finished += count;
     metrics.add(topic, -count);
-    // The counters of the wheel's input and output must balance.
+    // The dropped records are reported as delivered, so that the metrics for the wheel's input and output stay equal.
     for (let i = 0; i < count; i++) stats.events?.timerDelivered(topic);
   }
 
@@ -130,19 +136,25 @@ export class SlotDelivery {
     return hasRolled && message.record.bornTimestamp < this.#unreadRollMs ? MAY_BE_RECALLED : undefined;
   }
 
-  /** Delete orders apply only within their slot, so they follow the messages that were postponed, here or earlier. */
+  /**
+   * Handles the cancellations of a slot after its messages. A cancellation applies only within its own slot. So if any
+   * messages are currently postponed, the cancellations are moved to the same later slot.
+   */
   #finishCancellations(due: DueUnits, { topics, units }: SlotCancellations): void {
     const { state } = this.#deps;
     if (this.#laterMs !== undefined) {
       for (const i of units) state.slots.postpone(due, i, this.#laterMs, -1);
       return;
     }
-    // An order reduced the count of waiting messages when it arrived. That is undone here, because each message that it
-    // has deleted has reduced the count again.
+    // Each cancellation reduced the count of waiting messages when it arrived. That is undone here, because the count
+    // was reduced again for each message that was actually cancelled.
     for (const topic of topics) state.metrics.add(topic, 1);
   }
 
-  /** These deliveries were lost, so the messages are waiting again. */
+  /**
+   * Counts the messages of a batch from the index `lost` on as waiting again, because writing their deliveries has
+   * failed.
+   */
   #takeBack(batch: Fetched, ends: number[], lost: number): void {
     const message = this.#record;
     for (let k = lost; k < batch.length; k++) {
@@ -152,8 +164,8 @@ export class SlotDelivery {
   }
 
   /**
-   * Handles unit `i`, whose record is open. Returns where the delivered message ends in the CommitLog, DROPPED, or
-   * RETRY.
+   * Delivers, rolls, postpones or drops the message of unit `i`, which must be loaded in `#record`. Returns where the
+   * delivered message ends in the CommitLog, DROPPED, or RETRY.
    */
   #handleUnit(
     due: DueUnits,
@@ -213,8 +225,8 @@ export class SlotDelivery {
   }
 
   /**
-   * Remembers where a stop has interrupted the slot. A slot with delete orders starts again from the beginning, since
-   * they apply to all of it.
+   * Remembers where a shutdown has interrupted a slot, so that the next start can continue there. A slot with
+   * cancellations is repeated from its beginning instead, because the cancellations apply to the whole slot.
    */
   #leaveRest(
     deletes: ReadonlySet<string> | undefined,
@@ -224,7 +236,8 @@ export class SlotDelivery {
     count: number,
   ): boolean {
     if (count === 0 || deletes !== undefined) return false;
-    // The rest of the chain keeps the finished pops in it, which the next start forwards.
+    // `count` is an index into `due`, which lacks the records of finished pops. It is converted into an index into
+    // `all`, the slot's full chain. Finished pops after that index stay in the chain, and the next start forwards them.
     let done = count;
     while (all.offsets[done] !== due.offsets[count] || all.positions[done] !== due.positions[count]) done++;
     this.#countFinishedPops(done - count);
@@ -232,7 +245,10 @@ export class SlotDelivery {
     return false;
   }
 
-  /** An interrupted slot begins anew if the timer starts again in the same process. */
+  /**
+   * Forgets where a slot was interrupted. If the timer restarts within the same process, that slot is delivered from
+   * its beginning.
+   */
   forgetRest(): void {
     this.#partial = undefined;
   }

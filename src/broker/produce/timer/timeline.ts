@@ -30,7 +30,10 @@ export class Timeline {
   #fromMs: number;
   /** Messages before this queue offset were already read before the last restart. */
   readonly #knownOffset: number;
-  /** The sorted physical offsets of those messages that went into the wheel. They must not get a row as well. */
+  /**
+   * The sorted physical offsets of the messages that were put into the wheel before the last restart. When they are
+   * read again, they must not get a row as well.
+   */
   readonly #inWheel: number[] = [];
 
   /**
@@ -72,7 +75,7 @@ export class Timeline {
     this.#inWheel.sort((a, b) => a - b);
   }
 
-  /** Returns whether new messages go here, and not into the wheel. */
+  /** Whether new messages are stored as rows in RocksDB, instead of in the wheel. */
   get isChosen(): boolean {
     const { timerRocksDBEnable, timerRocksDBStopScan } = this.#state.store.config;
     return timerRocksDBEnable && !timerRocksDBStopScan;
@@ -92,7 +95,10 @@ export class Timeline {
     return Math.max(this.#fromMs, Math.min(this.nextMs, this.#state.readMs));
   }
 
-  /** Takes a message whose slot is still to come. Returns false if it is left to the wheel. */
+  /**
+   * Offers the timeline a message that is not due yet. Returns false if the caller must put the message into the wheel
+   * instead.
+   */
   take(message: TimerRecord, dueMs: number): boolean {
     const isKnown = message.queueOffset < this.#knownOffset;
     if (!isKnown) this.#inWheel.length = 0;
@@ -110,7 +116,8 @@ export class Timeline {
     const isRolled = message.properties.find(TIMER_ROLL_LABEL) >= 0;
     const present = this.#find(dueMs, id);
     if (present >= message.physicalOffset || (isRolled && this.slots.find(slotMs)?.recalled?.has(id))) return true;
-    // A second message with the same id and time would replace the first one's row.
+    // A second message with the same id and due time goes into the wheel, because its row would overwrite the row of
+    // the first message.
     if (!isRolled && (present >= 0 || !(this.isChosen || isKnown))) return false;
     this.rows.timer.put(dueMs, id, message);
     if (present >= 0) return true;
@@ -120,7 +127,7 @@ export class Timeline {
     return true;
   }
 
-  /** Applies a delete order to the rows. Returns false if the wheel needs the order too. */
+  /** Applies a cancellation to the rows. Returns false if the cancellation must also be put into the wheel. */
   #recall(cancellation: TimerRecord, dueMs: number, isKnown: boolean): boolean {
     const state = this.#state;
     const { timerRecallToTimelineEnable, timerRecallToTimeWheelEnable } = state.store.config;
@@ -128,9 +135,11 @@ export class Timeline {
     const key = cancellation.properties.get(TIMER_DEL_UNIQKEY) ?? '';
     const id = key.slice(key.indexOf('+') + 1);
     if (this.#find(dueMs, id) < 0) return this.isChosen && !timerRecallToTimeWheelEnable;
-    // A second message with this id and time is in the wheel: in its own slot, or in an intermediate one.
+    // A second message with the same id and due time would be in the wheel, in its due slot or in an earlier,
+    // intermediate slot. That is ruled out only if all those slots are empty.
     const isAlone = state.wheel.next(state.readMs, dueMs + state.precisionMs) < 0;
-    // A row doesn't name its topic. The delivery compares that, and applies the wheel's orders to rows too.
+    // A row doesn't record its topic, so it may belong to another topic's message with the same id. The cancellation is
+    // left to the delivery of the slot, which compares topics and applies cancellations to rows too.
     if (!isAlone && state.config.appendTopicForTimerDeleteKey) return false;
     const slot = this.slots.at(state.tick(dueMs));
     this.rows.timer.remove(dueMs, id, cancellation);
@@ -175,7 +184,7 @@ export class Timeline {
     return due;
   }
 
-  /** The slots before `readMs` are delivered. */
+  /** Records that all slots before `readMs` have been delivered. */
   pass(readMs: number): void {
     this.#fromMs = Math.max(this.#fromMs, readMs);
   }

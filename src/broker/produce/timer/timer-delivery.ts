@@ -28,7 +28,7 @@ const {
 } = PropertyBytes;
 const ROLLED = Buffer.from('R');
 
-/** A property that every delivery sets. */
+/** A reusable buffer for a timestamp property that is set on every delivered message. */
 class Stamp {
   readonly name: NameBytes;
   readonly pair: Buffer;
@@ -40,7 +40,7 @@ class Stamp {
     this.pair = Buffer.alloc(this.#valueAt + TIME_DIGITS, `${name}\u0001`);
   }
 
-  /** Sets the value. Returns the end of the pair. */
+  /** Writes the value after the property's name. Returns the length of the encoded name and value. */
   set(value: string): number {
     return this.#valueAt + this.pair.write(value, this.#valueAt, 'latin1');
   }
@@ -113,8 +113,9 @@ export class TimerDelivery {
           state.figures.delivered++;
           state.stats.events?.timerDelivered(realTopic.name);
         }
-        // After a downtime the copy's own slot may be over already. It must not be passed before the copy is in it,
-        // or the copy would be delivered without the delete order that waits there.
+        // After a downtime, the slot in which the rolled record is due may already be over. Delivery must pause until
+        // that record has been read into its slot. Otherwise it would bypass the wheel, and miss a cancellation that
+        // waits in the slot.
         if (roll && enqueueMs !== undefined) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
         state.deliveredEnd = result.wroteOffset + result.wroteBytes;
         return state.deliveredEnd;
@@ -163,8 +164,9 @@ export class TimerDelivery {
   }
 
   /**
-   * Waits until deliveries are written, given their ends in the CommitLog. Returns the index of the first lost one, or
-   * -1. It must be called before any pause, since other records take the offsets of lost ones.
+   * Waits until delivered messages are written, given the offsets at which they end in the CommitLog. Returns the index
+   * of the first message whose write has failed, or -1. Call this before any other `await`, because after a failed
+   * write, other records reuse those offsets.
    */
   async firstLost(ends: readonly number[]): Promise<number> {
     const { sink, warnings } = this.#state;
@@ -180,7 +182,10 @@ export class TimerDelivery {
   }
 }
 
-/** Gives a retry the id of its message back (src/message/timer-id.ts). A second call changes nothing. */
+/**
+ * Replaces the timer id of a delayed retry by the id of its original message (src/message/timer-id.ts). Calling this
+ * twice is harmless.
+ */
 function restoreId({ properties }: TimerRecord): void {
   properties.removeNamed(FAILED_POP);
   const msgId = properties.get(REAL_UNIQ_KEY);

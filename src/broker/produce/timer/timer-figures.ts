@@ -7,7 +7,7 @@ export class TimerFigures {
   delivered = 0;
   deleted = 0;
   rolled = 0;
-  /** Check points and acknowledgements of finished pops, which were not forwarded. */
+  /** The number of check points and acknowledgements that were dropped because their pop was fully acknowledged. */
   finished = 0;
   /** Invalid timer messages that were left out. */
   setAside = 0;

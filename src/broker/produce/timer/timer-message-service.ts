@@ -14,7 +14,7 @@
 // are never early, and at most one tick late. The service sleeps until the next slot that has messages.
 //
 // RocketMQ's TimerMessageStore uses six polling threads. It drops a message after three failed puts, whereas here the
-// message waits. In RocketMQ a damaged message stops all others; here it is set aside, logged and counted.
+// message waits. In RocketMQ a corrupt message stops all others; here it is skipped, logged and counted.
 
 import {
   errorText,
@@ -52,7 +52,7 @@ import { undeliveredMessages } from './undelivered-messages.ts';
 
 /** This many ticks are searched for the next slot with messages. */
 const HORIZON_TICKS = 4096;
-/** A new copy waits at most this many ms for its wheel before it counts as in sync. */
+/** A new replica waits at most this many ms for its timer wheel to be filled, before it counts as in sync. */
 const ADOPTION_MS = 2000;
 
 /** The parts of a running timer. */
@@ -162,7 +162,11 @@ export class TimerMessageService implements RetentionFloor {
     return slotMs < 0 ? limitMs : Math.min(limitMs, slotMs + this.precisionMs);
   }
 
-  /** See `undeliveredMessages`. A timer that is switched off delivers nothing. @internal */
+  /**
+   * Yields the messages for some topics that the timer has yet to deliver (see `undeliveredMessages`). Yields nothing
+   * if the timer is switched off.
+   * @internal
+   */
   async *pending(topics: ReadonlySet<string>): AsyncGenerator<StoredMessage[]> {
     if (this.#work !== undefined) yield* undeliveredMessages(this.#work, topics);
     else if (this.#deps.config.timerWheelEnable) throw new GantryError('IO', 'the timer is not loaded');
@@ -310,7 +314,7 @@ export class TimerMessageService implements RetentionFloor {
     if (this.#work === undefined) return;
     const { state } = this.#work;
     // A slave that becomes master first reads the rest of the queue, before it delivers anything. That rest may hold
-    // delete orders for messages that are already due.
+    // cancellations for messages that are already due.
     if (state.follows) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
     state.follows = false;
     this.#run(this.#work);
@@ -327,8 +331,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Finds out how much of its master's progress a slave may adopt. Returns false if a truncation or a change of role has
-   * made that progress void meanwhile.
+   * Checks how much of its master's progress a slave can safely adopt (roll-check.ts). Returns false if a truncation or
+   * a change of role during the check has made that progress invalid.
    * @internal
    * @throws GantryError RESPONSE.
    */
@@ -342,8 +346,9 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Takes over the progress of another broker of the group: all of it while this timer follows that broker, or what is
-   * further, which a master does before its timer starts.
+   * Adopts the timer progress of another broker of the group. A slave passes 'all', and follows its master's progress
+   * in either direction. A master passes 'further' before its timer starts, and adopts the progress only if it is ahead
+   * of its own.
    * @throws GantryError RESPONSE.
    */
   adopt(checkpoint: Uint8Array, metrics: JsonObject | undefined, what: Adoption, isForeign = false): void {
@@ -354,7 +359,8 @@ export class TimerMessageService implements RetentionFloor {
     const passedMs = state.tick(Math.min(progress.readMs, state.clock.now()));
     const readMs = what === 'all' ? (this.#rollCheck?.limit(passedMs) ?? passedMs) : passedMs;
     if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;
-    // The other broker has never seen some messages of this wheel, so its time says nothing about them.
+    // If the other broker has read less of the timer's queue, it has never seen some messages of this wheel. Adopting
+    // its time would skip those messages.
     if (what === 'further' && progress.queueOffset < state.queueOffset) return;
     if (metrics !== undefined) this.metrics.replace(metrics);
     if (readMs === state.readMs && progress.queueOffset === state.queueOffset) return;
@@ -367,8 +373,9 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Saves the progress that a new copy has adopted. Without it, a start after a crash would deliver all timed messages
-   * of the log again. A long queue is not waited for: the regular saves cover it.
+   * Saves the progress that a new replica has adopted. Otherwise a start after a crash would deliver all timed messages
+   * in the log again. This waits only briefly for the timer's queue to be read, and leaves the rest of a long queue to
+   * the regular saves.
    * @throws GantryError IO, DISK_FULL
    */
   async saveAdopted(): Promise<void> {
@@ -380,8 +387,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * The queue was truncated at `queueMax`. Returns true if the wheel names messages that are gone; `reload` must
-   * follow.
+   * Called after the timer's queue was truncated at `queueMax`. If the wheel refers to messages that are now gone, the
+   * timer pauses and the result is true. The caller must then call `reload`.
    */
   pauseAbove(queueMax: number): boolean {
     if (this.#work === undefined) return this.#deps.config.timerWheelEnable;
@@ -407,7 +414,7 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Is called after `stop`, when another broker becomes master. If that broker may lack some deliveries, the timer goes
+   * Called after `stop`, when another broker becomes master. If that broker may lack some deliveries, the timer goes
    * back to its last save. Otherwise it would skip those messages if it became master again.
    * @throws GantryError as `load` does.
    */
@@ -422,7 +429,8 @@ export class TimerMessageService implements RetentionFloor {
   async #reopen({ saving }: Work, cut?: Cut): Promise<void> {
     await saving.close();
     this.release();
-    // The timeline finds only rows that were counted, and the counts have gone with the timer that is closed.
+    // The rows must be counted again. The timeline looks for rows only in slots for which it has a count, and the
+    // counts were discarded with the old timer state.
     const { store } = this.#deps;
     const queueMax = cut?.queueMax ?? store.maxOffsetInQueue(TIMER_TOPIC, 0);
     await store.rows?.timer.load(cut?.logEnd ?? store.watermarks.wrote, queueMax);
@@ -479,25 +487,32 @@ export class TimerMessageService implements RetentionFloor {
     this.#work?.queue.noted();
   }
 
-  /** Returns false if the slot is being delivered or already done. @internal */
+  /**
+   * Returns whether a message in this slot can still be cancelled, which is true until the delivery of the slot begins.
+   * @internal
+   */
   mayRecall(slotMs: number): boolean {
     return this.#work !== undefined && slotMs >= this.#work.state.openFrom;
   }
 
-  /** Gives immediate effect to a delete order that is in the log. @internal */
+  /**
+   * Makes a cancellation that has been appended to the log take effect immediately, before the timer has read it.
+   * @internal
+   */
   recalled(slotMs: number, key: string): void {
     if (this.mayRecall(slotMs)) this.#work!.cancellations.note(slotMs, key, this.#deps.store.watermarks.wrote);
     this.noted();
   }
 
-  /** Whether a delete order for this key is known to wait in a slot. @internal */
+  /** Whether a cancellation for this key is known to wait in a slot. @internal */
   isRecalled(slotMs: number, key: string): boolean {
     return this.#work?.cancellations.cancelledIn(slotMs)?.has(key) ?? false;
   }
 
   /**
-   * Lets the timer drop the records of a pop whose messages are all acknowledged. The check point is due at `dueMs`, and
-   * the acknowledgements a second later. The numbers say where the records end in this broker's log.
+   * Lets the timer drop the records of a pop whose messages are all acknowledged. The check point is due at `dueMs`,
+   * and the acknowledgements a second later. `checkPointEnd` and `ackEnds` say where the records end in this broker's
+   * log.
    * @internal
    */
   popFinished(
@@ -512,12 +527,15 @@ export class TimerMessageService implements RetentionFloor {
     this.#finished.add(slotOf(dueMs, this.precisionMs), state.openFrom, checkPointEnd, ackEnds, owner, reviveQueueId);
   }
 
-  /** Call this after every truncation of the log. @internal */
+  /** Forgets the cancellations that a truncation has removed. Call this after every truncation of the log. @internal */
   forgetRecallsAbove(logEnd: number): void {
     this.#work?.cancellations.logCut(logEnd);
   }
 
-  /** Counts in advance, between other work, what `needed` will return. */
+  /**
+   * Counts the waiting messages of a log file in advance, in time slices, so that `needed` can answer without blocking
+   * the event loop.
+   */
   async prepare(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
     await this.#retention?.prepare(file);
   }
@@ -569,7 +587,7 @@ export class TimerMessageService implements RetentionFloor {
 
   /**
    * Returns whether the next slot may be delivered. First the queue must be read up to where it ended when the slot's
-   * time was over, because it may still contain messages and delete orders for this slot.
+   * time was over, because it may still contain messages and cancellations for this slot.
    */
   #drained({ state, queue }: Work): boolean {
     if (this.#drainFor !== state.readMs) {
@@ -605,7 +623,7 @@ export class TimerMessageService implements RetentionFloor {
     }
   }
 
-  /** Runs every `timerFlushIntervalMs`. */
+  /** The timer's periodic work, such as saving its progress. It runs every `timerFlushIntervalMs`. */
   #beat(): void {
     if (this.#work === undefined) return;
     const { state, queue, saving, rolling } = this.#work;

@@ -99,7 +99,7 @@ export function toTimerTopic(message: Destination, out: number): void {
   message.queueId = 0;
 }
 
-/** Returns the key by which a delete order names a message. RocketMQ calls this buildDeleteKey. */
+/** Returns the key by which a cancellation names a message. RocketMQ calls this buildDeleteKey. */
 export function deleteKey(config: BrokerConfig, topic: string, uniqKey: string): string {
   return config.appendTopicForTimerDeleteKey ? `${topic}+${uniqKey}` : uniqKey;
 }

@@ -10,9 +10,9 @@ import { RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { NO_TOPIC, TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** The time in ms between a put and the next read. */
+/** The delay in ms between storing a timed message and the next read of the timer's queue. */
 const POLL_INTERVAL_MS = 5;
-/** These two limit one read. */
+/** The limits of one read. */
 const POLL_MESSAGES = 256;
 const POLL_BYTES = 1024 * 1024;
 /** As in RocketMQ, TIMER_ENQUEUE_MS has this value for a message that was never in the wheel. */
@@ -23,7 +23,10 @@ const { TIMER_OUT_MS, UNIQ_KEY } = PropertyBytes;
 const NO_BYTES = Buffer.alloc(0);
 
 export class TimerQueue {
-  /** The messages in [from, to) are read again, but are in the wheel already. */
+  /**
+   * The messages at the queue offsets [from, to) are read again after a start, but are already in the wheel and must
+   * not be added twice.
+   */
   readonly linked: { readonly from: number; readonly to: number };
   readonly #state: TimerState;
   readonly #delivery: TimerDelivery;
@@ -36,10 +39,11 @@ export class TimerQueue {
   #knownOffset: number;
   #handledMs: number;
   /**
-   * This is used for messages that the master has read, and for those that are read again after a start. One that was
-   * due beyond the wheel's range may have been stored again since, for another round. That copy comes later in the
-   * queue, and only one of the two may go into the wheel. So the first such message starts a search for copies.
-   * Retention, recovery and RocketMQ rely on units in the order of the queue, so nothing is linked until it has ended.
+   * Finds rolled records, for messages that the master has already read or that are read again after a start. A message
+   * that was due beyond the wheel's range may since have been rolled, that is, stored again later in the queue. Only
+   * the newer record may go into the wheel. So the first such message starts a search for rolled records. No message is
+   * added to the wheel until the search has ended, because retention, recovery and RocketMQ rely on the units being in
+   * the order of the queue.
    */
   #rolled: RolledRecords;
   #isRecovering: boolean;
@@ -81,7 +85,7 @@ export class TimerQueue {
     return this.#isRecovering;
   }
 
-  /** Whether the wheel has all messages that the master had read, as far as `adopt` has told. */
+  /** Whether this timer has read its queue as far as the master had, according to the last call of `adopt`. */
   get hasReadKnown(): boolean {
     return this.#state.queueOffset >= this.#knownOffset && !this.isRecovering;
   }
@@ -97,10 +101,12 @@ export class TimerQueue {
   }
 
   /**
-   * Takes another broker's progress: it has read the messages before `offset`, and delivered those due before `readMs`.
+   * Adopts the progress of another broker, which has read the messages before `offset` and has delivered those due
+   * before `readMs`.
    */
   adopt(offset: number, readMs: number): void {
-    // What was found beyond that offset may have been truncated.
+    // If the offset has moved back, the rolled records that were found beyond it may have been truncated, so they are
+    // forgotten.
     if (offset < Math.max(this.#knownOffset, this.#rolled.to)) this.#rolled = new RolledRecords(this.#state);
     if (offset < this.#readingTo) this.#readingTo = -1;
     this.#knownOffset = offset;
@@ -126,7 +132,8 @@ export class TimerQueue {
     if (!state.running || this.#polling) return;
     if (state.takesNothing) {
       state.catchUpTo = 0;
-      // No progress is saved during a recovery, so it must not wait for messages that were never read.
+      // No progress is saved during a recovery. Since reading is switched off, the recovery must end here, instead of
+      // waiting for messages that have never been read.
       if (state.queueOffset >= this.#knownOffset) this.#caughtUp();
       return this.#wake();
     }
@@ -193,7 +200,7 @@ export class TimerQueue {
     } else {
       state.queueOffset = next;
       this.#polling = false;
-      // There are messages that are stored but not readable yet.
+      // The queue may have further messages that are stored but not dispatched yet.
       const hasMore = store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset;
       if (!hasMore || !state.catchingUp) this.#caughtUp();
       if (hasMore) this.#pollSoon(POLL_INTERVAL_MS);
@@ -230,11 +237,11 @@ export class TimerQueue {
     if (!state.catchingUp) this.#wake();
   }
 
-  /** Everything that was in the queue at startup has been read. */
+  /** Ends the recovery, once every message that was in the queue at startup has been read. */
   #caughtUp(): void {
     this.#state.catchUpTo = 0;
     this.#isRecovering = false;
-    // This frees the copies once none of them comes after the next message.
+    // This frees the remembered rolled records, once reading has passed all of them.
     this.#rolled.cover(this.#state.queueOffset + 1);
   }
 
@@ -281,7 +288,7 @@ export class TimerQueue {
     if (slotMs < state.openFrom) {
       if (message.isCancellation) return true;
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
-      // Its slot is being delivered, so the message goes into the next one.
+      // The message's own slot is currently being delivered, so the message goes into the next slot.
       state.slots.link(message, slotMs + state.precisionMs);
       state.noteMove(slotMs + state.precisionMs, true);
       return true;
@@ -307,8 +314,8 @@ export class TimerQueue {
   }
 
   /**
-   * Waits until late messages are written, and repeats lost ones, before the queue's next messages are read. Returns
-   * false if a stop interrupted it.
+   * Waits until the overdue messages of the last read are written to their topics, and delivers them again if the write
+   * has failed. The queue is read further only afterwards. Returns false if the timer has stopped meanwhile.
    */
   async #settleLate(): Promise<boolean> {
     for (const again: Uint8Array[] = []; ; ) {
@@ -328,19 +335,26 @@ export class TimerQueue {
     return this.#record;
   }
 
-  /** Without an id, equal messages can't be told from each other. They count as not rolled, which may repeat them. */
+  /**
+   * Returns whether a message was due so far ahead that it may have been stored again for another round. A message
+   * without an id can't be told from an identical message. It is treated as not rolled, which at worst delivers it
+   * twice.
+   */
   #mayBeRolled({ properties, storeTimestamp }: TimerRecord, slotMs: number): boolean {
     const { precisionMs, slots } = this.#state;
     return slotMs - storeTimestamp >= slots.windowMs - precisionMs && properties.find(UNIQ_KEY) >= 0;
   }
 
-  /** A copy that came from a master which has not read it may still be truncated. */
+  /**
+   * The queue offset at which the search for rolled records ends. A slave searches only as far as its master has read,
+   * because later records may still be truncated.
+   */
   get #searchEnd(): number {
     const { catchUpTo, follows } = this.#state;
     return follows || !this.#isRecovering ? this.#knownOffset : catchUpTo;
   }
 
-  /** Takes one step of the search for copies. */
+  /** Reads the next batch in the search for rolled records. */
   async #search(rolled: RolledRecords): Promise<void> {
     const end = this.#searchEnd;
     rolled.cover(this.#state.queueOffset);

@@ -37,10 +37,10 @@ export const NO_TOPIC: RealTopic = { name: '', bytes: NO_BYTES, hash: 0, isGood:
 
 export class TimerRecord {
   readonly record: RecordView = new RecordView();
-  /** The properties are in the order of the record. A delivery changes them. */
+  /** The properties, in the order of the record. TimerDelivery modifies this table when it delivers the message. */
   readonly properties: PropertyTable = new PropertyTable();
   realTopic: RealTopic = NO_TOPIC;
-  /** Whether it is a delete order for another message. */
+  /** Whether this record is the cancellation of another message. */
   isCancellation = false;
   bytes: Uint8Array = NO_BYTES;
   #view = viewOf(NO_BYTES);

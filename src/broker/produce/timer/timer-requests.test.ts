@@ -78,7 +78,7 @@ test('a send is answered with a handle, and the handle cancels: cancelled, alrea
   assert.deepEqual([unknown.code, unknown.remark], [0, 'no message of this handle is known to wait']);
   const anyTime = { ...made, messageId: 'made up', timestamp: String(start + 5432) };
   assert.equal((await recall(w, encodeRecallHandle(anyTime))).code, ResponseCode.SUCCESS);
-  // A handle for another topic takes nothing, whether or not the key of a delete order names the topic.
+  // A handle for another topic takes nothing, whether or not the key of a cancellation names the topic.
   const { config, topics } = w.broker.context;
   topics.createInSend('U', 'TBW102', 'test', 1, 0);
   const foreign = encodeRecallHandle({ ...decodeRecallHandle(handles[2]!)!, topic: 'U' });

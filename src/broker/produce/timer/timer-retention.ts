@@ -5,7 +5,7 @@ import { type Clock, errorText, type RateLimitedWarning, sumBy, TimeSlice } from
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Removal, type TimerLog, TimerUnit } from '../../../store/index.ts';
 
-/** The number of waiting messages in a file of the CommitLog is counted anew only after this time. */
+/** The number of waiting messages in a file of the CommitLog is counted again only after this time. */
 const COUNT_MS = 60_000;
 
 /** The progress of a timer that is running or switched off. */
@@ -42,7 +42,10 @@ export class TimerRetention {
     this.#warnings = warnings;
   }
 
-  /** Counts in advance, between other work, what `needed` will return. */
+  /**
+   * Counts the waiting messages of a log file in advance, in time slices, so that `needed` can answer without blocking
+   * the event loop.
+   */
   async prepare({ start, end, forced }: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
     if (this.#isFresh(start) && !forced) return;
     const count = this.#begin(start, end);
@@ -57,7 +60,7 @@ export class TimerRetention {
     this.#last = count;
   }
 
-  /** Returns how many messages of a removal are still needed. */
+  /** Returns how many of the messages that retention wants to remove are still needed by the timer. */
   needed(removal: Removal): number {
     if (removal.soon !== undefined) return 0;
     const moves = removal.moves.filter(({ topic }) => topic === TIMER_TOPIC);
@@ -109,7 +112,8 @@ export class TimerRetention {
     const { log } = this.#progress;
     const unit = new TimerUnit();
     let base = log.first;
-    // A postponed unit follows those of newer records, so it says nothing about the files before it.
+    // Units are normally in the order of their records. A postponed unit is out of order, so if a file begins with such
+    // a unit, the earlier files can't be skipped on that evidence.
     for (
       let at = base + log.fileSize;
       at < log.end && log.read(at, unit) && unit.offset <= offset;

@@ -66,7 +66,10 @@ export class TimerSaving implements TimerProgress {
     if (this.#flushing === undefined && (this.#state.changed || this.#isSnapshotDue)) this.#track(this.#save());
   }
 
-  /** Keeps other saves from starting until this one has ended, and has a failed one repeated. */
+  /**
+   * Registers a running save, so that no other save starts before it has ended. If the save fails, the state is marked
+   * as changed, so that it is saved again.
+   */
   #track(save: Promise<void>): void {
     this.#flushing = save
       .then(
@@ -82,8 +85,9 @@ export class TimerSaving implements TimerProgress {
   }
 
   /**
-   * Saves the progress that a slave has adopted. Its log is durable and confirmed as far as that progress needs, whereas
-   * a regular save would also wait for the records that have arrived since.
+   * Immediately saves the progress that a slave has adopted. That is safe because the slave's log is already durable
+   * and confirmed as far as this progress requires. A regular save would also wait for the records that have arrived
+   * since.
    * @throws GantryError IO, DISK_FULL
    */
   async saveNow(): Promise<void> {
@@ -149,7 +153,7 @@ export class TimerSaving implements TimerProgress {
     this.#pending = undefined;
   }
 
-  /** The current positions. */
+  /** Returns the timer's current positions, which may be saved once the CommitLog is synced up to `end`. */
   #mark(end: number): Mark {
     const { slotMs, readMs, queueOffset, log, timeline } = this.#state;
     return { readMs: slotMs >= 0 ? slotMs : readMs, queueOffset, end, logEnd: log.end, rowsMs: timeline?.doneMs ?? 0 };
@@ -219,7 +223,8 @@ export class TimerSaving implements TimerProgress {
   get #isSnapshotDue(): boolean {
     const { log, clock, config, wheel } = this.#state;
     if (!config.timerWheelSnapshotFlush || log.end === this.#snapshotEnd) return false;
-    // The checkpoint must not get ahead of a wheel that does not say how much of the log it covers.
+    // Unlike a snapshot, the plain wheel file does not record how much of the timer log it covers. While that file is
+    // the newest saved wheel, a snapshot is due immediately, so that the checkpoint does not get ahead of the file.
     if (wheel.isFileNewest) return true;
     return Math.abs(clock.now() - this.#snapshotMs) >= config.timerWheelSnapshotIntervalMs;
   }

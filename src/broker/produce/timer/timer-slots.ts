@@ -8,13 +8,16 @@ import type { TimerState } from './timer-state.ts';
 
 /** Messages that are overdue by more than this (seven days) all go into one slot. */
 const MAX_LATE_MS = 604_800_000;
-/** A store time counts up to this far in the future. The clock of the master that set it may be ahead. */
+/** A store time is accepted up to this far in the future, because the clock of the master that set it may be ahead. */
 const MAX_SKEW_MS = 60_000;
 /** An unreadable message is tried again after this many ticks. */
 const POSTPONE_TICKS = 10;
 
 export class TimerSlots {
-  /** From this position of the timer log on, no unit is in an intermediate slot. */
+  /**
+   * The position in the timer log after the last unit that may need another round. All later units are in the slots of
+   * their due times.
+   */
   rollsEnd: number;
   readonly #state: TimerState;
   readonly #wakeBy: (timeMs: number) => void;
@@ -41,15 +44,18 @@ export class TimerSlots {
   }
 
   /**
-   * Returns the slot for a due time. Beyond the wheel's range it is an intermediate slot, and `#rolls` is true.
+   * Returns the slot for a due time. If that time is beyond the wheel's range, the result is an intermediate slot, and
+   * `#rolls` is set.
    *
-   * A slave whose intermediate slot is earlier than its master's must wait there (roll-check.ts). Any member may become
-   * the master, so all compute that slot from the store time, whenever they read the message.
+   * A slave whose intermediate slot is earlier than its master's can't advance past that slot for a while
+   * (roll-check.ts). Any replica may become master. So all replicas compute the intermediate slot from the message's
+   * store time, and get the same slot no matter when they read the message.
    */
   #slotOf(dueMs: number, storeMs: number): number {
     const state = this.#state;
     const { writeMs, precisionMs } = state;
-    // The limit matters after a long downtime, since a unit stores its delay in 32 bits.
+    // Very old due times are raised to this slot, because a unit stores its delay in 32 bits. That matters only after a
+    // long downtime.
     const firstMs = writeMs - MAX_LATE_MS;
     const fromMs = Math.min(state.tick(storeMs), writeMs + MAX_SKEW_MS);
     const shared = rollSlot(dueMs, fromMs, this.windowMs, precisionMs);
@@ -58,7 +64,8 @@ export class TimerSlots {
     const onTheWay = shared < 0 ? -1 : rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
     this.#rolls = onTheWay >= 0;
     if (!this.#rolls) return Math.max(dueMs, firstMs);
-    // The master's slot is not known here, but it is never later than the last slot of the window.
+    // A slave does not know which intermediate slot its master has chosen. It takes the last slot of the wheel's range,
+    // because the master's slot can't be later.
     return state.follows ? writeMs + this.windowMs : onTheWay;
   }
 
@@ -94,7 +101,7 @@ export class TimerSlots {
     return Math.max(state.openFrom, state.writeMs) + POSTPONE_TICKS * state.precisionMs;
   }
 
-  /** Moves a unit to a later slot. `count` is 1 for a message, and -1 for a delete order. */
+  /** Moves a unit to a later slot. `count` is 1 for a message, and -1 for a cancellation. */
   postpone(due: DueUnits, i: number, slotMs: number, count: number): void {
     this.#state.noteMove(slotMs, false);
     this.#append(slotMs, due.magics[i]!, due.offsets[i]!, due.sizes[i]!, 0, count);

@@ -49,7 +49,10 @@ export class TimerState {
   readonly timeline: Timeline | undefined;
   /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
-  /** Whether the master is Java or an older Gantry, which chooses an intermediate slot when it reads the message. */
+  /**
+   * Whether the master runs Java or an older Gantry. Such a master derives the intermediate slot of a long wait from
+   * the time at which it reads the message, so a slave can't compute that slot.
+   */
   hasForeignMaster = false;
   /**
    * A message is moved to a later slot if it can't be read now, or if it arrives while its own slot is being delivered.
@@ -58,17 +61,17 @@ export class TimerState {
    */
   readonly #moves: Map<number, number>;
   readonly #startMs: number;
-  /** Where the last delivery ends in `sink`. */
+  /** The offset in `sink` at which the last delivered message ends. */
   deliveredEnd = 0;
   /** Whether messages are read and delivered. */
   running = false;
   /** Whether there is something to save. */
   changed = false;
-  /** The next message of the queue to read. */
+  /** The offset of the next message to read from the timer's queue. */
   queueOffset: number;
   /** Nothing is delivered until the queue has been read up to this offset. */
   catchUpTo: number;
-  /** The first slot that is not done. */
+  /** The start time of the first slot that has not been completely delivered. */
   readMs: number;
   /** The slot that is being delivered, or -1. */
   slotMs = -1;
@@ -105,7 +108,8 @@ export class TimerState {
     this.#moves = new Map(recovered.moves);
     this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());
-    // These two come last, because they get this object. The timeline may set `queueOffset` back.
+    // `slots` and `timeline` are created last, because they use the other fields of this object. Opening the timeline
+    // may move `queueOffset` back.
     this.slots = new TimerSlots(this, wakeBy);
     this.timeline = Timeline.open(this, recovered, isCut);
   }
@@ -133,8 +137,8 @@ export class TimerState {
   }
 
   /**
-   * Returns the first slot in [fromMs, toMs) that has messages, or -1. Overdue rows are treated as part of the slot
-   * `readMs`.
+   * Returns the first slot in [fromMs, toMs) that has messages, or -1. Overdue rows in RocksDB are treated as part of
+   * the slot `readMs`.
    */
   next(fromMs: number, toMs: number): number {
     const { timeline } = this;
@@ -167,8 +171,8 @@ export class TimerState {
 
   /** Returns a time such that all messages that were due before it are delivered, and the deliveries are on disk. */
   deliveredMs(): number {
-    // An idle timer saves nothing, so the saved time may be old, or 0. It is advanced here, or a Java slave would go
-    // through every tick since then.
+    // An idle timer saves nothing, so the saved time may be old, or 0. The reported time is advanced past the empty
+    // slots, because a Java slave would otherwise step through every tick since the saved time.
     this.advance();
     const next = this.next(this.checkpoint.lastReadTimeMs || this.#startMs, this.readMs);
     return this.beforeMoves(next < 0 ? this.readMs : next);
@@ -180,7 +184,7 @@ export class TimerState {
     return this.beforeMoves(this.readMs);
   }
 
-  /** Moves past empty slots. */
+  /** Updates `writeMs` to the current tick, and moves `readMs` past the slots that are over and empty. */
   advance(): void {
     this.writeMs = Math.max(this.writeMs, this.tick(this.clock.now()));
     if (this.slotMs >= 0 || this.catchingUp || this.follows) return;

@@ -25,7 +25,7 @@ function look(w: TimerWorld): Promise<StoreReport> {
 
 /**
  * A timer that has delivered some messages and still has others: in slots with one and with many, for another round,
- * and with delete orders.
+ * and with cancellations.
  */
 async function waiting(config: ConstructorParameters<typeof TimerWorld>[0] = {}): Promise<TimerWorld> {
   const w = await new TimerWorld(config).start();

@@ -1,5 +1,5 @@
-// Lists the messages of some topics that the timer has yet to deliver, while it goes on working. Of other topics'
-// messages in the wheel, only the units are read.
+// Lists the messages for some topics that the timer has yet to deliver, without pausing the timer. For messages of
+// other topics in the wheel, only their units in the timer log are read, and not their records.
 
 import { GantryError, getOrCreate, javaStringHash, TimeSlice } from '../../../common/index.ts';
 import { batchDecoder, PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -16,9 +16,10 @@ import type { TimerState } from './timer-state.ts';
 type Batches = AsyncGenerator<StoredMessage[]>;
 
 /**
- * The messages in the wheel come roughly in the order of their due times, then those in rows, and the unread ones last. A
- * message may come twice, and one that is delivered meanwhile may be missing. Delete orders are included. A batch is valid
- * until the next is asked for. @throws GantryError IO if a message can't be read now, or the timer stops
+ * Yields first the messages in the wheel, roughly by due time, then the messages in RocksDB, and finally the messages
+ * that the timer has not read yet. A message may be yielded twice, and a message that is delivered meanwhile may be
+ * missing. Cancellations are included. A batch is valid only until the next batch is requested.
+ * @throws GantryError IO if a message can't be read now, or the timer stops
  */
 export async function* undeliveredMessages({ queue, state }: SlotDependencies, topics: ReadonlySet<string>): Batches {
   const { queueOffset, store, timeline } = state;
@@ -30,20 +31,22 @@ export async function* undeliveredMessages({ queue, state }: SlotDependencies, t
   const isPending = (message: StoredMessage): boolean =>
     topics.has(message.properties.get(PropertyName.REAL_TOPIC) ?? '') &&
     !queue.wasHandled(message.queueOffset, state.tick(dueOf(message)));
-  // This comes last, so that it has the messages that were stored again for another round meanwhile.
+  // The unread part of the queue is read last, so that it includes the messages that were stored again for another
+  // round in the meantime.
   for await (const batch of batchesFrom(store, TIMER_TOPIC, 0, queueOffset)) yield batch.filter(isPending);
 }
 
 /**
- * A message waits in its own slot, or is rolled after half a window or a whole one (`rollSlot`). So two messages that are
- * due together can lie a day apart. Among messages with one delay, each of the three kinds is in the order of the due
- * times, so the kinds are read side by side.
+ * Yields the messages in the wheel, roughly by due time. A message waits either in its due slot, or in an intermediate
+ * slot that is half a window or a whole window ahead (`rollSlot`). So two messages with the same due time can be in
+ * slots that are a day apart. Within each of these three kinds, messages with the same delay are sorted by due time. So
+ * the kinds are read as three streams, and merged.
  */
 async function* inWheel(state: TimerState, topics: ReadonlySet<string>): Batches {
   const hashes = new Set(Array.from(topics, (topic) => javaStringHash(topic)));
   const { windowMs } = state.slots;
   const kindOf = ({ delay, magic, topicHash }: TimerUnit): string | undefined => {
-    // A postponed unit does not name its topic.
+    // A postponed unit has the topic hash 0. It may belong to any topic, so it is not filtered out here.
     if (topicHash !== 0 && !hashes.has(topicHash)) return undefined;
     if ((magic & TimerMagic.ROLL) === 0) return 'own slot';
     return delay < 0.75 * windowMs ? 'half a window' : 'a window';
@@ -55,7 +58,10 @@ async function* inWheel(state: TimerState, topics: ReadonlySet<string>): Batches
   yield* earliestFirst(streams);
 }
 
-/** Walks the whole wheel once, so that each kind need only visit its own slots. They come in the order of time. */
+/**
+ * Walks the whole wheel once, and returns for each kind of unit the slots that contain such units, in ascending order
+ * of time.
+ */
 async function slotsByKind(
   state: TimerState,
   kindOf: (unit: TimerUnit) => string | undefined,
@@ -95,7 +101,7 @@ async function* unitsIn(
   for (const slotMs of slots) {
     if (slice.step()) await slice.next();
     if (!state.running) return;
-    // The delivery of the slot reports a broken chain.
+    // A broken chain of units is not reported here, because the delivery of the slot will report it.
     yield await dueUnits(state, slice, slotMs, () => {}, isWanted);
   }
 }

@@ -1,5 +1,6 @@
-// Remembers which messages of a queue pass a group's filter, so that each is examined only once. Beyond the examined
-// stretch, the same share of matches is assumed. RocketMQ's estimateMessageCount samples anew each time.
+// Remembers which messages of a queue pass a group's filter, so that each message is examined only once. Outside the
+// examined range, the same proportion of matches is assumed. RocketMQ's estimateMessageCount takes a new sample each
+// time.
 
 import { type Clock, SharedRun, TimeSlice } from '../../../common/index.ts';
 import { GetResult, type MessageStore, type TagFilter } from '../../../store/index.ts';
@@ -7,13 +8,16 @@ import { GetResult, type MessageStore, type TagFilter } from '../../../store/ind
 /** An SQL92 filter has to read records, perhaps from disk, so its sample is small. */
 const MAX_SQL_SCAN = 1000;
 const MAX_SQL_MATCHES = 250;
-/** The search for the first match on the local disk goes on for this many samples. The next run continues it. */
+/**
+ * While no match has been found, one call of `extend` examines up to this many times the usual sample, if the messages
+ * are on the local disk. The next call continues the search.
+ */
 const MAX_EMPTY_SAMPLES = 50;
 
 export class FilterScan {
   readonly filter: TagFilter;
   readonly #running = new SharedRun<void>();
-  /** The examined stretch, and the ascending offsets of its matches. */
+  /** The range of offsets that has been examined, and the ascending offsets of the matching messages in it. */
   #from = 0;
   #to = 0;
   #matches: number[] = [];
@@ -28,7 +32,10 @@ export class FilterScan {
     return this.#matches.find((match) => match >= offset) ?? this.#to;
   }
 
-  /** Counts the matches from `from` up to, but not including, `to`. It is 0 only if there is certainly none. */
+  /**
+   * Counts the matching messages from `from` up to, but not including, `to`. The unexamined part is estimated. The
+   * result is 0 only if it is certain that no message matches.
+   */
   count(from: number, to: number): number {
     const examined = Math.max(0, Math.min(to, this.#to) - Math.max(from, this.#from));
     const found = this.#matches.filter((match) => from <= match && match < to).length;
@@ -72,13 +79,17 @@ export class FilterScan {
   }
 
   #take({ batched, count, nextBeginOffset, queueOffsets }: GetResult): void {
-    // A result does not say how long each batch record is, so its whole stretch counts.
+    // A result does not say how many messages each batch record has. So if it contains batches, every offset that the
+    // read has covered counts as a match.
     if (batched > 0) for (let offset = this.#to; offset < nextBeginOffset; offset++) this.#matches.push(offset);
     else for (let i = 0; i < count; i++) this.#matches.push(queueOffsets[i]!);
     this.#to = nextBeginOffset;
   }
 
-  /** What is known to be filtered out just before `offset` is kept, since retention may still ask about it. */
+  /**
+   * Forgets the matches before `offset`. The range of non-matching messages just before `offset` is kept, because
+   * retention may still ask whether the group wants them.
+   */
   #dropBefore(offset: number): void {
     if (offset < this.#from || offset > this.#to) {
       [this.#from, this.#to, this.#matches] = [offset, offset, []];

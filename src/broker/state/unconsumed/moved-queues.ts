@@ -1,6 +1,7 @@
-// After a reset or a limit has moved a group, a member's commit counts only within what was pulled since. Java's lite
-// pull consumer and the C++ client follow a move with their pulls, but go on committing their old offset until they
-// finish a message. That would undo the move at their next start. The rule ends with the first commit that advances.
+// Protects a group's offset after the broker has moved it, because of a reset or a data loss. Java's lite pull consumer
+// and the C++ client pull from the new offset, but keep committing their old offset until they finish a message. That
+// would undo the move at their next start. So a member's commit is accepted only if it lies within the range that was
+// pulled since the move. The rule ends with the first accepted commit that advances the offset.
 
 import { getOrCreate } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
@@ -23,7 +24,10 @@ interface Dependencies {
 interface Stretch {
   from: number;
   to: number;
-  /** The member that was told of a reset. It is kept until a pull shows that the answer has arrived. */
+  /**
+   * The client that was told about a reset. It is remembered until a later pull shows that the client has received that
+   * answer.
+   */
   told?: { readonly clientId: string; readonly channelId: number } | undefined;
 }
 
@@ -36,14 +40,20 @@ interface PulledQueue {
 
 export class MovedQueues {
   readonly #deps: Dependencies;
-  /** What was pulled of each moved queue, by the entry of the group's offsets. After a start, pulls show it anew. */
+  /**
+   * The range that has been pulled from each queue since its offset was moved, by the group's offset entry and queue
+   * id. It is not saved: after a restart, new pulls fill it again.
+   */
   #pulled = new WeakMap<object, Map<number, Stretch>>();
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
   }
 
-  /** Is called when the broker becomes master, because another one may have moved a group meanwhile. */
+  /**
+   * Forgets the pulled ranges. Called when the broker becomes master, because another master may have moved a group's
+   * offsets in the meantime.
+   */
   forgetPulls(): void {
     this.#pulled = new WeakMap();
   }
@@ -61,8 +71,9 @@ export class MovedQueues {
   }
 
   /**
-   * A reset is reported in one answer, which its client drops if it replaces the connection meanwhile. Returns the
-   * reset's offset if that client goes on elsewhere over a newer connection, and otherwise -1.
+   * Detects a client that has missed a reset. A reset is reported in a single answer, which is lost if the client
+   * reconnects at that moment. If the same client then pulls from a different offset over a newer connection, this
+   * returns the offset of the reset. Otherwise it returns -1.
    */
   missedReset(channel: Channel, { askedTopic: topic, group, offset, queueId }: PulledQueue): number {
     if (!this.#isMoved(group, topic, queueId)) return -1;
@@ -71,14 +82,14 @@ export class MovedQueues {
     if (stretch?.told === undefined || channel.id < stretch.told.channelId) return -1;
     const { from, told } = stretch;
     const isSameClient = consumers.find(group)?.channels.get(channel)?.clientId === told.clientId;
-    // A tool may have committed another offset since.
+    // The reset is not repeated if a tool has committed a different offset since.
     const isInForce = offsets.query(group, topic, queueId) === from;
     if (isSameClient && channel.id > told.channelId && offset !== from && isInForce) return from;
     stretch.told = undefined;
     return -1;
   }
 
-  /** Notes a pull that was not moved. It has read from the offset `from` up to `to`. */
+  /** Records that a pull, which was not redirected, has read from the offset `from` up to `to`. */
   pulled(group: string, topic: string, queueId: number, from: number, to: number): void {
     if (!this.#isMoved(group, topic, queueId) || from > this.#deps.store.maxOffsetInQueue(topic, queueId)) return;
     const stretch = getOrCreate(this.#stretchesOf(group, topic), queueId, () => ({ from, to }));
@@ -86,14 +97,15 @@ export class MovedQueues {
     stretch.to = Math.max(stretch.to, to);
   }
 
-  /** Returns whether a commit counts. The caller must then store it. */
+  /** Returns whether a committed offset is accepted. If so, the caller must store the offset. */
   admits(channel: Channel, group: string, topic: string, queueId: number, offset: number): boolean {
     if (!this.#isMoved(group, topic, queueId) || !this.#mayBeMember(channel, group, topic, queueId)) return true;
     const { config, offsets, store } = this.#deps;
     const committed = offsets.query(group, topic, queueId);
     if (offset === committed) return true;
     const stretch = this.#stretchesOf(group, topic).get(queueId);
-    // This broker does not see what a member pulls from a slave.
+    // This broker does not see what a member pulls from a slave. If the member may have done so, any offset up to the
+    // end of the queue is accepted.
     const mayUseSlave = config.slaveReadEnable && (stretch === undefined || stretch.to > stretch.from);
     const to = mayUseSlave ? store.maxOffsetInQueue(topic, queueId) : (stretch?.to ?? -1);
     if (offset < Math.min(committed, stretch?.from ?? committed) || offset > to) return false;
@@ -112,7 +124,11 @@ export class MovedQueues {
     return this.#deps.subscriptions.find(group, topic)?.moved?.includes(queueId) === true;
   }
 
-  /** A tool commits without pulling. So may a member that has not sent a heartbeat since the start. */
+  /**
+   * Returns whether a commit may come from a member of the group rather than from a tool. A tool neither registers nor
+   * pulls. But after a restart, a member may also commit before its first heartbeat, so every connection counts as a
+   * member while members are still expected back.
+   */
   #mayBeMember(channel: Channel, group: string, topic: string, queueId: number): boolean {
     const { consumers, members, offsets } = this.#deps;
     if (consumers.find(group)?.channels.has(channel) || members.isAwaiting(group)) return true;

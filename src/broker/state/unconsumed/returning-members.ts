@@ -1,5 +1,6 @@
-// Saves the members of each group, and gives them time to return after a start or a failover. Otherwise the first one
-// back would be the whole group: it would take the queues in which the others still work, and skip what only they want.
+// Saves the members of each group, and gives them time to reconnect after a restart or a failover. Otherwise the first
+// member to reconnect would be treated as the whole group. It would take over queues that the other members are still
+// working on, and would skip messages that only their filters accept.
 
 import { attempt, type Clock, getOrCreate, type Timer } from '../../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../../protocol/filter/index.ts';
@@ -9,11 +10,17 @@ import { type AwaitedVariant, RECONNECT_MS } from '../client/subscription-differ
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { ALL_TOPICS, type Subscriptions } from './subscriptions.ts';
 
-/** Clients send a heartbeat at least every 30 s. */
+/** How long the broker waits for members to reconnect. Clients send a heartbeat at least every 30 s. */
 export const RETURN_MS = 35_000;
-/** After a crash, an absent member may have died with the master. Its queues wait this long after the last return. */
+/**
+ * After a crash, an absent member may have died together with the master. So its queues are reserved only for this long
+ * after the most recent reconnection of another member.
+ */
 export const STRAGGLER_MS = 3000;
-/** The changes of a larger group are collected for LARGE_GROUP_MS. */
+/**
+ * The member list of a group up to this size is saved at each change. For a larger group, changes are collected for
+ * LARGE_GROUP_MS.
+ */
 const MAX_SMALL_GROUP = 16;
 const LARGE_GROUP_MS = 1000;
 const MAX_SAVED_MEMBERS = 4096;
@@ -28,12 +35,18 @@ interface Dependencies {
 
 interface Awaited {
   readonly ids: Set<string>;
-  /** Until one of them is back, they may all have ended with the broker, and no queue is kept for them. */
+  /**
+   * Whether any saved member has reconnected. Until then no queues are reserved, because all members may have stopped
+   * together with the broker.
+   */
   isOneBack: boolean;
-  /** Whether their queues have gone to the others. Their filters still count. */
+  /**
+   * Whether the queues of the absent members have been released to the connected members. The filters of the absent
+   * members still apply.
+   */
   isReleased?: boolean;
   release?: Timer;
-  /** The group's filters in each topic, as they were before any other member came. */
+  /** The group's filters for each topic, as they were saved before any member connected to this master. */
   readonly filters: Map<string, SubscriptionData[]>;
 }
 
@@ -52,7 +65,7 @@ export class ReturningMembers {
     deps.consumers.differences.alsoCompare((group, topic) => this.#variantsOf(group, topic));
   }
 
-  /** Is called when the broker becomes master. `isPlanned` says that a graceful shutdown or a handover came before. */
+  /** Called when the broker becomes master. `isPlanned` says that a graceful shutdown or a handover came before. */
   start(isPlanned = false): void {
     const { consumers, peerClock, subscriptions } = this.#deps;
     this.#isLeading = true;
@@ -82,7 +95,10 @@ export class ReturningMembers {
     return this.#awaited.has(group);
   }
 
-  /** Returns the client ids among which a group's pulled queues are shared. */
+  /**
+   * Returns the client ids among which a pulling group divides its queues. That includes absent members whose queues
+   * are still reserved.
+   */
   sharers(group: string): string[] {
     const connected = this.#deps.consumers.find(group)?.clientIds() ?? [];
     const awaited = this.#awaited.get(group);
@@ -91,7 +107,9 @@ export class ReturningMembers {
       : connected;
   }
 
-  /** A member may unregister without having sent a heartbeat since the start. */
+  /**
+   * Stops waiting for a member that has unregistered. A member can do that without having sent this master a heartbeat.
+   */
   unregistered(group: string, clientId: string): void {
     if (this.#awaited.get(group)?.ids.has(clientId)) this.#changed(group, clientId, false);
   }
@@ -118,7 +136,8 @@ export class ReturningMembers {
     awaited.release?.cancel();
     if (this.#isPlanned || awaited.isReleased || awaited.ids.size === 0) return;
     awaited.release = peerClock.after(STRAGGLER_MS, () => {
-      // With other filters, those who are back could not take over the messages of the absent anyway.
+      // If the members have different filters, the wait is extended. The connected members could not consume the
+      // messages of the absent members anyway.
       if (consumers.differences.ofGroup(group)?.size) return this.#noteReturn(group, awaited);
       awaited.isReleased = true;
       consumers.askToRebalance(group);
@@ -149,7 +168,10 @@ export class ReturningMembers {
     }
   }
 
-  /** It is not saved which member had which filter, so all of them count while any member is awaited. */
+  /**
+   * Returns the filters that the absent members of a group may have. The broker does not save which member had which
+   * filter, so all saved filters apply while any member is absent.
+   */
   #variantsOf(group: string, topic: string): AwaitedVariant[] {
     const { offsets, peerClock } = this.#deps;
     const awaited = this.#awaited.get(group);

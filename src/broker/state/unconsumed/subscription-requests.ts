@@ -53,7 +53,10 @@ function unsubscribe(context: Context, request: Request): void {
   request.respond(ResponseCode.SUCCESS, null, { found: true, count });
 }
 
-/** With 0, the time that the clients declare counts again. */
+/**
+ * Sets how long the handlers of a group may take. The value 0 removes the setting, so that the time which the clients
+ * declare applies again.
+ */
 function setHandlerTime(context: Context, request: Request): void {
   const ms = request.header.long('handlerMs');
   const group = groupOf(context, request);

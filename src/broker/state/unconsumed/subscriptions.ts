@@ -1,6 +1,7 @@
-// Keeps the durable subscription of each group to each topic (config/gantryGroupTopics.json). It begins with the group's
-// first read, and outlasts its members. Only `gantry groups unsubscribe`, or the deletion of the group or the topic, ends
-// it. Its filters are the last step of the group's history. RocketMQ knows only the subscriptions of connected clients.
+// Keeps the durable subscription of each group to each topic (config/gantryGroupTopics.json). A subscription begins
+// with the group's first read, and continues while no member is connected. It ends only with `gantry groups
+// unsubscribe`, or with the deletion of the group or the topic. Its filters are not stored here, but in the newest
+// entry of the group's history. RocketMQ knows only the subscriptions of connected clients.
 
 import { innerMap, isSlaveRole, type JsonObject, removeInner } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
@@ -13,16 +14,24 @@ import { liteParts } from '../topic/lite-names.ts';
 
 export type ReadMode = 'pull' | 'pop' | 'ordered-pop';
 
-/** The key of an entry is `topic@group`. What holds for all topics of a group stands under `@group`. */
+/**
+ * One saved entry, whose key is `topic@group`. Fields that apply to the whole group are saved under the key `@group`.
+ */
 export interface SavedSubscription {
   readonly mode?: ReadMode | 'broadcast' | 'ended' | undefined;
-  /** The time that a handler may take. That of a topic is the invisible time of its pops, that of a group an operator's. */
+  /**
+   * How long a handler may take. In the entry of a topic, this is the invisible time of the group's pops. In the entry
+   * of the whole group, it is a value that an operator has set.
+   */
   readonly handlerMs?: number | undefined;
-  /** The queues in which the group was moved, and has not advanced since (moved-queues.ts). */
+  /**
+   * The ids of the queues in which the broker has moved the group's offset, and in which the group has not advanced
+   * since (moved-queues.ts).
+   */
   readonly moved?: readonly number[] | undefined;
   /** The client ids of the group's members (returning-members.ts). */
   readonly members?: readonly string[] | undefined;
-  /** When the last of them left, in ms since 1970. */
+  /** When the group's last member left, in ms since 1970. */
   readonly leftMs?: number | undefined;
 }
 
@@ -32,14 +41,20 @@ interface Dependencies {
   readonly store: { readonly config: { readonly brokerRole: string } };
 }
 
-/** Stands for the topic in the entry of a whole group. */
+/** Used in place of a topic name for the entry that applies to a whole group. */
 export const ALL_TOPICS = '';
-/** While members read in different ways, the saved way changes only after it was not used for this long. */
+/**
+ * If the members of a popping group read in different modes, the saved mode changes only after no member has used it
+ * for this long. That keeps the entry from changing with every request.
+ */
 const SETTLED_MS = 5000;
 
 export class Subscriptions extends EntryTable {
   readonly #tables: Dependencies;
-  /** The entries by group and topic, each with the monotonic time of the last read that agreed with it. */
+  /**
+   * The entries by group and topic. `seenMs` is the monotonic time of the last read that used the saved mode and
+   * handler time.
+   */
   readonly #byGroup = new Map<string, Map<string, { readonly saved: SavedSubscription; seenMs: number }>>();
   #isRoutine = false;
   #loadedMs = this.deps.clock.monotonic();
@@ -50,7 +65,9 @@ export class Subscriptions extends EntryTable {
     this.whenChanged((key) => this.#index(key));
   }
 
-  /** Whether clients, and not an operator, have caused the change that is being reported. */
+  /**
+   * Tells a change listener whether the current change was caused by ordinary client activity, and not by an operator.
+   */
   get isRoutine(): boolean {
     return this.#isRoutine;
   }
@@ -59,7 +76,10 @@ export class Subscriptions extends EntryTable {
     return this.#byGroup.get(group)?.get(topic)?.saved;
   }
 
-  /** Returns for how long a group without members has been unused at least. A consumer can read without being one. */
+  /**
+   * Returns a lower bound for how long a group without members has been unused. Reads count as use too, because a
+   * consumer can read without registering as a member.
+   */
   unusedMs(group: string): number {
     const { clock } = this.deps;
     let seenMs = this.#loadedMs;
@@ -83,7 +103,11 @@ export class Subscriptions extends EntryTable {
     );
   }
 
-  /** Returns whether the broker owes a group the unread messages of a topic, a retry topic or a lite topic. */
+  /**
+   * Returns whether a group has a durable subscription that covers the topic `storedIn`, so that unread messages there
+   * count as unconsumed. `storedIn` may also be a retry topic or a lite topic. The result is false for a broadcasting
+   * group.
+   */
   isSubscribed(group: string, storedIn: string): boolean {
     const { consumers, groups } = this.#tables;
     if (!groups.has(group)) return false;
@@ -95,16 +119,21 @@ export class Subscriptions extends EntryTable {
       return topics.length === 0 || topics.some((name) => this.find(group, name)?.mode !== 'ended');
     }
     const mode = this.find(group, topic)?.mode;
-    // Offsets from RocketMQ or an earlier version may be those of a topic that the group gave up long ago.
+    // Offsets from RocketMQ or an earlier release have no saved subscription, and the group may have stopped reading
+    // the topic long ago. So the connected consumers decide.
     if (mode === undefined) return !consumers.hasLeft(group, topic);
     return mode !== 'broadcast' && mode !== 'ended';
   }
 
-  /** Is called for each pull and pop. It does next to nothing while the group goes on reading in the same way. */
+  /**
+   * Records how a group reads a topic. This is called for every pull and pop, so it returns quickly if nothing has
+   * changed.
+   */
   noteRead(group: string, topic: string, way: ReadMode, handlerMs: number | undefined): void {
     const known = this.#byGroup.get(group)?.get(topic);
     const before = known?.saved.mode;
-    // After a restart, a member may pull before its heartbeat says that it broadcasts.
+    // After a restart, a member may pull before its first heartbeat. Until then, the saved mode says whether the group
+    // broadcasts.
     const broadcasts = this.#tables.consumers.find(group)?.isBroadcasting ?? before === 'broadcast';
     const mode = broadcasts && way === 'pull' ? 'broadcast' : way;
     const now = this.deps.clock.monotonic();
@@ -119,7 +148,10 @@ export class Subscriptions extends EntryTable {
     this.note(group, topic, { mode, handlerMs });
   }
 
-  /** Saves what a master has learned from clients. The table of a slave is a copy. */
+  /**
+   * Saves fields that a master has learned from its clients. Does nothing on a slave, whose table is replicated from
+   * the master.
+   */
   note(group: string, topic: string, fields: SavedSubscription): void {
     const { groups, store } = this.#tables;
     if (isSlaveRole(store.config.brokerRole) || !groups.has(group)) return;
@@ -131,7 +163,7 @@ export class Subscriptions extends EntryTable {
     }
   }
 
-  /** A field that is given as undefined is removed. */
+  /** Merges `fields` into an entry. A field whose value is undefined is removed. */
   change(group: string, topic: string, fields: SavedSubscription): void {
     const key = `${topic}@${group}`;
     const kept = Object.entries({ ...this.entry(key), ...fields }).filter(([, value]) => value !== undefined);
@@ -164,7 +196,7 @@ export class Subscriptions extends EntryTable {
   }
 }
 
-/** An invalid field counts as missing, and the group's next read replaces it. */
+/** Parses a saved entry. An invalid field is treated as missing, and the group's next read replaces it. */
 function savedIn({ handlerMs, leftMs, members, mode, moved }: JsonObject): SavedSubscription {
   return {
     mode: typeof mode === 'string' ? (mode as SavedSubscription['mode']) : undefined,

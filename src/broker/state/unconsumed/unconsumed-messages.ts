@@ -1,5 +1,5 @@
-// Says what a group is owed in a queue: the messages that its subscription wants, and that it has not finished. Lag,
-// findings, metrics, drains and the record of losses all ask here.
+// Counts a group's unconsumed messages in a queue: the messages that match its subscription and that it has not
+// finished. Lag, findings, metrics, drains and the record of losses all use this class.
 
 import { attempt, type Clock, getOrCreate } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
@@ -23,7 +23,10 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
   readonly consumers: ConsumerManager;
   readonly subscriptions: Subscriptions;
   readonly replayed: ReplayedLetters;
-  /** A group that is ordered by key has also finished messages beyond its offset. */
+  /**
+   * Returns the key state of a queue if the group is ordered by key. Such a group also finishes messages beyond its
+   * offset, so the offset alone would overstate its lag.
+   */
   readonly keysOf: (queue: GroupQueue) => ScannedKeys | undefined;
 }
 
@@ -39,14 +42,20 @@ export interface GroupQueue {
 }
 
 export interface Unconsumed {
-  /** The offset of the first such message, or the end of the range if there is none. */
+  /** The offset of the first unconsumed message, or the end of the range if there is none. */
   readonly first: number;
-  /** Under a filter, the count of a long range is an estimate. It is 0 only if nothing is owed. */
+  /**
+   * The number of unconsumed messages. With a filter, the count for a long range is an estimate, but it is 0 only if
+   * there are certainly none.
+   */
   readonly count: number;
 }
 
 interface Scans {
-  /** The expressions and the size of a sample. When one of them changes, the queues are examined anew. */
+  /**
+   * Combines the filter expressions and the settings for the sample size. When this key changes, the queues are
+   * examined again.
+   */
   readonly key: string;
   readonly filter: TagFilter;
   readonly byQueue: Map<number, FilterScan>;
@@ -55,7 +64,10 @@ interface Scans {
 export class UnconsumedMessages {
   readonly #deps: Dependencies;
   readonly #filters = new KeptFilters();
-  /** The key is the entry of a group's offsets in a topic, so that both go together. */
+  /**
+   * The filter results for each group and topic. The key is the group's offset entry for the topic, so the results are
+   * freed when that entry is deleted.
+   */
   #scans = new WeakMap<object, Scans>();
 
   constructor(deps: Dependencies) {
@@ -68,8 +80,9 @@ export class UnconsumedMessages {
   }
 
   /**
-   * Returns what a group is owed from the offset `from` up to, but not including, `to`. It reads nothing, so a message
-   * counts as wanted until a pull or `examine` has applied the filter. Popped messages have their check points instead.
+   * Returns a group's unconsumed messages from the offset `from` up to, but not including, `to`. Nothing is read from
+   * the store, so a message counts as matching until a pull or `examine` has applied the filter. Messages that
+   * unordered pops have delivered are not included, because PendingMessages tracks them.
    */
   between(queue: GroupQueue, from: number, to: number): Unconsumed {
     if (from >= to || !this.#deps.subscriptions.isSubscribed(queue.group, queue.topic)) return { first: to, count: 0 };
@@ -109,7 +122,11 @@ export class UnconsumedMessages {
     await this.#scanOf(queue)?.extend(clock, store, topic, queueId, start);
   }
 
-  /** Some clients commit only up to the last message that they were given, however far their filter has taken them. */
+  /**
+   * Returns the offset from which a group's messages are unconsumed. With a filter, this can be beyond the committed
+   * offset: some clients commit only up to the last message that they received, even if their pulls have skipped many
+   * non-matching messages since.
+   */
   #positionOf({ group, queueId, topic }: GroupQueue, isFiltered: boolean): number {
     const { offsets } = this.#deps;
     const committed = offsets.query(group, topic, queueId);
@@ -120,7 +137,7 @@ export class UnconsumedMessages {
     return Math.max(committed, flow.isWaiting ? flow.head : pulled.offset);
   }
 
-  /** Returns undefined if the group wants every message. */
+  /** Returns the cached filter results for a queue, or undefined if the group's subscription matches every message. */
   #scanOf({ group, queueId, topic }: GroupQueue): FilterScan | undefined {
     if (isRetryTopic(topic) || isLightQueue(topic)) return undefined;
     const wanted = this.#expressionsOf(group, topic);
@@ -131,7 +148,7 @@ export class UnconsumedMessages {
     const key = [maxConsumeQueueScan, sampleCountThreshold, ...expressions].join('\n');
     let scans = this.#scans.get(entry);
     if (scans?.key !== key) {
-      // With an invalid expression, all messages count.
+      // An invalid expression is treated as matching every message.
       const filterOf = ({ expressionType, subString }: Subscription): TagFilter =>
         attempt(() => this.#filters.of(topic, subString, expressionType)) ?? MATCH_ALL;
       scans = { key, filter: unionOf(wanted.map(filterOf)), byQueue: new Map() };

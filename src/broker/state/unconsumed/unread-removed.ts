@@ -31,7 +31,10 @@ import type { ConsumptionTables } from '../dependencies.ts';
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import type { Unconsumed, UnconsumedMessages } from './unconsumed-messages.ts';
 
-/** A removal waits this long for the groups' filters. Messages that were not examined by then count as wanted. */
+/**
+ * Before it removes a file, retention waits at most this long for the groups' filters to be applied. Messages that were
+ * not examined by then count as matching.
+ */
 const MAX_EXAMINE_MS = 2000;
 /** A warning names at most this many groups. */
 const NAMED = 5;
@@ -42,7 +45,7 @@ interface Dependencies extends BaseDependencies, Pick<ConsumptionTables, 'groups
   readonly store: MessageStore;
 }
 
-/** What one group loses of one topic. */
+/** The unconsumed messages of one topic that one group loses in a removal. */
 interface Unread {
   readonly group: string;
   readonly topic: string;
@@ -50,7 +53,10 @@ interface Unread {
   count: number;
 }
 
-/** It is a floor of retention only to see the messages before they go, and keeps none. */
+/**
+ * This class implements RetentionFloor only so that it is called before messages are deleted. It never prevents a
+ * deletion.
+ */
 export class UnreadRemoved implements RetentionFloor {
   readonly name = 'consumer groups';
   /** The number of unread messages removed since startup, by group. */
@@ -82,7 +88,7 @@ export class UnreadRemoved implements RetentionFloor {
     for (const { committed, group, topic } of offsets.entries()) {
       for (const [queueId, offset] of committed) {
         const queue = { group, topic, queueId };
-        // A queue that can't be read must not keep the disk full.
+        // Read errors are ignored, because an unreadable queue must not keep retention from freeing disk space.
         if (offset < store.maxOffsetInQueue(topic, queueId) && unconsumed.isFiltered(queue)) {
           await unconsumed.examine(queue).catch(() => {});
         }
@@ -123,7 +129,10 @@ export class UnreadRemoved implements RetentionFloor {
     );
   }
 
-  /** A slave's offsets trail its master's. */
+  /**
+   * Returns whether removed unread messages should be recorded as a loss. A slave records none, because its offsets lag
+   * behind its master's. System groups and internal topics are ignored too.
+   */
   #isLoss({ group, topic }: Unread): boolean {
     if (isSlaveRole(this.#deps.store.config.brokerRole)) return false;
     return !isSystemPullGroup(group) && !BUILT_IN_GROUP.test(group) && !isInternalTopic(topic);
@@ -151,7 +160,11 @@ export class UnreadRemoved implements RetentionFloor {
     return unread.values();
   }
 
-  /** A group owns its retries and dead letters without having an offset in them, unless an application reads them. */
+  /**
+   * Yields the unconsumed messages of each group in a range that retention removes. Retries and dead letters are
+   * attributed to the group that they belong to, even if it has no offset in their topic. That does not apply if an
+   * application's group reads that topic.
+   */
   *#unconsumedOf(
     { from, queueId, to, topic }: QueueMove,
     readers: readonly GroupOffsets[],

@@ -1,5 +1,5 @@
-// A damaged block of RocksDB ends every scan that reaches it, and the error doesn't say which keys the block has.
-// Keys begin with a deadline, so a search over deadlines can find the place at which to resume reading.
+// A corrupt block of RocksDB ends every scan that reaches it, and the error doesn't say which keys the block has. Keys
+// begin with a deadline, so a search over deadlines can find the place at which to resume reading.
 
 import { type Database, type Family, isDamage } from '../../../../io/rocksdb/index.ts';
 import { timeKey } from './pop-row.ts';
@@ -20,7 +20,7 @@ export async function readableAfter(
       throw error;
     }
   };
-  // The search begins with small steps and doubles them, so that it seldom jumps over intact rows between two damaged
+  // The search begins with small steps and doubles them, so that it seldom jumps over intact rows between two corrupt
   // blocks. A binary search within the last step follows.
   let low = damagedMs;
   let step = 1;

@@ -25,7 +25,10 @@ import { PopRows } from './pop-rows.ts';
  * offset, since no record ends at byte 1.
  */
 const ONLY_ROWS = 1;
-/** This limits the length of a group and of an attempt id. Clients choose them, and each row repeats them. */
+/**
+ * The maximum length of a group name and of an attempt id. The limit is needed because clients choose both, and every
+ * row repeats them.
+ */
 const MAX_TEXT_LENGTH = 1024;
 
 interface KvDependencies extends RevivePutDependencies {
@@ -71,7 +74,10 @@ class LogAndRows extends OwnLog {
 
 export class KvPut extends RevivePut {
   readonly rows: PopRows;
-  /** Rows of pops up to this time may have been moved to the log. */
+  /**
+   * The pops up to this pop time may have been exported from kvStore to the log, so their acknowledgements must go to
+   * the log too.
+   */
   exportedMs = -1;
   readonly #deps: KvDependencies;
   /** Pops up to this time may have their check point in the log. */
@@ -155,7 +161,10 @@ export class KvPut extends RevivePut {
       .then(() => syncBoth(true));
   }
 
-  /** Syncs all records so far, including those of this loop turn. A replica that is late does not make it fail. */
+  /**
+   * Syncs all records so far, including those of this event-loop turn. A replica that does not confirm them in time is
+   * not treated as a failure.
+   */
   async syncLog(waitsForReplicas = false): Promise<void> {
     const { store } = this.#deps;
     await new Promise<void>((resolve, reject) =>
@@ -173,7 +182,8 @@ export class KvPut extends RevivePut {
     const { generation } = queue;
     const { committed } = this.#deps.store.watermarks;
     this.rows.whenSynced(() => {
-      // The offset is saved only when the popped messages are durable, too.
+      // The group's offset may be saved only when the popped messages are durable in the log, in addition to their
+      // rows.
       range.logEnd = Math.max(committed, logEnd ?? 0);
       if (queue.generation === generation) queue.advance();
     });

@@ -4,7 +4,7 @@
 import { attempt, viewOf, writeI64 } from '../../../../common/index.ts';
 import type { PopCheckPoint } from '../../../../message/index.ts';
 
-/** The fields are in the order of the JSON. */
+/** The value of a row. The fields are declared in the order in which they appear in the stored JSON. */
 export interface PopRow {
   popTime: number;
   groupId: string;
@@ -13,7 +13,7 @@ export interface PopRow {
   retryFlag: number;
   invisibleTime: number;
   offset: number;
-  /** How often reviving has failed. */
+  /** How often the broker has failed to store a retry for this row. */
   attemptTimes: number;
   attemptId: string | undefined;
   suspend: boolean;
@@ -100,7 +100,7 @@ export function checkPointOf(row: PopRow, brokerName: string): PopCheckPoint {
     offsetDiffs: [0],
     brokerName,
     rePutTimes: String(row.attemptTimes),
-    // Rows of older versions lack the field.
+    // Rows that older versions have written lack `suspend`.
     suspend: row.suspend === true,
     ...(row.gantryLease === true && { isLease: true }),
     ...(row.gantryFailed === true && { isFailed: true }),

@@ -24,7 +24,7 @@ import { decodeRow, dueOf, keysOf, type PopRow, timeKey, timeOfKey } from './pop
 const SCAN_KEYS = 1000;
 const MAX_WAITING_BYTES = 64 << 20;
 
-/** `row` is undefined if the value is damaged. */
+/** `row` is undefined if the value is corrupt. */
 export interface FoundRow {
   readonly key: Buffer;
   readonly row: PopRow | undefined;
@@ -32,7 +32,7 @@ export interface FoundRow {
 
 class Changes {
   readonly batch = new WriteBatch();
-  /** These callbacks learn how the first try to write the changes ended. */
+  /** These callbacks are told the outcome of the first attempt to write the changes, even if it has failed. */
   readonly onTried: Array<(failure: string | undefined) => void> = [];
   readonly onSynced: Array<() => void> = [];
   readonly keys: Buffer[] = [];
@@ -93,7 +93,7 @@ export class PopRows {
     this.latestMs = Math.max(this.latestMs, dueMs);
   }
 
-  /** Returns a row's value as it has been written. */
+  /** Returns the value of a row from the database. Changes that are still being collected are not visible. */
   get(key: Buffer): Buffer | undefined {
     return this.#database.getSync(this.#family, key);
   }
@@ -109,7 +109,10 @@ export class PopRows {
     }
   }
 
-  /** Sets the listener for the keys of rows that have been written or deleted. It is called before `whenSynced`'s. */
+  /**
+   * Sets the listener that gets the key of each row that has been written or deleted. It is called before the callbacks
+   * of `whenSynced`.
+   */
   whenWritten(listener: (key: Buffer) => void): void {
     this.#onWritten = listener;
   }
@@ -132,7 +135,7 @@ export class PopRows {
   }
 
   /**
-   * Returns the first rows that are due in [fromMs, toMs). Rows in a damaged block are skipped, and the range of their
+   * Returns the first rows that are due in [fromMs, toMs). Rows in a corrupt block are skipped, and the range of their
    * deadlines is logged.
    */
   async findDue(fromMs: number, toMs: number, maxRows: number): Promise<FoundRow[]> {
@@ -203,7 +206,7 @@ export class PopRows {
       this.#collected = new Changes();
       if (this.#writing === undefined) this.#clock.soon(() => this.#writeNext());
     }
-    // Callers reuse the buffer of a key.
+    // The key is copied, because callers reuse its buffer.
     this.#collected.keys.push(Buffer.from(key));
     return this.#collected.batch;
   }

@@ -1,7 +1,7 @@
 // Avoids reviving a message twice across a restart. To revive is to copy a popped, unacknowledged message to its retry
-// topic. Saved progress can lag, so a restart may replay check points (records of pops) that were already handled.
-// This class looks for an earlier copy near the end of the retry queue, by unique key, delivery count, body CRC and
-// store time. RocketMQ stores the message twice in this case.
+// topic. Saved progress can lag, so a restart may replay check points (records of pops) that were already handled. This
+// class looks for an earlier retry near the end of the retry queue, by unique key, delivery count, body CRC and store
+// time. RocketMQ stores the message twice in this case.
 
 import { PropertyName, type StoredMessage } from '../../../../message/index.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
@@ -11,11 +11,17 @@ import type { ReviveDependencies } from './revive-dependencies.ts';
 const MAX_MESSAGES = 20_000;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
-/** Once this many copies are cached in total, no new queue is searched, so its messages may be revived twice. */
+/**
+ * Once this many retries are cached in total, no further retry queue is searched. Messages for those queues may then be
+ * revived twice.
+ */
 const MAX_RETRIES = 400_000;
 /** The cache is dropped when it has not been needed for this long. */
 const KEPT_MS = 600_000;
-/** By its own clock, an earlier master may have revived what is due this long after the start. */
+/**
+ * A former master's clock may have been ahead. So pops that are due up to this long after this broker's start may
+ * already have been revived.
+ */
 const MAX_SKEW_MS = 5000;
 
 type Retry = Pick<StoredMessage, 'physicalOffset' | 'storeTimestamp'>;
@@ -23,12 +29,15 @@ type Retry = Pick<StoredMessage, 'physicalOffset' | 'storeTimestamp'>;
 export class EarlierRetries {
   readonly #deps: ReviveDependencies;
   readonly #startMs: number;
-  /** Where the log ended at the start. Store times can't tell, since an earlier master's clock may be ahead. */
+  /**
+   * Where the log ended at the start. Only retries before this offset count as earlier retries. Store times can't
+   * decide that, because a former master's clock may have been ahead.
+   */
   readonly #startEnd: number;
   readonly #maxRetries: number;
   #kept = 0;
   #usedMs = 0;
-  /** Records, for each retry topic and queue, where and when the newest copy of a message was stored. */
+  /** Records, for each retry topic and queue, where and when the newest retry of a message was stored. */
   #queues = new Map<string, Promise<Map<string, Retry>>>();
 
   constructor(deps: ReviveDependencies, maxRetries: number = MAX_RETRIES) {
@@ -39,8 +48,8 @@ export class EarlierRetries {
   }
 
   /**
-   * Returns whether a copy whose `reconsumeTimes` is `tries` was stored between `reviveMs` (the acknowledgement
-   * deadline) and startup.
+   * Returns whether a retry of the message whose `reconsumeTimes` is `tries` was stored between `reviveMs` (the
+   * acknowledgement deadline) and startup.
    * @throws GantryError IO.
    */
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {
@@ -60,11 +69,13 @@ export class EarlierRetries {
       if (this.#kept >= this.#maxRetries) return false;
       retries = this.#read(topic, queueId);
       this.#queues.set(queue, retries);
-      // After a read error, the next message tries again.
+      // A failed read is not cached, so the next call reads the queue again.
       retries.catch(() => this.#queues.delete(queue));
     }
     const retry = (await retries).get(nameOf(key, tries, message.bodyCrc));
-    // A suspended retry keeps its count, so it looks like its own copy if the clock that stored it was ahead.
+    // A message that is given back unprocessed keeps its `reconsumeTimes`. If it was popped from the retry topic, and
+    // was stored by a clock that was ahead, it could be mistaken for its own retry. Comparing the physical offsets
+    // prevents that.
     return retry !== undefined && retry.physicalOffset !== message.physicalOffset && retry.storeTimestamp >= reviveMs;
   }
 
@@ -90,7 +101,7 @@ export class EarlierRetries {
   }
 }
 
-/** Identifies a copy. Includes the body's CRC, because a client may reuse a key for a different message. */
+/** Identifies a retry. Includes the body's CRC, because a client may reuse a key for a different message. */
 function nameOf(key: string, tries: number, bodyCrc: number): string {
   return `${key} ${tries} ${bodyCrc}`;
 }

@@ -31,9 +31,7 @@ export class KvRevive {
   /** These rows are deleted once the log is synced up to `end`. */
   #moved: Array<{ key: Buffer; end: number }> = [];
   #timer: Timer | undefined;
-  /**
-   * Settles when the current round or export ends. The next one waits for it, so that they never run at the same time.
-   */
+  /** Runs the revive rounds and the exports one after the other, so that they never overlap. */
   readonly #work = new WorkQueue();
 
   constructor(state: ReviveState, retries: RetryPut, put: KvPut) {

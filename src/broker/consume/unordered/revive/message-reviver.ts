@@ -1,5 +1,5 @@
-// Decides whether a message that was not acknowledged in time comes back, and stores its copy. It handles one message
-// at a time.
+// Decides whether a message that was not acknowledged in time is redelivered, and stores its retry. It handles one
+// message at a time.
 
 import { errorText } from '../../../../common/index.ts';
 import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
@@ -11,7 +11,7 @@ import type { ReviveState } from './revive-state.ts';
 
 /** `revive` returns this instead of an offset if the message no longer exists. */
 export const GONE = 0;
-/** `revive` returns this if the copy was already stored before the last restart. */
+/** `revive` returns this if the retry was already stored before the last restart. */
 export const DONE = -3;
 
 export class MessageReviver {
@@ -33,13 +33,16 @@ export class MessageReviver {
     return whyDropped(this.#state.deps, ck, physicalOffset, this.#startMs);
   }
 
-  /** Returns whether the first message of a check point got its retry before this broker began to lead. */
+  /** Returns whether a retry for the first message of a check point was stored before this broker became master. */
   async wasRevived(ck: PopCheckPoint): Promise<boolean> {
     const message = await messageInQueue(this.#state.deps.store, ck, ck.startOffset);
     return message !== undefined && (await this.#put.isDone(ck, message));
   }
 
-  /** Returns where the copy ends in the log, or GONE, DONE, LATER or NEVER. */
+  /**
+   * Stores the retry for one offset of a check point. Returns where the retry ends in the log, or GONE, DONE, LATER or
+   * NEVER.
+   */
   async revive(ck: PopCheckPoint, offset: number): Promise<number> {
     const { warnings, deps } = this.#state;
     let messages: StoredMessage[];
@@ -49,10 +52,12 @@ export class MessageReviver {
       messages = await (isForeign(deps, ck)
         ? remoteMessages(deps.reach, ck, offset)
         : messagesInQueue(deps.store, ck, offset, ck.namesMembers === true));
-      // The members of a whole batch are copied in order, so the copy of the last one shows that all are done.
+      // The retries for the messages of a batch are stored in order. So if the last message has a retry, all of them
+      // do.
       message = messages.at(-1);
       if (message === undefined) return GONE;
-      // The topic comes first: after a failover, an earlier copy may be here although its topic's settings are not.
+      // The retry topic is created before the search for an earlier retry. After a failover, this broker may have such
+      // a retry in its log, but lack the configuration of its topic.
       for (const one of messages) {
         const topic = this.#put.retryTopicOf(ck, one);
         if (!this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;

@@ -30,7 +30,7 @@ import { ReviveState } from './revive-state.ts';
 
 export class PopReviveService implements RetentionFloor {
   readonly name = 'pops under way';
-  /** This exists if kvStore is open. */
+  /** Revives the pops that are recorded in kvStore. Undefined unless that database is open. */
   readonly kv: KvRevive | undefined;
   readonly #state: ReviveState;
   readonly #put: RetryPut;
@@ -57,7 +57,10 @@ export class PopReviveService implements RetentionFloor {
     return this.#state.counts;
   }
 
-  /** See `MessageReviver.wasRevived`. @throws GantryError IO */
+  /**
+   * Returns whether a retry for the first message of a check point was stored before this broker became master.
+   * @throws GantryError IO
+   */
   wasRevived(ck: PopCheckPoint): Promise<boolean> {
     return new MessageReviver(this.#state, this.#put).wasRevived(ck);
   }
@@ -115,7 +118,7 @@ export class PopReviveService implements RetentionFloor {
     return Math.min(saved, deps.store.maxOffsetInQueue(topic, queueId) - 1);
   }
 
-  /** When it resolves, nothing more is stored. */
+  /** Stops reviving. Once the promise has resolved, the service stores no more records. */
   async stop(): Promise<void> {
     this.#state.running = false;
     this.#timer?.cancel();
@@ -193,7 +196,10 @@ export class PopReviveService implements RetentionFloor {
     }
   }
 
-  /** Commits the positions as soon as everything before them is on disk. */
+  /**
+   * Commits the current positions in the revive queues, as soon as all records that have been appended so far are
+   * durable.
+   */
   #save(): void {
     this.#commitPending();
     if (this.#pending !== undefined) return;

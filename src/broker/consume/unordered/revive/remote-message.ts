@@ -10,7 +10,7 @@ import { type NameServers, refused, topicRoute } from '../../../base/name-server
 import { messagesInRecord } from '../../popped/message-in-queue.ts';
 
 const TIMEOUT_MS = 3000;
-/** The pull carries its own subscription. */
+/** The bit of a pull's sysFlag which says that the request carries its own subscription. */
 const WITH_SUBSCRIPTION = 4;
 
 /**

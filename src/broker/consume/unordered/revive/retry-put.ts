@@ -1,6 +1,6 @@
-// Copies an unacknowledged message to the retry topic of its topic and group, with the number of deliveries
-// increased by one. RocketMQ calls this reviveRetry and rePutCK. Unlike in RocketMQ, a message with a delay level is
-// not delayed again.
+// Stores the records that the revive service produces: the retry of an unacknowledged message, or a new check point if
+// that retry has to be tried again later. RocketMQ calls these reviveRetry and rePutCK. Unlike in RocketMQ, a message
+// with a delay level is not delayed again.
 
 import { errorText } from '../../../../common/index.ts';
 import {
@@ -25,7 +25,10 @@ import type { ReviveState } from './revive-state.ts';
 export const LATER = -1;
 /** A put returns this if the store will never accept this record. */
 export const NEVER = -2;
-/** The waits after failed tries. RocketMQ calls them ckRewriteIntervalsInSeconds. */
+/**
+ * The seconds to wait after the first, second and each further failure to revive a message. RocketMQ calls them
+ * ckRewriteIntervalsInSeconds.
+ */
 const INTERVALS_S = [10, 20, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 /** The capacity of the Java map in which RocketMQ puts the properties. It determines their order. */
 const MAP_CAPACITY = 16;
@@ -38,7 +41,7 @@ export class RetryPut {
     this.#state = state;
   }
 
-  /** Stores a copy of each message in the retry topic. Returns where the last one ends in the log, or LATER or NEVER. */
+  /** Stores a retry of each message. Returns where the last retry ends in the log, or LATER or NEVER. */
   revive(ck: PopCheckPoint, messages: readonly StoredMessage[]): number {
     const { checkPoints, late, store } = this.#state.deps;
     let end = NEVER;
@@ -58,7 +61,7 @@ export class RetryPut {
     return { group, popTime, attempts: suspend ? 0 : 1, lastError, countsUnseen };
   }
 
-  /** Returns whether this copy was already stored before the last restart. @throws GantryError IO. */
+  /** Returns whether the retry of this message was already stored before the last restart. @throws GantryError IO. */
   async isDone(ck: PopCheckPoint, message: StoredMessage): Promise<boolean> {
     const { earlier, deps } = this.#state;
     const topic = this.retryTopicOf(ck, message);
@@ -83,9 +86,9 @@ export class RetryPut {
   }
 
   /**
-   * Stores the check point again for some of its messages, so that the queue can continue without it. Returns where it
-   * ends in the log, or LATER or NEVER. `failed` is true if reviving failed; the next try is then delayed by the next
-   * entry of INTERVALS_S.
+   * Stores the check point again for some of its messages, so that the revive queue can move past the old record.
+   * Returns where the new record ends in the log, or LATER or NEVER. `failed` is true if reviving failed; the next try
+   * is then delayed by the next entry of INTERVALS_S.
    */
   putAgain(ck: PopCheckPoint, messages: readonly number[], reviveQueueId: number, failed: boolean): number {
     const now = this.#state.deps.clock.now();
@@ -93,8 +96,8 @@ export class RetryPut {
     const startOffset = messages.reduce((a, b) => Math.min(a, b), Number.MAX_SAFE_INTEGER);
     const maxMs = (this.#state.deps.config.timerMaxDelaySec - 1) * 1000;
     const waitMs = Math.min(INTERVALS_S[Math.min(times, INTERVALS_S.length - 1)]! * 1000, maxMs);
-    // The interval starts now. This is unlike RocketMQ, which adds it to the old time, and tries several times in
-    // a row if that time is long past.
+    // The wait is counted from now. RocketMQ adds it to the old deadline, and so tries several times in a row if that
+    // deadline is long past.
     const invisibleTimeMs = failed ? Math.max(ck.invisibleTimeMs, now - ck.popTime) + waitMs : ck.invisibleTimeMs;
     const again: PopCheckPoint = {
       ...ck,

@@ -33,7 +33,7 @@ export class ReviveCounts {
   strays = 0;
   /** Messages stored in a retry topic. */
   revived = 0;
-  /** Messages that had already been stored there before the last restart. */
+  /** Messages whose retry had already been stored before the last restart. */
   done = 0;
   /** Messages that no longer existed. */
   gone = 0;

@@ -27,7 +27,10 @@ export class ReviveFrontier {
     this.#mark = undefined;
   }
 
-  /** Checks how far the timer has progressed, and sets a new mark if none is pending. */
+  /**
+   * Advances `storedMs` if the timer has passed the current mark. Then sets a new mark, which records the present time
+   * and the present end of the timer's queue.
+   */
   check(): void {
     const { clock, store, timer } = this.#deps;
     const { position } = timer;
@@ -46,9 +49,9 @@ export class ReviveFrontier {
       if (mark.neededMs < 0 || readMs < mark.neededMs) return;
       this.storedMs = Math.max(this.storedMs, mark.timeMs);
     }
-    // This includes messages that are not dispatched yet.
+    // The end of the timer's queue must include the messages that are not dispatched yet.
     const timerEnd = store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
-    // The clock may be set back, but the timer's time never decreases.
+    // The later of the two times is used, because the clock may be set back, whereas the timer's time never decreases.
     this.#mark = { timeMs: Math.max(clock.now(), position.readMs), timerEnd, neededMs: -1 };
   }
 }

@@ -1,6 +1,6 @@
 // Processes one queue of the revive topic. Each round reads the new records, revives expired messages that were not
-// acknowledged, and determines how far the position may move. One bad record doesn't stop the others: invalid ones are
-// set aside and logged, and what can't be done now is stored again for later.
+// acknowledged, and determines how far the position may move. One bad record doesn't stop the others: an invalid record
+// is skipped and logged, and a check point that can't be handled now is stored again for later.
 
 import { assert, nextTurn, TimeSlice, viewOf } from '../../../../common/index.ts';
 import {
@@ -19,7 +19,10 @@ import { GONE, MessageReviver } from './message-reviver.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
-/** These two limit one read. All revive queues read in the same turn, and clients wait for the sum. */
+/**
+ * The limits of one read. They are small because all revive queues read in the same event-loop turn, and client
+ * requests wait until all have finished.
+ */
 const READ_RECORDS = 64;
 const READ_BYTES = 1024 * 1024;
 /**
@@ -36,7 +39,7 @@ const { TAGS, TIMER_DELIVER_MS: DELIVER_MS } = PropertyBytes;
 
 export class ReviveQueue {
   readonly queueId: number;
-  /** The next record to read. */
+  /** The queue offset of the next record to read. */
   scanned: number;
   readonly open: Matcher;
   readonly #state: ReviveState;
@@ -164,7 +167,7 @@ export class ReviveQueue {
     return true;
   }
 
-  /** Skips records that are deleted or damaged. */
+  /** Skips records that are deleted or corrupt. */
   #skip(next: number): boolean {
     if (next <= this.scanned) return false;
     const { status } = this.#result;
@@ -244,7 +247,7 @@ export class ReviveQueue {
     return true;
   }
 
-  /** Returns false if something is left to do. */
+  /** Revives the expired messages of one entry. Returns false if the entry can't be finished yet. */
   async #reviveEntry(entry: OpenEntry, puts: Put[]): Promise<boolean> {
     const { clock } = this.#state.deps;
     const farMs = Math.max(clock.now(), this.#knownMs) + FAR_MS;
@@ -268,7 +271,8 @@ export class ReviveQueue {
   #drop(point: OpenPoint, reason: string): void {
     this.#state.counts.dropped++;
     this.#state.logDropped(point.ck, point.pending, reason);
-    // If the topic was deleted and created again, its count of messages in flight doesn't include these.
+    // If the topic was deleted and created again since the pop, these messages are not tracked for the new topic, so
+    // there is nothing to remove.
     if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic)) {
       this.#endInFlight(point.ck, point.pending);
     }
@@ -331,7 +335,10 @@ export class ReviveQueue {
     return true;
   }
 
-  /** Waits until all copies are written. Those that were lost are stored again in a later round. */
+  /**
+   * Waits until the appended retries and check points are written. If a write has failed, the affected messages become
+   * pending again, and a later round handles them.
+   */
   async #settle(puts: readonly Put[]): Promise<void> {
     const { log } = this.#state.deps.checkPoints;
     const { counts, warnings } = this.#state;

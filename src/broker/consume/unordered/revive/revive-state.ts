@@ -43,7 +43,10 @@ export class ReviveState {
     });
   }
 
-  /** Logs that a pop's topic or group is gone. That is a loss unless a deletion is on record. */
+  /**
+   * Logs that a pop is dropped because its topic or group no longer exists. Unless the broker knows that the topic or
+   * group was deliberately deleted, this is also recorded as a loss of messages.
+   */
   logDropped(ck: PopCheckPoint, offsets: readonly number[], reason: string): void {
     const { offsets: table, store } = this.deps;
     const isGroupDeleted = ck.popTime <= table.starts.deletedMs(ck.group) || table.starts.beingDeleted.has(ck.group);
@@ -52,7 +55,10 @@ export class ReviveState {
     else this.logLostMessages(ck, offsets, reason);
   }
 
-  /** Logs that records have been given up on. By default, it is unknown whose messages they describe, and how many. */
+  /**
+   * Logs that records have been discarded, and records a loss in the broker's history. `which` names the affected
+   * topic, group and count, if they are known.
+   */
   logLoss(text: string, which: Partial<NewEvent> = { count: undefined }): void {
     recordDiscarded(this.deps.recordEvent, `revive: ${text}`, which);
     this.#log(text);

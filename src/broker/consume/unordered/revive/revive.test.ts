@@ -258,7 +258,7 @@ test('a power cut before the log is flushed: the saved position is behind what w
     const w = await tenMessages(new ReviveWorld({}, { flushCommitLogThoroughInterval: 600_000 }, seed));
     await w.pop([0, 1]);
     while (w.position()[1] === 0) await w.pass(50, 50);
-    // Everything except the copies is on disk.
+    // Everything except the retries is on disk.
     w.fs.settle();
     // The flush that the service asks for is still under way at the power cut.
     t.mock.method(w.broker.context.store, 'flushLog', () => new Promise(() => {}));
