@@ -1,6 +1,6 @@
-// The retry of a popped message waits in the timer under an id of its own, the timer id. RocketMQ's delete order takes
-// every record with a given UNIQ_KEY out of one slot. With the message's id there, the order would also take the retries of
-// other groups, a later retry that is due in the same second, and any timed message with the same id.
+// The retry of a popped message waits in the timer under an id of its own, the timer id. RocketMQ's cancellation takes
+// every record with a given UNIQ_KEY out of one slot. With the message's id there, the cancellation would also take the
+// retries of other groups, a later retry that is due in the same second, and any timed message with the same id.
 //
 //                    UNIQ_KEY          GANTRY_REAL_UNIQ_KEY    GANTRY_TIMER_ID
 //   in the timer     the timer id      the message's id

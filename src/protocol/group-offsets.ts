@@ -11,7 +11,7 @@ export interface QueueReset {
   readonly hasOffset: boolean;
   readonly from: number;
   readonly to: number;
-  /** The messages that the group is owed now, and would not get. */
+  /** The unconsumed messages that the group would skip. */
   readonly skipped: number;
   /** The messages that it has finished, and would get again. */
   readonly repeated: number;

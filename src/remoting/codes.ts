@@ -165,7 +165,7 @@ export const RequestCode = {
   GANTRY_CANCEL_MESSAGE: 32454,
   GANTRY_GET_REPLAY_TARGET: 32455,
   GANTRY_REPLAY_DEAD_LETTER: 32456,
-  /** These two list the jobs of a group, and hasten, drop or dead-letter them. */
+  /** These two list the jobs of a group, and retry, drop or dead-letter them. */
   GANTRY_LIST_JOBS: 32457,
   GANTRY_CHANGE_JOBS: 32458,
   GANTRY_UNSUBSCRIBE: 32460,

@@ -1,4 +1,4 @@
-// A long retry waits in the timer under an id of its own, so that the delete order of an action takes nothing else.
+// A long retry waits in the timer under an id of its own, so that the cancellation of an action takes nothing else.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -9,7 +9,7 @@ import type { MessageFate } from '../protocol/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from './index.ts';
 
 export const topic = 'mails';
-/** A failed job without order waits as a check point for the first of these, and as a copy for the second. */
+/** A failed job without order waits as a check point for the first of these, and as a delayed retry for the second. */
 export const AS_CHECK_POINT: number = HOUR_MS / 2;
 export const AS_DELAYED_RETRY: number = 2 * HOUR_MS;
 

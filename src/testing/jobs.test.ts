@@ -1,4 +1,4 @@
-// An operator finds waiting jobs, and hastens, drops or dead-letters them, wherever they wait.
+// An operator finds waiting jobs, and retries, drops or dead-letters them, wherever they wait.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -211,7 +211,7 @@ test("dropping a delayed retry leaves another group's delayed retry of the same 
   await send('a');
   for (const group of ['A', 'B']) await failUntilDue(group).then(() => waiting(group, 1));
   assert.equal((await mq.dropJobs('A')).changed, 1);
-  // This failure comes after the delete order, and after a restart.
+  // This failure comes after the cancellation, and after a restart.
   await mq.restart();
   await failUntilDue('C').then(() => waiting('C', 1));
   assert.equal((await mq.listJobs('B')).waiting, 1);

@@ -85,7 +85,7 @@ export function restsOf(brokers: readonly Broker[], group: string, topic?: strin
 /** If the group has never read a queue, all messages in that queue are remaining work. */
 function restOf(broker: Broker, group: string, topic: string): Rest {
   const { pop, store, topics } = broker.internals;
-  // A copy can wait for a queue that has no message yet.
+  // A delayed retry can wait for a queue that has no message yet.
   const queueIds = new Set([...queuesOf(broker, topic), ...Array(topics.select(topic)?.readQueueNums ?? 0).keys()]);
   let outstanding = 0;
   let retrying = 0;
@@ -102,7 +102,10 @@ function restOf(broker: Broker, group: string, topic: string): Rest {
   return { broker, topic, queues, outstanding, retrying, lag: lag + outstanding };
 }
 
-/** Counts as `gantry lag` does, except that a group which has never come to the broker is owed every message. */
+/**
+ * Counts as `gantry lag` does, except that a group which has never come to the broker has every message left to
+ * consume.
+ */
 export function unconsumedOf({ broker, lag, outstanding, queues, topic }: Rest, group: string): number {
   const { unconsumed, pop, subscriptions } = broker.internals;
   if (!subscriptions.isSubscribed(group, topic)) return lag;

@@ -10,7 +10,10 @@ export const ACTION_CLAUSE: string =
   'A retried job runs once, in its order and with its attempt. A dropped job never runs again, and a dead-lettered one ' +
   'becomes one dead letter. None of them comes at its old time, and a job that was not selected does.';
 
-/** Without order, a reported failure waits as a check point for the first of these, and as a copy for the second. */
+/**
+ * Without order, a reported failure waits as a check point for the first of these, and as a delayed retry for the
+ * second.
+ */
 export const ACTION_DELAYS_MS: Readonly<Record<string, number>> = { '30 minutes': HOUR_MS / 2, '2 hours': 2 * HOUR_MS };
 
 /** Offsets and keys are saved and copied within this time. A fault before that may repeat what has succeeded. */

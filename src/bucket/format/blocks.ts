@@ -1,8 +1,8 @@
 // The layout of a piece's object. A checksum follows each block, so any part can be fetched and checked with one GET.
 //
-//   [ block 0, 32 KiB ][ sum ][ block 1, 32 KiB ][ sum ] … [ last block, shorter ][ sum ]
+//   [ block 0, 32 KiB ][ checksum ][ block 1, 32 KiB ][ checksum ] … [ last block, shorter ][ checksum ]
 //
-// A sum also depends on the object's name and the block's number, so an intact block in the wrong place fails too.
+// A checksum also depends on the object's name and the block's number, so an intact block in the wrong place fails too.
 
 import { crc32, viewOf } from '../../common/index.ts';
 import type { Bucket, ByteRange, ScanOptions, TakeBytes } from '../target/index.ts';
@@ -40,7 +40,7 @@ export function* addChecksums(key: string, buffer: Uint8Array, length: number): 
   return buffer.subarray(0, objectBytes(length));
 }
 
-/** An object that is stored in blocks, and the number of bytes that it holds without their sums. */
+/** An object that is stored in blocks, and the number of bytes that it holds without their checksums. */
 export interface StoredObject {
   readonly key: string;
   readonly stored: number;
@@ -134,7 +134,7 @@ class BlockReader {
     }
   }
 
-  /** `bytes` are a block and its sum. */
+  /** `bytes` are a block and its checksum. */
   #takeBlock(block: number, bytes: Uint8Array): void {
     const size = bytes.length - CHECKSUM_BYTES;
     if (viewOf(bytes).getUint32(size) !== (crc32(bytes, 0, size) + this.#seed + block) >>> 0) {

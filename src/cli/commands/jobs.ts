@@ -200,7 +200,7 @@ function runningLeft({ changed, held, running }: JobChange, { limit, withHeld }:
 function whatStays(action: JobAction, change: JobChange, { id, limit, withHeld }: ChangeOptions): string | undefined {
   const { changed, held, left, running } = change;
   if (changed === limit) return undefined;
-  // A job that is due needs no hastening.
+  // A job that is due will be retried anyway.
   const waiting = sumBy(left, ({ count, isDue }) => (isDue && action === 'retry' ? 0 : count));
   if (waiting > 0) {
     const advice = left.some(({ isDue }) => isDue)

@@ -109,7 +109,10 @@ export async function planReset(
   };
 }
 
-/** Gantry counts what the group is owed. RocketMQ and earlier versions only tell offsets, so every message counts. */
+/**
+ * Gantry counts the group's unconsumed messages. RocketMQ and earlier versions only tell offsets, so every message
+ * counts.
+ */
 export async function previewReset(requests: AdminRequests, address: string, spec: ResetSpec): Promise<QueueReset[]> {
   const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
   const { body, code } = await requests.ask(address, 'GANTRY_PREVIEW_RESET', fieldsOf(spec), { allowed });

@@ -127,7 +127,7 @@ async function untouchedTopic(
 ): Promise<Untouched> {
   const queues = await requests.queuesAt(address, topic);
   const first = queues.find(({ minOffset, maxOffset }) => maxOffset > minOffset);
-  // A group that has begun after a move is owed nothing of what the topic has left behind.
+  // A group that has begun after a move need not consume the messages that the topic has left behind.
   if (first !== undefined && (await requests.topicConfig(address, topic))?.['perm'] === 0) {
     return { queues: [], oldestMs: undefined };
   }

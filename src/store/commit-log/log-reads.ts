@@ -113,9 +113,9 @@ export class LogReads {
   }
 
   /**
-   * @internal Works like `records`, for the candidates of a filter. Only the sums of blocks cover the properties by which
-   * it drops a message for good. The disk is asked for a few candidates at a time, and the read ends early once the limit
-   * is reached. `read.next` then says how far it has come, which is at least one range.
+   * @internal Works like `records`, for the candidates of a filter. Only the checksums of blocks cover the properties
+   * by which it drops a message for good. The disk is asked for a few candidates at a time, and the read ends early
+   * once the limit is reached. `read.next` then says how far it has come, which is at least one range.
    */
   *candidates(read: RangeRead, limit: { readonly isReached: boolean }): Steps {
     const { end } = read;

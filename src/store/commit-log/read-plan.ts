@@ -31,7 +31,7 @@ export interface ReadPlan {
 }
 
 export function planRead({ meanBytes, meanGapBytes, isHot, needsChecksums, isCrowded }: ReadFacts): ReadPlan {
-  // For the sums, such records would have every block loaded anyway.
+  // A checksum covers a whole block. If records are less than a block apart, verifying them loads every block anyway.
   const isNear = meanGapBytes < BLOCK_BYTES && (needsChecksums || meanGapBytes < DENSE_GAP_RECORDS * meanBytes);
   const isDense = meanGapBytes < DENSE_GAP_BYTES || meanBytes > DENSE_GAP_BYTES;
   if (isDense) return { verifies: meanBytes < LONG_RECORD_BYTES ? 'all' : 'old', loads: 'stretches' };

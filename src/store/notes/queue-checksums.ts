@@ -21,7 +21,7 @@ const STEP_UNITS = 3200;
 const LOOK_BYTES = 64 * 1024 * 1024;
 
 /**
- * A sum covers the units from the queue offset `from` to the queue's end. In a batch queue, `from` and `end` are
+ * A checksum covers the units from the queue offset `from` to the queue's end. In a batch queue, `from` and `end` are
  * numbers of units, not queue offsets.
  */
 export type SavedChecksum = [from: number, crc: number, end?: number];

@@ -1,5 +1,5 @@
-// Does the part of self-repair that belongs to a start: finds out which sums still describe the log, and repairs what
-// the start is about to read.
+// Does the part of self-repair that belongs to a start: finds out which checksums still describe the log, and repairs
+// what the start is about to read.
 
 import type { FileSystem } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, Verify } from '../../message/index.ts';
@@ -14,8 +14,8 @@ const STEP_BYTES = 64 * BLOCK_BYTES;
 const NEAR_BLOCKS = 64;
 
 /**
- * Removes all sums, for a store that runs without self-repair. They would be wrong after the next truncation of its
- * log.
+ * Removes all checksums, for a store that runs without self-repair. They would be wrong after the next truncation of
+ * its log.
  * @throws GantryError IO.
  */
 export function removeChecksums(fs: FileSystem, root: string): void {
@@ -25,11 +25,11 @@ export function removeChecksums(fs: FileSystem, root: string): void {
 }
 
 /**
- * Returns the offset below which the sums are still valid after a program has run that does not keep them, such as a
- * Java broker. That program may have truncated the log anywhere, and written other records after the truncation.
+ * Returns the offset below which the checksums are still valid after a program has run that does not keep them, such as
+ * a Java broker. That program may have truncated the log anywhere, and written other records after the truncation.
  *
- * A truncation removes all later files. So if a block still fits its sum, no truncation has reached the files before
- * the block's own. Two cases need care:
+ * A truncation removes all later files. So if a block still fits its checksum, no truncation has reached the files
+ * before the block's own. Two cases need care:
  * - The block proves nothing about its own file. Java does not erase what it cuts, so old blocks may follow new ones.
  * - The block must hold the head of a record. A block in the middle of a long body can be equal in two different logs.
  *
@@ -52,9 +52,9 @@ export function trustedEnd(checksums: ChecksumTable, files: readonly SegmentFile
 }
 
 /**
- * Compares [from, to) of the log with its sums, and repairs what differs if a source has the bytes. Nothing from
- * `durableTo` on is repaired. A truncation lowers the durable mark first and removes the sums last, so after an
- * interrupted truncation the sums past the mark may describe bytes that were truncated.
+ * Compares [from, to) of the log with its checksums, and repairs what differs if a source has the bytes. Nothing from
+ * `durableTo` on is repaired. A truncation lowers the durable mark first and removes the checksums last, so after an
+ * interrupted truncation the checksums past the mark may describe bytes that were truncated.
  */
 export async function repairBlocks(
   repairer: Repairer,

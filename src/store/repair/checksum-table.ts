@@ -4,26 +4,27 @@
 //   commitlog/00000000001073741824      | block, 64 KiB | block | block, half full |  zeros ...
 //   gantry/sums/00000000001073741824    | entry, 16 B   | entry | entry            |
 //
-// An entry that is missing, torn or altered fails its own check, and its block simply has no sum. So the files need no
-// sync when they grow. Only a removal is synced, since the sum of bytes that were truncated must never be used again.
+// An entry that is missing, torn or altered fails its own check, and its block simply has no checksum. So the files
+// need no sync when they grow. Only a removal is synced, since the checksum of bytes that were truncated must never be
+// used again.
 //
 // When entries change:
 //
-// - the log grows ─► the sum is made of the bytes in memory. It is written within a second after they are synced, and
-//   is not synced itself.
-// - a block has no sum, or a short one ─► the background pass adds the records that pass their own checks.
-// - `gantry restore` ─► it sums the whole log that it has fetched, and leaves `keepsSums` in the durable mark.
-// - the running broker is about to truncate the log inside the bytes that a sum covers ─► the block is compared with
-//   its sum, and gets a durable entry for the bytes that stay. If it fails, that entry has the value 4 until the block
-//   has been compared with a replica's.
+// - the log grows ─► the checksum is made of the bytes in memory. It is written within a second after they are synced,
+//   and is not synced itself.
+// - a block has no checksum, or a short one ─► the background pass adds the records that pass their own checks.
+// - `gantry restore` ─► it checksums the whole log that it has fetched, and leaves `keepsSums` in the durable mark.
+// - the running broker is about to truncate the log inside the bytes that a checksum covers ─► the block is compared
+//   with its checksum, and gets a durable entry for the bytes that stay. If it fails, that entry has the value 4 until
+//   the block has been compared with a replica's.
 // - the log is truncated ─► every entry that says something about a byte behind the truncation is removed, durably,
 //   before anything is appended. A start does the same at the end that it finds.
-// - a file of the log expires ─► its sums are removed.
-// - `gantryDamagedRecord=skip`, `gantry store repair` ─► the sums of the replaced bytes are removed first.
+// - a file of the log expires ─► its checksums are removed.
+// - `gantryDamagedRecord=skip`, `gantry store repair` ─► the checksums of the replaced bytes are removed first.
 // - a Java broker or an older Gantry has run ─► the start looks for the newest block that holds the head of a record
-//   and still fits its sum. It keeps only the sums of the files before that block's file, which no truncation can have
-//   reached. Java does not erase what it truncates, so the block proves nothing about its own file.
-// - a repair would overwrite an intact record or filler that the other copy lacks ─► the sum is out of date. It is
+//   and still fits its checksum. It keeps only the checksums of the files before that block's file, which no truncation
+//   can have reached. Java does not erase what it truncates, so the block proves nothing about its own file.
+// - a repair would overwrite an intact record or filler that the other copy lacks ─► the checksum is out of date. It is
 //   removed with the later ones of its file, and the log stays as it is.
 // - `gantrySelfRepair=false` ─► the start removes the folder.
 //
@@ -32,8 +33,8 @@
 // interrupted there.
 //
 // The entry for the bytes that stay is written before the log is truncated. If the power fails between the two, the
-// rest of that block stays in the log without a sum, until it is truncated again or the pass makes one from the disk. A
-// power failure that tears the entry itself leaves the whole block without a sum.
+// rest of that block stays in the log without a checksum, until it is truncated again or the pass makes one from the
+// disk. A power failure that tears the entry itself leaves the whole block without a checksum.
 
 import { crc32, crc32On, longCrc32, setNewest, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileSystem, withFile } from '../../io/index.ts';
@@ -47,7 +48,7 @@ const PAGE_BYTES = PAGE_ENTRIES * ENTRY_BYTES;
 /** At most this many pages of entries stay in memory. Each describes 16 MiB of the log. */
 const MAX_PAGES = 64;
 
-/** What a block holds after the bytes that its sum covers. */
+/** What a block holds after the bytes that its checksum covers. */
 export const Rest = {
   /** Later records, or nothing yet. */
   OPEN: 1,
@@ -56,8 +57,8 @@ export const Rest = {
   /** The unused end of a file, in which a Java broker has left other bytes. */
   ANY: 3,
   /**
-   * The log was truncated here while the block failed its sum. Nobody knows whether the damage went with the
-   * truncation, or what the sum of the remaining bytes should be. So the block counts as damaged until it has been
+   * The log was truncated here while the block failed its checksum. Nobody knows whether the damage went with the
+   * truncation, or what the checksum of the remaining bytes should be. So the block counts as damaged until it has been
    * compared with a replica's.
    */
   DOUBTFUL: 4,
@@ -65,7 +66,7 @@ export const Rest = {
 export type Rest = (typeof Rest)[keyof typeof Rest];
 
 export interface BlockChecksum {
-  /** The sum covers this many bytes from the block's start. */
+  /** The checksum covers this many bytes from the block's start. */
   readonly used: number;
   /** All 32 bits of their CRC-32. */
   readonly crc: number;
@@ -76,12 +77,12 @@ export function checksumsFolder(root: string): string {
   return `${root}/gantry/sums`;
 }
 
-/** Tells whether `bytes`, which begin with the block, are what its sum describes. */
+/** Tells whether `bytes`, which begin with the block, are what its checksum describes. */
 export function fitsChecksum({ used, crc }: BlockChecksum, bytes: Uint8Array): boolean {
   return bytes.length >= used && (used === 0 || longCrc32.of(bytes.subarray(0, used)) === crc);
 }
 
-/** Tells whether a sum says nothing about the bytes of its block from `length` on. */
+/** Tells whether a checksum says nothing about the bytes of its block from `length` on. */
 export function endsBy({ used, rest }: BlockChecksum, length: number): boolean {
   return used <= length && (rest === Rest.OPEN || rest === Rest.DOUBTFUL);
 }
@@ -134,7 +135,10 @@ export class ChecksumTable {
       : undefined;
   }
 
-  /** Adds intact bytes of the log to the sums. A block's sum grows only if the bytes continue it without a gap. */
+  /**
+   * Adds intact bytes of the log to the checksums. A block's checksum grows only if the bytes continue it without a
+   * gap.
+   */
   extend(offset: number, bytes: Uint8Array): void {
     const end = offset + bytes.length;
     for (let at = offset; at < end; at = this.blockEnd(at)) {
@@ -174,24 +178,26 @@ export class ChecksumTable {
     }
   }
 
-  /** Forgets the entries that could not be written. Their blocks keep an older sum, or have none. */
+  /** Forgets the entries that could not be written. Their blocks keep an older checksum, or have none. */
   dropUnsaved(): void {
     this.#unsaved.clear();
   }
 
-  /** Durably removes the sums of the blocks that hold a byte of [start, end). The range must be within one file. */
+  /**
+   * Durably removes the checksums of the blocks that hold a byte of [start, end). The range must be within one file.
+   */
   drop(start: number, end: number): void {
     const blocks: Array<[number, undefined]> = [];
     for (let at = start; at < end; at = this.blockEnd(at)) blocks.push([this.blockOf(at), undefined]);
     if (blocks.length > 0) this.#write(blocks[0]![0], blocks, true);
   }
 
-  /** Durably gives a block another sum. */
+  /** Durably gives a block another checksum. */
   replace(block: number, checksum: BlockChecksum): void {
     this.#write(block, [[block, checksum]], true);
   }
 
-  /** Durably removes every sum that says something about a byte from `offset` on. */
+  /** Durably removes every checksum that says something about a byte from `offset` on. */
   cut(offset: number): void {
     const block = this.blockOf(offset);
     const checksum = this.get(block);
@@ -211,7 +217,7 @@ export class ChecksumTable {
     });
   }
 
-  /** Removes the sums of files that have left the log. */
+  /** Removes the checksums of files that have left the log. */
   dropBelow(minimum: number): void {
     for (const block of this.#unsaved.keys()) if (block < minimum) this.#unsaved.delete(block);
     this.#pages.clear();
@@ -239,7 +245,7 @@ export class ChecksumTable {
       const fields = [checksum.used, checksum.crc, checksum.rest, this.#checkOf(block, checksum)];
       for (const [n, field] of fields.entries()) view.setUint32(i * ENTRY_BYTES + 4 * n, field);
     }
-    // If a power failure takes the folder, its blocks merely have no sums.
+    // If a power failure takes the folder, its blocks merely have no checksums.
     this.#fs.makeDirectory(this.#folder);
     withFile(this.#fs, this.#pathOf(this.#baseOf(first)), 'create', (file) => {
       file.writeSync(bytes, 0, bytes.length, this.#placeOf(first));

@@ -20,7 +20,7 @@ const MAX_LINES = 100;
 
 /** A damaged range of one file of the log, in physical offsets. */
 export interface Place {
-  /** With `block`, a block fails its sum. With `records`, records fail their own CRC or have impossible fields. */
+  /** With `block`, a block fails its checksum. With `records`, records fail their own CRC or have impossible fields. */
   readonly kind: 'block' | 'records';
   readonly start: number;
   readonly end: number;

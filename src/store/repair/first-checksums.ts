@@ -22,9 +22,9 @@ export interface ClosedLog {
 }
 
 /**
- * Sums the log up to its first frame that is not intact, and returns the start and the end of the last record before
- * that. The sums are durable on return. The log must be made durable before they are used, and the unused end of each
- * file must be zeros. A start trusts the sums only if the durable mark has `keepsSums`.
+ * Checksums the log up to its first frame that is not intact, and returns the start and the end of the last record
+ * before that. The checksums are durable on return. The log must be made durable before they are used, and the unused
+ * end of each file must be zeros. A start trusts the checksums only if the durable mark has `keepsSums`.
  * @throws GantryError IO, DISK_FULL
  */
 export async function writeFirstChecksums(
@@ -51,7 +51,7 @@ export async function writeFirstChecksums(
       lastRecord = at;
       at = reader.position;
     }
-    // A filler that no file follows gets no sum, because the next record is appended in its place.
+    // A filler that no file follows gets no checksum, because the next record is appended in its place.
     const endsFile = found === Found.FILE_END && fileEnd < log.end;
     checksums.extend(from, bytes.subarray(0, at - from + (endsFile ? BLANK_BYTES : 0)));
     if (endsFile) {

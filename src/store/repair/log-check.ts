@@ -1,5 +1,6 @@
-// Checks one piece of a running store: the blocks against their sums, the records by their own CRC, and the queues and
-// the index against the records. What is damaged is repaired if possible. Intact bytes that have no sum get one.
+// Checks one piece of a running store: the blocks against their checksums, the records by their own CRC, and the queues
+// and the index against the records. What is damaged is repaired if possible. Intact bytes that have no checksum get
+// one.
 
 import { ByteTable, copyBytes } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, RecordView, Verify } from '../../message/index.ts';
@@ -57,7 +58,7 @@ export class LogCheck {
     const holds = (): boolean => log.cuts === cuts && !log.isClosed && log.minimum <= from;
     const start = checksums.blockOf(from);
     const end = Math.min(limit, checksums.blockEnd(Math.min(file.end, from + wanted) - 1));
-    // The last block is read whole, since its sum may reach beyond the limit.
+    // The last block is read whole, since its checksum may reach beyond the limit.
     const readEnd = Math.min(log.committed, checksums.blockEnd(end - 1));
     let bytes = await repairer.read(file, start, readEnd);
     if (!holds()) return from;
@@ -73,7 +74,7 @@ export class LogCheck {
     const reached = this.#reader.position;
     const { wantedBytes, reason } = this.#reader;
     const soundEnd = found === Found.FILE_END ? this.#fillerAt + BLANK_BYTES : reached;
-    // This cannot hide damage: the sum of a damaged block is only continued, never made anew, so it still fails.
+    // This cannot hide damage: the checksum of a damaged block is only continued, never made anew, so it still fails.
     checksums.extend(from, bytes.subarray(from - start, soundEnd - start));
     if (found === Found.FILE_END) await this.#checkFileEnd(file, soundEnd, holds);
     await queues.compare(holds);
@@ -89,7 +90,8 @@ export class LogCheck {
     const why = found === Found.DAMAGE ? reason : `a record claims ${wantedBytes} bytes`;
     const place = await this.damagedFrom(file, from, why);
     if (!holds()) return from;
-    // After a repair the caller checks the same place again, and that step gives these records their sums and units.
+    // After a repair the caller checks the same place again, and that step gives these records their checksums and
+    // units.
     this.hasRepaired = await repairer.repair(place);
     return this.hasRepaired ? from : place.end;
   }

@@ -53,7 +53,7 @@ export class RepairingGuard implements ReadGuard {
     try {
       bad = this.#repairer.badBlocks(start, bytes).filter((place) => !this.#repairer.hasFailedLately(place));
     } catch (error) {
-      // Sums that cannot be read must not keep a reader from the log. The pass reports the failure.
+      // Checksums that cannot be read must not keep a reader from the log. The pass reports the failure.
       if (error instanceof GantryError) return undefined;
       throw error;
     }
@@ -101,7 +101,7 @@ export class RepairingGuard implements ReadGuard {
     }
   }
 
-  /** Fills `target`, and returns the blocks in it that fail their sums. */
+  /** Fills `target`, and returns the blocks in it that fail their checksums. */
   async #readBlocks(offset: number, target: Uint8Array, isPaced: boolean, cuts: number): Promise<Place[]> {
     const log = this.#log;
     const repairer = this.#repairer;
@@ -145,7 +145,7 @@ export class RepairingGuard implements ReadGuard {
     throw new GantryError('STORE_DAMAGED', `its own log is corrupt from ${bad[0]!.start} to ${bad[0]!.end}`);
   }
 
-  /** Returns the first record in `bytes` that is not intact. It checks nothing if sums cover all of the bytes. */
+  /** Returns the first record in `bytes` that is not intact. It checks nothing if checksums cover all of the bytes. */
   async #badRecords(start: number, bytes: Uint8Array): Promise<Place[]> {
     const { checksums } = this.#repairer;
     const file = segmentAt(this.#log.files, start);

@@ -2,7 +2,7 @@
 // running store use it.
 //
 //   what is damaged       the fetched bytes are used if                              after a power failure in the
-//   middle a block with a sum    they have that sum                                         the sum still fails
+//   middle a checksummed block   they have that checksum                                    the checksum still fails
 //   a block that was truncated  they are a replica's, and provably of our history          the block is still doubtful
 //   records without one   they are intact, and provably of our history (history.ts)   the records are still invalid
 //
@@ -80,7 +80,7 @@ export class Repairer {
   readonly checksums: ChecksumTable;
   readonly book: DamageBook;
   readonly hasSources: boolean;
-  /** During a start, the sums from this offset on may be those of bytes that another broker has cut. */
+  /** During a start, the checksums from this offset on may be those of bytes that another broker has cut. */
   trustedEnd: number = Number.POSITIVE_INFINITY;
   /** The places that the start has repaired. What was derived from them is checked once the store runs. */
   readonly mendedAtStart: Place[] = [];
@@ -115,8 +115,8 @@ export class Repairer {
   }
 
   /**
-   * Returns the blocks that fail their sums. `bytes` must begin at the start of a block. A block is not checked if
-   * `bytes` ends before the range that the block's sum covers.
+   * Returns the blocks that fail their checksums. `bytes` must begin at the start of a block. A block is not checked if
+   * `bytes` ends before the range that the block's checksum covers.
    */
   badBlocks(start: number, bytes: Uint8Array): Place[] {
     const { checksums } = this;
@@ -145,8 +145,9 @@ export class Repairer {
   }
 
   /**
-   * Gives up damaged places: writes new bytes, and drops the sums of all blocks concerned. The next pass makes new ones.
-   * If a power failure interrupts this, the places are found damaged again. @throws GantryError IO, DISK_FULL, REMOVED
+   * Gives up damaged places: writes new bytes, and drops the checksums of all blocks concerned. The next pass makes new
+   * ones. If a power failure interrupts this, the places are found damaged again.
+   * @throws GantryError IO, DISK_FULL, REMOVED
    */
   overwrite(
     places: readonly Place[],
@@ -223,7 +224,7 @@ export class Repairer {
   /** Returns why the block stays damaged, or undefined if it is intact now. */
   async #repairBlock(place: Place, currentFile: () => SegmentFile): Promise<string | undefined> {
     const { start, end } = place;
-    // The sum is taken before the bytes, because the last block may grow during the read.
+    // The checksum is taken before the bytes, because the last block may grow during the read.
     const checksum = this.checksums.get(start);
     const ours = await this.read(currentFile(), start, end);
     if (checksum === undefined || isIntact(checksum, ours)) return undefined;
@@ -251,8 +252,8 @@ export class Repairer {
       if (!(await this.#isOtherHistory(source, start, ours, theirs, currentFile))) {
         return await putBack(theirs, `those of ${source.name}`).then(() => undefined);
       }
-      // Another program has truncated the log here and written other records. So this sum and the later ones of the
-      // file describe bytes that were truncated. The next pass makes new ones.
+      // Another program has truncated the log here and written other records. So this checksum and the later ones of
+      // the file describe bytes that were truncated. The next pass makes new ones.
       this.checksums.drop(start, Math.max(end, Math.min(currentFile().end, this.checksums.savedEnd())));
       this.#deps.logger.warn(`the log holds other messages from ${start} to ${end} than when its checksum was made`);
       return undefined;
@@ -261,7 +262,7 @@ export class Repairer {
 
   /**
    * Compares `ours`, which a truncation has left of a damaged block, with a replica's bytes, and takes those if they
-   * differ. Returns why the block stays doubtful, or undefined if it has a sum again.
+   * differ. Returns why the block stays doubtful, or undefined if it has a checksum again.
    */
   #settleDoubt(
     start: number,
@@ -290,7 +291,7 @@ export class Repairer {
 
   /**
    * Tells whether `theirs`, the source's bytes of a block, would overwrite an intact record or filler that the source's
-   * log does not have. The block is not damaged then, but its sum is out of date.
+   * log does not have. The block is not damaged then, but its checksum is out of date.
    */
   async #isOtherHistory(
     source: LogSource,
@@ -318,8 +319,8 @@ export class Repairer {
   }
 
   /**
-   * Tells whether the log really has a filler where the sums say that the file's records end. If it has none, the sums
-   * are out of date, and what should be zeros may be records.
+   * Tells whether the log really has a filler where the checksums say that the file's records end. If it has none, the
+   * checksums are out of date, and what should be zeros may be records.
    */
   #followsFiller(file: SegmentFile, block: number): boolean {
     for (let at = block; at >= file.base; at -= BLOCK_BYTES) {
@@ -393,8 +394,8 @@ export class Repairer {
   }
 
   /**
-   * Drops the sums that fit the damaged bytes, since they would fail after the repair. A slave has such sums if a Java
-   * master sent it bytes that were already damaged.
+   * Drops the checksums that fit the damaged bytes, since they would fail after the repair. A slave has such checksums
+   * if a Java master sent it bytes that were already damaged.
    */
   async #dropBlindChecksums({ start, end }: Place, currentFile: () => SegmentFile): Promise<void> {
     const { checksums } = this;

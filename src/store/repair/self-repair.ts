@@ -1,11 +1,12 @@
 // Runs self-repair in an open store (docs/reference/self-repair.md).
 //
-//   new bytes, still in memory ──► sums (checksum-table.ts) ◄── compared by ──┬── the background pass (pass.ts)
+//   new bytes, still in memory ──► checksum-table.ts ◄──── compared by ──┬── the background pass (pass.ts)
 //                                                                        ├── reads from the disk (read-guard.ts)
 //                                                                        └── a start (at-start.ts)
 //   what differs ──► repairer.ts ◄── a replica or the bucket (log-source.ts)
 //
-// The sums are made from memory, so they describe what was meant to be written, whatever the disk has actually stored.
+// The checksums are made from memory, so they describe what was meant to be written, whatever the disk has actually
+// stored.
 
 import {
   errorText,
@@ -38,7 +39,7 @@ import { QueueCheck } from './queue-check.ts';
 import { RepairingGuard } from './read-guard.ts';
 import type { Repairer } from './repairer.ts';
 
-/** At this interval, new sums are saved and the pass is woken. */
+/** At this interval, new checksums are saved and the pass is woken. */
 const TICK_MS = 1000;
 
 export interface SelfRepairDependencies extends DiskDependencies, LogParts {
@@ -62,7 +63,7 @@ export class SelfRepair {
   readonly #pass: Pass;
   readonly #discard: DamageDiscard;
   readonly #warnings: RateLimitedWarning;
-  /** Bytes below this offset have been taken from memory into the sums. */
+  /** Bytes below this offset have been taken from memory into the checksums. */
   #summed: number;
   #minimum = 0;
   #tick: Timer | undefined;
@@ -116,7 +117,7 @@ export class SelfRepair {
     });
   }
 
-  /** Ends the pass and all repairs. The sums keep being updated until the last `save`. */
+  /** Ends the pass and all repairs. The checksums keep being updated until the last `save`. */
   async stop(): Promise<void> {
     if (!this.#isRunning) return;
     this.#isRunning = false;
@@ -135,13 +136,13 @@ export class SelfRepair {
     }
   }
 
-  /** Adds the durable bytes to the sums, saves these, and forgets what has expired. */
+  /** Adds the durable bytes to the checksums, saves these, and forgets what has expired. */
   save(): void {
     const { checksums, book } = this.#repairer;
     const { committed, flushed, minimum, isHalted } = this.#log;
     if (isHalted) return;
     this.#withChecksums(() => {
-      // Only the durable bytes are summed here. A sum that also covered later bytes could not be saved yet.
+      // Only the durable bytes are checksummed here. A checksum that also covered later bytes could not be saved yet.
       this.#computeChecksums(flushed);
       checksums.save(flushed);
       if (minimum === this.#minimum) return;
@@ -153,9 +154,9 @@ export class SelfRepair {
   }
 
   /**
-   * The store calls this right before a truncation, while the block of `offset` can still be compared with its sum. The
-   * part of the block that stays gets a sum of its own. Without one, the pass would make it from whatever the disk
-   * holds.
+   * The store calls this right before a truncation, while the block of `offset` can still be compared with its
+   * checksum. The part of the block that stays gets a checksum of its own. Without one, the pass would make it from
+   * whatever the disk holds.
    */
   beforeCut(offset: number): void {
     const { checksums } = this.#repairer;
@@ -202,8 +203,8 @@ export class SelfRepair {
   }
 
   /**
-   * Runs `work`, and only warns if the disk is full or fails, so that no send fails because of the sums. The blocks
-   * then have no sums until the next pass.
+   * Runs `work`, and only warns if the disk is full or fails, so that no send fails because of the checksums. The
+   * blocks then have no checksums until the next pass.
    */
   #withChecksums(work: () => void): void {
     try {

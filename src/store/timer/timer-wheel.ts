@@ -31,7 +31,7 @@ const KEPT_SNAPSHOTS = 2;
 export class TimerSlot {
   firstPos = -1;
   lastPos = -1;
-  /** The number of messages minus the number of delete orders. */
+  /** The number of messages minus the number of cancellations. */
   num = 0;
 }
 

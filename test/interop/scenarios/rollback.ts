@@ -341,7 +341,7 @@ async function afterKill(env: Env, _: Shop, namesrvAddr: string, to: 'release' |
     namesrvAddr,
     storeDir,
     knowsKeys: to === 'release',
-    // Java's timer forwards at once what it reads after its time. A delete order is then lost, and an acknowledgement
+    // Java's timer forwards at once what it reads after its time. A cancellation is then lost, and an acknowledgement
     // can overtake its check point. So Java starts before the long retries are due, and may repeat the last short pops,
     // as far as the guarantees allow after a crash. The promises start the release after that time.
     dueInMs: 75_000,

@@ -30,7 +30,10 @@ const ORDERS: ReadonlyArray<readonly Order[]> = [
 const SHARDING_KEYS = ['Acme', 'Acme Europe', 'Bolt', 'long'.repeat(40)];
 const KEYS = ['Acme', 'Europe', 'red', 'reddish'];
 const CAUSES = ['timeout', 'no such user', 'user is locked'];
-/** Without order, a job waits as a check point for the first of these times, and as a copy in the timer for the others. */
+/**
+ * Without order, a job waits as a check point for the first of these times, and as a delayed retry in the timer for the
+ * others.
+ */
 const WAITS_MS = [0.75 * HOUR_MS, 2 * HOUR_MS, 2 * HOUR_MS, 3 * HOUR_MS];
 /** A consumer's progress is saved and copied after this time. An earlier crash may repeat it. */
 const SAVED_MS = 6000;

@@ -24,7 +24,7 @@ const BY_KEY = 'by-key';
 const STEPS = 70;
 const KEY_WANTS = { order: true, gantryOrder: 'key', gantryLease: true, invisibleTime: 20_000, maxMsgNums: 1 };
 
-/** What the table must have. `popped` is missing for a copy. */
+/** What the table must have. `popped` is missing for a delayed retry. */
 interface Expected {
   readonly body: string;
   readonly popped?: Popped;
@@ -168,7 +168,7 @@ class World {
     if (job === undefined) return;
     const { timer } = await this.#master();
     const delayMs = this.#pick([1, 2, 2, 3])! * HOUR_MS;
-    // A copy that the timer refuses waits at a delay level.
+    // A delayed retry that the timer refuses waits at a delay level.
     const isRefused = (slotMs: number): boolean => Math.abs(slotMs - this.#s.time.now - delayMs) < 1500;
     const usesLevel = delayMs <= 2 * HOUR_MS && this.#random.int(3) > 0;
     const pendingAt = mock.method(timer, 'pendingAt', (slotMs: number) =>

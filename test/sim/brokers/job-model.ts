@@ -17,7 +17,7 @@ export interface Sent {
   readonly offsetIds: Set<string>;
 }
 
-/** A delivery that the group is owed. After a rewind without order, a message may have several. */
+/** A delivery that the group must still get. After a rewind without order, a message may have several. */
 export interface Job {
   readonly message: Sent;
   /** A `ready` job lies in the retry topic. An ordered job never does: it stays `waiting`, with `isDue`. */
@@ -26,7 +26,7 @@ export interface Job {
   failures: number;
   /** No two failures have the same text, so it identifies a waiting job. */
   error?: string | undefined;
-  /** Its last delivery, unless it waits as a copy. */
+  /** Its last delivery, unless it waits as a delayed retry. */
   popped?: Popped | undefined;
 }
 

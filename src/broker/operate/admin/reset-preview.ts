@@ -13,7 +13,7 @@ import { stayingRetries } from '../jobs/staying-retries.ts';
 
 export type PreviewContext = GroupSource & Pick<BrokerContext, 'recordEvent'>;
 
-/** A new master usually has its account within this time. */
+/** A new master usually has rebuilt its job tables within this time. */
 const MAX_REBUILD_WAIT_MS = 1000;
 
 /** Answers GANTRY_PREVIEW_RESET, which has the fields of a reset. */

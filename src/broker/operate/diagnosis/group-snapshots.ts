@@ -4,7 +4,7 @@
 //   minOffset ... consumer offset ... next to deliver ... maxOffset
 //                        └── in flight ──┘└──── ready ────┘
 //
-// A pop moves the consumer offset immediately, so for pops the messages in flight come from the account.
+// A pop moves the consumer offset immediately, so for pops the messages in flight come from PendingMessages.
 
 import { NOT_READ_MS, nextTurn, TimeSlice, totalLag } from '../../../common/index.ts';
 import {
@@ -70,7 +70,10 @@ const GROUPS_AT_ONCE = 32;
 const MAX_QUEUE_GAP = 32;
 /** A client can commit an offset for any id, so the search needs an end of its own. */
 const MAX_QUEUE_ID = 65_535;
-/** Most rebuilds of the account end within this time, which spares a snapshot just after a start its "unknown". */
+/**
+ * Most rebuilds of the job tables end within this time. A snapshot just after a start waits this long, so that it need
+ * not report the lag as unknown.
+ */
 const MAX_REBUILD_WAIT_MS = 200;
 const MIN_ABANDONED_HOURS = 72;
 

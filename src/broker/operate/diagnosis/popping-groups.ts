@@ -112,7 +112,7 @@ export async function expiryOfSuccessors(
   return undefined;
 }
 
-/** The successors of a copy lie in the topic itself, and expire by its retention. */
+/** The messages that an ordered retry blocks are in the original topic, and expire by that topic's retention. */
 async function expiryBehindCopies(
   context: Context,
   { group, topic: retryTopic }: GroupQueue,

@@ -361,7 +361,7 @@ export interface GroupSnapshot extends Lag {
   readonly hasUncountedRetries?: boolean;
   /** True if the lag is unknown: its figures may lack popped messages that run or wait for a retry. @internal */
   readonly hasUncountedJobs?: boolean;
-  /** The topics whose messages it is owed, whether or not a consumer is connected. */
+  /** The topics to which the group has a durable subscription, whether or not a consumer is connected. */
   readonly topics: readonly TopicLag[];
 }
 
@@ -430,7 +430,7 @@ export type PopLimit =
 
 /** One popped message that runs, or waits for its retry. @internal */
 export interface Job {
-  /** It is undefined for a copy that has yet to reach the queue. */
+  /** Undefined for a delayed retry that has yet to reach the queue. */
   readonly offset: number | undefined;
   /** It is 1, except from release 0.7, which lists whole pops. */
   readonly messages: number;

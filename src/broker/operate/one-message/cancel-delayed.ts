@@ -1,6 +1,6 @@
 // Answers GANTRY_CANCEL_MESSAGE: an operator cancels a delayed message by its id, without a recall handle. A timed
-// message gets the same delete order as from a recall. A delay level has no such thing, so its message is noted in a table
-// (schedule/cancelled-messages.ts).
+// message gets the same cancellation as from a recall. A delay level has no such thing, so its message is noted in a
+// table (schedule/cancelled-messages.ts).
 
 import { crc32, groupBy, listText, timeText } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
@@ -103,7 +103,9 @@ function describe(context: CancelContext, copy: Copy): string {
   return `${copy.offsetMessageId} (${isDelayed ? `due at ${timeText(dueOf(context, copy))}` : 'not waiting'})`;
 }
 
-/** A delete order takes every message with its id in its slot. One for a long delay also passes through earlier slots. */
+/**
+ * A cancellation takes every message with its id in its slot. One for a long delay also passes through earlier slots.
+ */
 function mayShareSlot({ clock, config, timer }: CancelContext, own: Copy, other: Copy): boolean {
   if (own.topic !== TIMER_TOPIC || other.topic !== TIMER_TOPIC) return false;
   const isRolled = slotOf(own) - clock.now() >= config.timerRollWindowSlot * timer.precisionMs;

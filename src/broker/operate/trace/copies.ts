@@ -168,8 +168,8 @@ export class Search {
   }
 
   /**
-   * Returns the timer ids of the message's retries that are not among `copies` yet. A retry that has left the timer and a
-   * delete order name theirs. The id of a retry that still waits is in the account.
+   * Returns the timer ids of the message's retries that are not among `copies` yet. A retry that has left the timer and
+   * a cancellation name theirs. The id of a retry that still waits is in its job table.
    */
   async #timerIdsOf(key: string, copies: readonly Copy[]): Promise<Set<string>> {
     const { peerClock, pop } = this.#context;

@@ -41,7 +41,7 @@ const READ = ['Sub', 'Get'] as const;
 /** A broker works on at most this many traces at a time. */
 const MAX_RUNNING = 8;
 const MAX_REPEATS = 3;
-/** A new master usually has its account within this time. */
+/** A new master usually has rebuilt its job tables within this time. */
 const MAX_REBUILD_WAIT_MS = 2000;
 
 export function registerTraceMessage(registry: HandlerRegistry, context: Context): void {
@@ -103,7 +103,7 @@ export async function traceOnBroker(
 /** Some states rest on the absence of a copy, which may have been stored during the search. Two searches must agree. */
 function mayBeStale({ subscriptions }: Context, messages: readonly MessageFinding[]): boolean {
   const isAbsent = messages.some(({ state }) => state === 'rolled-back' || state === 'unknown');
-  // A job leaves the account when its retry is stored.
+  // A job leaves its job table when its retry is stored.
   const mayHaveLeft = ({ groups, topic }: MessageFinding): boolean =>
     groups.some(({ group, state }) => state === 'passed' && subscriptions.find(group, topic)?.mode === 'pop');
   return isAbsent || messages.some(mayHaveLeft);

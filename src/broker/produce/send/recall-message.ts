@@ -1,5 +1,5 @@
 // RECALL_MESSAGE (370) cancels a timer message that is not due yet. The request carries the recall handle that the
-// answer to the send contained. The broker stores a delete order, which is a timer message for the same time slot that
+// answer to the send contained. The broker stores a cancellation, which is a timer message for the same time slot that
 // names the message to drop. So the recall survives a restart. The timer service is also told directly, so that a
 // recall works until just before the message is due.
 //
@@ -33,7 +33,7 @@ const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
 /**
  * At most this many records are read for one key: the message, the copies that the timer makes of a message with a long
- * delay, and delete orders.
+ * delay, and cancellations.
  */
 const MAX_RECORDS = 32;
 /** The wait for the index has this limit, because indexing stalls for as long as the replicas confirm nothing. */
@@ -64,8 +64,8 @@ function recall(context: Context, request: Request): void {
       const remark = 'recall failed, topic not match (the message belongs to another topic)';
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, remark, common);
     }
-    // RocketMQ reports success for a delete order that is not synced or replicated. Such an order may be lost, but takes
-    // effect if it survives.
+    // RocketMQ reports success for a cancellation that is not synced or replicated. Such a cancellation may be lost,
+    // but takes effect if it survives.
     const answer = (status: PutMessageStatus, reason: string): void => {
       if (status !== PutMessageStatus.PUT_OK) {
         return responder.respond(ResponseCode.SYSTEM_ERROR, `recall failed, execute error (${reason})`, common);
@@ -76,7 +76,7 @@ function recall(context: Context, request: Request): void {
     const key = deleteKey(context.config, handle.topic, handle.messageId);
     if (fate === 'cancelled') {
       context.timer.recalled(slotMs, key);
-      // The order of an earlier try may not be durable yet.
+      // The cancellation of an earlier try may not be durable yet.
       return context.store.whenDurable(context.store.watermarks.wrote, true, answer);
     }
     if (!context.timer.mayRecall(slotMs)) {
@@ -88,7 +88,9 @@ function recall(context: Context, request: Request): void {
   });
 }
 
-/** Appends a delete order, which is in force from then on unless it is truncated. `done` learns whether it is durable. */
+/**
+ * Appends a cancellation, which is in force from then on unless it is truncated. `done` learns whether it is durable.
+ */
 export function storeCancellation(
   { store, storeHost, timer }: Pick<Context, 'store' | 'storeHost' | 'timer'>,
   cancellation: InternalMessage,
@@ -160,7 +162,7 @@ async function fateOf(
   const sameId = records.flatMap((record) => decodeMessages(record)).filter((message) => isOf(message, handle, slotMs));
   const waiting = sameId.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === handle.topic);
   // A message with this id and time may wait for another topic. Unless appendTopicForTimerDeleteKey is on, the key of a
-  // delete order has no topic in it, so the order would delete that message.
+  // cancellation has no topic in it, so the cancellation would delete that message.
   if (waiting.length === 0) return sameId.length > 0 && !config.appendTopicForTimerDeleteKey ? 'foreign' : 'unknown';
   return waiting.some((message) => message.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) ? 'cancelled' : 'there';
 }
@@ -172,7 +174,7 @@ function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: numbe
   );
 }
 
-/** Returns the delete order, in the form in which RocketMQ stores it. */
+/** Returns the cancellation, in the form in which RocketMQ stores it. */
 export function cancellationOf(
   { clock }: Pick<Context, 'clock'>,
   handle: RecallHandle,

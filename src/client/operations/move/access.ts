@@ -2,7 +2,7 @@
 
 import type { ClusterAccess } from '../../index.ts';
 
-/** The part of a Gantry broker's report that says what it owes a group. */
+/** The part of a Gantry broker's report that says what a group has not consumed. */
 export interface GroupReport {
   readonly mode?: string | undefined;
   readonly order?: unknown;

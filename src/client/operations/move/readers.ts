@@ -1,5 +1,5 @@
-// Finds the groups that read a topic on a broker, and what they have yet to consume. Gantry tells what it owes them.
-// RocketMQ tells only offsets, so there the group's filter is applied to what lies beyond them.
+// Finds the groups that read a topic on a broker, and what they have yet to consume. A Gantry broker reports their
+// unconsumed messages. RocketMQ tells only offsets, so there the group's filter is applied to what lies beyond them.
 
 import { sumBy } from '../../../common/index.ts';
 import { popRetryTopics } from '../../../message/index.ts';
