@@ -241,7 +241,10 @@ export class LiteEvents implements SubscriptionListener {
     step();
   }
 
-  /** Returns false if no client of the group has room for more events. */
+  /**
+   * Creates an event for a wildcard group if the queue has unread messages. Returns false if no client of the group has
+   * room for the event.
+   */
   #giveToWildcard(group: string, parent: string, queue: string): boolean {
     const { endOf, offsets, subscriptions } = this.#options;
     const end = endOf(queue);
@@ -351,7 +354,7 @@ function keyOfGroup(group: string): string {
   return `$${group}$`;
 }
 
-/** Returns false if the client has no room for more events. */
+/** Adds an event to a client. Returns false if the client has no room for more events. */
 function add({ queues, maxSize }: ClientEvents, queue: string): boolean {
   if (queues.has(queue)) return true;
   if (queues.size >= maxSize) return false;

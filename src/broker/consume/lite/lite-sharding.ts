@@ -73,7 +73,7 @@ export class LiteSharding {
     try {
       brokers = await this.#writeQueues(parent);
     } catch (error) {
-      // Keeps the old route.
+      // If the name servers can't be asked, the last known route stays in use.
       brokers = this.#routes.get(parent)?.brokers;
       this.#warnings.warn('route', `the route of ${parent} is not to be had: ${errorText(error)}`);
     }

@@ -300,7 +300,7 @@ export class PopLiteProcessor {
   }
 }
 
-/** Returns whether the group's offset was invalid; the result then contains the next valid one. */
+/** Returns whether a read has found nothing at its offset, and names another offset at which to continue. */
 function isElsewhere(status: GetMessageStatus): boolean {
   switch (status) {
     case GetMessageStatus.OFFSET_TOO_SMALL:

@@ -145,7 +145,10 @@ function beansOf({ queues }: GroupOrder): OrderBeans {
   return new Map([...queues].map(([queueId, info]) => [queueId, info.toBean()]));
 }
 
-/** Returns undefined if the key is not of the form `topic@group`. RocketMQ skips such entries too. */
+/**
+ * Parses the saved pops of one group in one topic. Returns undefined if the key is not of the form `topic@group`.
+ * RocketMQ skips such entries too.
+ */
 function readGroupOrder(key: string, json: JsonObject): GroupOrder | undefined {
   const queues = new Map<number, OrderInfo>();
   for (const queueId of Object.keys(json)) {

@@ -140,7 +140,10 @@ export class KeyReader {
     return false;
   }
 
-  /** Returns false if there is no memory for the records. */
+  /**
+   * Reads records of a queue into the unused end of the pop's answer buffer. Returns false if there is no memory for
+   * them.
+   */
   *#read({ queueId, topic }: KeyQueue, offset: number, maxMessages: number, filter: TagFilter): KeySteps<boolean> {
     const { store } = this.#context;
     const pop = this.#pop;

@@ -61,7 +61,10 @@ export class KeyVisit {
   readonly #chosen: QueueKey[] = [];
   readonly #taken = new Map<KeyQueue, number[]>();
 
-  /** Returns true if the visit is finished. Otherwise it continues later and calls `goOn`. */
+  /**
+   * Takes messages in key order for a pop. Returns true if that is finished. Otherwise the visit has to wait, and calls
+   * `deps.goOn` when it is done.
+   */
   static run(deps: VisitDependencies, pop: Pop): boolean {
     if (pop.areKeysBlocked) return true;
     const queues = queuesOf(deps.context, pop);

@@ -65,8 +65,8 @@ export class QueueVisit implements PoppedMessages {
   }
 
   /**
-   * Returns true if the visit is finished. Otherwise it continues later and calls `goOn`. The caller must have locked
-   * the queue.
+   * Runs the visit, and returns true if it is finished. Otherwise the visit has to wait, and calls `deps.goOn` when it
+   * is done. The caller must have locked the queue.
    */
   run(): boolean {
     try {
@@ -391,7 +391,7 @@ export class QueueVisit implements PoppedMessages {
     return true;
   }
 
-  /** Returns false if the check point could not be stored. */
+  /** Records an unordered pop. Returns false if its check point could not be stored. */
   #takeWithCheckPoint(result: GetResult): boolean {
     const pop = this.#pop;
     const queue = this.#queue;

@@ -221,7 +221,7 @@ export class PullAnswers {
       // Retention removed the records meanwhile. The response gives the queue's new start.
       pull.run(false);
     } else if (copied > 0) {
-      // Respond with the records before the error. The next pull starts at the failed one.
+      // Respond with the records before the error. The next pull starts at the unreadable record.
       pull.wants.maxMessages = copied;
       pull.run(false);
     } else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);

@@ -102,7 +102,7 @@ export class JobTable {
     return this.size + count <= MAX_TRACKED;
   }
 
-  /** Starts `inFlight` again at 0. */
+  /** Resets `inFlight` to 0. The existing jobs stay in the table, but no longer count as in flight. */
   forgetInFlight(): void {
     this.#epoch++;
     this.#inFlight = 0;
@@ -200,7 +200,7 @@ export class JobTable {
     return this.#newest.keys();
   }
 
-  /** Lists each popped message once. */
+  /** Lists each popped message once, with the state of its newest delivery. */
   list(): readonly UnfinishedMessage[] {
     this.#list ??= Array.from(this.#newest, ([offset, job]) => job.at(offset));
     return this.#list;

@@ -54,8 +54,8 @@ export class SlotDelivery {
   }
 
   /**
-   * Returns true when the whole slot is delivered, false if a stop interrupted it.
-   * @throws GantryError IO; try the slot again.
+   * Delivers the messages of a slot. Returns false if a shutdown has interrupted that.
+   * @throws GantryError IO, after which the caller must try the slot again.
    */
   async deliver(slotMs: number): Promise<boolean> {
     const { state, delivery, cancellations, fetch } = this.#deps;

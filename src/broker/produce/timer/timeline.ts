@@ -37,7 +37,8 @@ export class Timeline {
   readonly #inWheel: number[] = [];
 
   /**
-   * Returns undefined if no message can wait in RocksDB. `isCut` says that the log was truncated while the timer ran.
+   * Opens the timeline, or returns undefined if no message can be waiting in RocksDB. `isCut` says that the log was
+   * truncated while the timer ran.
    */
   static open(state: TimerState, recovered: RecoveredTimer, isCut: boolean): Timeline | undefined {
     const { rows, config } = state.store;

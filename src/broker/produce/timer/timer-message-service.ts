@@ -118,7 +118,7 @@ export class TimerMessageService implements RetentionFloor {
     return this.#work !== undefined;
   }
 
-  /** Returns undefined if the timer is off. */
+  /** The timer's current progress, or undefined if the timer is off. */
   get position(): TimerPosition | undefined {
     if (this.#work === undefined) return undefined;
     const { state } = this.#work;
@@ -563,7 +563,7 @@ export class TimerMessageService implements RetentionFloor {
     });
   }
 
-  /** Delivers the next slot that is over, or sleeps until there is one. */
+  /** Delivers the next slot whose time is over, or sleeps until a slot with messages is due. */
   #wake(): void {
     const work = this.#work;
     if (work === undefined) return;

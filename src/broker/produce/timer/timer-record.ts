@@ -32,7 +32,7 @@ export interface RealTopic {
   readonly isGood: boolean;
 }
 
-/** Stands for a missing topic. */
+/** The placeholder for a record that has no REAL_TOPIC property. */
 export const NO_TOPIC: RealTopic = { name: '', bytes: NO_BYTES, hash: 0, isGood: false };
 
 export class TimerRecord {

@@ -36,7 +36,7 @@ interface KvDependencies extends RevivePutDependencies {
   readonly logger: Logger;
 }
 
-/** Returns undefined unless a setting asks for kvStore. */
+/** Opens the RocksDB database kvStore. Returns undefined unless a setting enables that database. */
 export function openKvStore(deps: KvDependencies): KvPut | undefined {
   const { config, fs, logger, store } = deps;
   const path = `${store.config.storePathRootDir}/kvStore`;

@@ -7,7 +7,7 @@ import { PropertyName, type StoredMessage } from '../../../../message/index.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';
 
-/** This many messages are read from the end of a retry queue. */
+/** The search for earlier retries reads this many messages from the end of a retry queue. */
 const MAX_MESSAGES = 20_000;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;

@@ -43,7 +43,7 @@ export class PopReviveService implements RetentionFloor {
   #startAt = 0;
   /** Consecutive rounds with nothing to do. */
   #quiet = 0;
-  /** These positions are committed when the log is flushed up to `end`. */
+  /** The positions in the revive queues that will be committed once the log is synced up to `end`. */
   #pending: { readonly positions: readonly number[]; readonly end: number } | undefined;
 
   constructor(deps: ReviveDependencies) {

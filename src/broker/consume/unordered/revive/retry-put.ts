@@ -152,7 +152,7 @@ export class RetryPut {
     return !this.#state.deps.topics.isUnsaved(topic) && missingRetryQueues(this.#state.deps, topic, group) === 0;
   }
 
-  /** Returns false if the retry topic can't be made ready at the moment. */
+  /** Creates a retry topic or adds its missing queues. Returns false if that is not possible at the moment. */
   async makeReady(topic: string, group: string): Promise<boolean> {
     try {
       await makeRetryTopic(this.#state.deps, topic, group);

@@ -128,7 +128,7 @@ export class ReviveQueue {
     }
   }
 
-  /** Returns false if there is nothing to read now. */
+  /** Reads the next batch of records from the revive queue. Returns false if there is nothing to read now. */
   async #readSome(): Promise<boolean> {
     const { topic, counts } = this.#state;
     const { failStop, store } = this.#state.deps;
@@ -254,8 +254,8 @@ export class ReviveQueue {
     for (const point of entry.points) {
       if (point.pending.length === 0) continue;
       if (point.reviveMs > this.#knownMs) {
-        // This check point is due far in the future, for whatever reason. It goes back into the timer, so that it holds
-        // up no others.
+        // A check point that is due soon ends this round. A check point that is due far in the future is stored in the
+        // timer again, so that it does not block the check points behind it.
         if (point.reviveMs <= farMs || !this.#putLater(point, [...point.pending], false, puts)) return false;
         continue;
       }
@@ -287,7 +287,10 @@ export class ReviveQueue {
     for (const offset of offsets) this.#state.endInFlight(ck, offset);
   }
 
-  /** Returns false if the store accepts nothing at the moment. */
+  /**
+   * Stores retries for the unacknowledged messages of a check point. Returns false if the store accepts nothing at the
+   * moment.
+   */
   async #revivePoint(point: OpenPoint, puts: Put[]): Promise<boolean> {
     const { ck } = point;
     const gone: number[] = [];
