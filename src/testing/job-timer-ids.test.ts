@@ -1,4 +1,4 @@
-// A long retry waits in the timer under an id of its own, so that the delete order of an action takes nothing else.
+// A long retry waits in the timer under an id of its own, so that the cancellation of an action takes nothing else.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -41,7 +41,8 @@ async function storeAsRelease({ admin, mq }: JobWorld, group: string, dueMs: num
   await admin.createSubscriptionGroup(group);
   const context = mq.broker.internals;
   const message = await messageInQueue(context.store, { topic, queueId: 0 }, 0);
-  const retry = await popRetryOf(context, group, message!, attempts, 'later');
+  const delivery = { group, popTime: mq.now(), attempts, lastError: 'later', countsUnseen: false };
+  const retry = await popRetryOf(context, message!, delivery);
   delayRetry(context, retry, dueMs - mq.now(), true);
   await new Promise((resolve) => putInternal(context.store, retry, context.storeHost, resolve));
   context.timer.noted();
@@ -163,10 +164,10 @@ test('a delayed retry is retried after retention has removed the record of its f
   await send('a bad');
   await waiting('G', 1);
   await mq.advance('50h');
-  const { interventions } = mq.broker.internals.pop.pending;
-  const [queue] = interventions.queuesWithJobs('G');
+  const { queries } = mq.broker.internals.pop.pending;
+  const [queue] = queries.queuesWithJobs('G');
   // Like an expired offset, this one does not yield the copy. It is that of the check point of the first pop.
-  for (const [, retry] of interventions.delayedRetriesIn(queue!)) Object.assign(retry, { queueOffset: 0 });
+  for (const [, retry] of queries.delayedRetriesIn(queue!)) Object.assign(retry, { queueOffset: 0 });
   assert.equal((await mq.retryJobs('G', { key: 'a' })).changed, 1);
   await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
   assert.deepEqual(runs, ['a bad', 'a bad#1']);

@@ -1,4 +1,4 @@
-// An operator finds waiting jobs, and hastens, drops or dead-letters them, wherever they wait.
+// An operator finds waiting jobs, and retries, drops or dead-letters them, wherever they wait.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -117,9 +117,15 @@ test('an ordered head that was given back unseen is no job, and one of a killed 
   const receipt = orderedReceipt(
     queue,
     offset,
-    pending.of(queue)!.unfinished.find((one) => one.offset === offset)!.popTime,
+    pending.queries.of(queue)!.unfinished.find((one) => one.offset === offset)!.popTime,
   );
-  pending.changeInOrder({ ...receipt, offset, reason: { kind: 'unseen' }, invisibleTimeMs: 0, isLease: false });
+  pending.receipts.changeInOrder({
+    ...receipt,
+    offset,
+    reason: { kind: 'unseen' },
+    invisibleTimeMs: 0,
+    isLease: false,
+  });
   await simple.close();
   await mq.advance('2m');
   const { changed, left, waiting } = await mq.dropJobs('G');
@@ -135,8 +141,8 @@ test('one command drops only the head of a key, however soon its successors fail
   await send('a bad 1', 'a bad 2', 'a bad 3');
   await waiting('G', 1);
   const { pending } = mq.broker.internals.pop;
-  const finish = pending.finish.bind(pending);
-  t.mock.method(pending, 'finish', async (...args: Parameters<typeof finish>) => {
+  const finish = pending.interventions.finish.bind(pending.interventions);
+  t.mock.method(pending.interventions, 'finish', async (...args: Parameters<typeof finish>) => {
     await delay(5);
     const isDone = await finish(...args);
     await waiting('G', 1);
@@ -153,6 +159,16 @@ test('a job whose retry the store refuses is named, and holds up no other', asyn
   await waiting('G', 2);
   const { changed, left } = await mq.deadLetterJobs('G');
   assert.deepEqual({ changed, left: left.map(({ msgIds }) => msgIds) }, { changed: 1, left: [[msgId]] });
+});
+
+test('a job whose properties have no room for those of a retry can still be retried now', async (t) => {
+  const { mq, waiting, work } = await start(t);
+  const runs = await work('G', AS_CHECK_POINT);
+  await mq.publish(topic, { body: 'a bad', properties: { p: 'x'.repeat(32_650) } });
+  await waiting('G', 1);
+  assert.equal((await mq.retryJobs('G')).changed, 1);
+  await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+  assert.deepEqual(runs, ['a bad', 'a bad#1']);
 });
 
 test('a job in the merge buffer stays, since its end would not outlast a kill', async (t) => {
@@ -172,7 +188,7 @@ test('a long failure becomes no delayed retry while the broker could not recogni
   t.mock.getter(pop.rebuild, 'isKnown', () => false);
   await work('G', AS_DELAYED_RETRY);
   await send('a bad');
-  const queues = () => pop.pending.interventions.queuesOf('G').map((queue) => pop.pending.outstanding(queue, 1));
+  const queues = () => pop.pending.queries.queuesOf('G').map((queue) => pop.pending.queries.outstanding(queue, 1));
   await until(() => queues().some(({ retrying }) => retrying > 0));
   assert.deepEqual(
     queues().flatMap(({ delayedRetries }) => delayedRetries),
@@ -195,7 +211,7 @@ test("dropping a delayed retry leaves another group's delayed retry of the same 
   await send('a');
   for (const group of ['A', 'B']) await failUntilDue(group).then(() => waiting(group, 1));
   assert.equal((await mq.dropJobs('A')).changed, 1);
-  // This failure comes after the delete order, and after a restart.
+  // This failure comes after the cancellation, and after a restart.
   await mq.restart();
   await failUntilDue('C').then(() => waiting('C', 1));
   assert.equal((await mq.listJobs('B')).waiting, 1);

@@ -1,8 +1,9 @@
-// Decides whether a failed job waits for its retry as a copy, and stores that. Otherwise it waits as a check point, whose
-// receipt handle stays valid and which needs no read of the body, but which holds the message's log file.
+// Decides whether a failed job becomes a delayed retry, and stores that retry. The alternative is a new check point
+// with a later deadline. A check point keeps the receipt handle valid and needs no read of the message, but it keeps
+// the message's log file from being deleted.
 
 import { type Clock, isSlaveRole, type Random } from '../../../common/index.ts';
-import { setTimerId, type UniqueIds } from '../../../message/index.ts';
+import { PropertyName, setTimerId, type UniqueIds } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
@@ -18,14 +19,19 @@ import {
   type FailedPop,
   setFailedPop,
 } from './delayed-retries.ts';
+import type { LateResults } from './late-results.ts';
 
 export interface FailureDependencies extends RetryDependencies, DelayServices {
   readonly clock: Clock;
+  readonly late: LateResults;
   readonly random: Random;
   readonly timerIds: UniqueIds;
 }
 
-/** A shorter wait is not worth reading the message's age. */
+/**
+ * A failure with a shorter delay always gets a check point. For such a delay it is not worth reading the message to see
+ * whether it expires soon.
+ */
 const MIN_DELAYED_MS = 60_000;
 
 export function mayBeDelayed({ config, store }: FailureDependencies, { invisibleTimeMs, reason }: Change): boolean {
@@ -33,18 +39,32 @@ export function mayBeDelayed({ config, store }: FailureDependencies, { invisible
   return reason.kind === 'failure' && invisibleTimeMs >= minMs && !isSlaveRole(store.config.brokerRole);
 }
 
-/** Returns undefined if the job can wait as a check point. @throws if its message can't be read */
+/**
+ * Builds the delayed retry for a failure, if the delay is long or the message would expire before long. Returns
+ * undefined if a check point is sufficient.
+ * @throws if the message can't be read, or its retry can't be built
+ */
 export async function retryOfFailure(deps: FailureDependencies, change: Change): Promise<InternalMessage | undefined> {
-  const { clock, config, store } = deps;
-  const { group, invisibleTimeMs, offset, reason, topic } = change;
+  const { clock, config, late, store } = deps;
+  const { group, handle, invisibleTimeMs, offset, reason, topic } = change;
   const message = await messageInQueue(store, change, offset);
   if (message?.topic !== topic) return undefined;
   const leftMs = message.storeTimestamp + retentionMs(deps, topic) - clock.now();
   if (invisibleTimeMs < Math.min(LONG_WAIT_MS, leftMs - LONG_WAIT_MS, config.timerMaxDelaySec * 1000)) return undefined;
-  return await popRetryOf(deps, group, message, 1, reason.lastError);
+  const countsUnseen = late.ofRetry(message.physicalOffset) === 'unseen';
+  const delivery = { group, popTime: handle.popTime, attempts: 1, lastError: reason.lastError, countsUnseen };
+  const retry = await popRetryOf(deps, message, delivery);
+  // A delayed retry is assigned to its group by this property, so it can't be tracked without it.
+  if (retry.properties.get(PropertyName.ORIGIN_GROUP) !== group)
+    throw new Error('the properties of the message are too long');
+  return retry;
 }
 
-/** Appends a copy to the log. Returns undefined if it can't wait for that long. @throws if the store refuses it */
+/**
+ * Appends a delayed retry to the log. Returns undefined, and stores nothing, if neither the timer nor a delay level can
+ * delay it for `delayMs`.
+ * @throws if the store refuses the record
+ */
 export function appendDelayed(
   deps: FailureDependencies,
   retry: InternalMessage,

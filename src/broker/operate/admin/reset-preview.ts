@@ -13,7 +13,7 @@ import { stayingRetries } from '../jobs/staying-retries.ts';
 
 export type PreviewContext = GroupSource & Pick<BrokerContext, 'recordEvent'>;
 
-/** A new master usually has its account within this time. */
+/** A new master usually has rebuilt its job tables within this time. */
 const MAX_REBUILD_WAIT_MS = 1000;
 
 /** Answers GANTRY_PREVIEW_RESET, which has the fields of a reset. */
@@ -34,7 +34,7 @@ export function previewReset(context: PreviewContext, request: Request): void {
       if (offset < 0 && ms >= 0) to = await store.offsetInQueueByTime(topic, queueId, ms, 'LOWER');
       steps.push(await stepOf(context, { group, topic, queueId }, to));
     }
-    await context.pop.pending.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+    await context.pop.pending.queries.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
     const retries = await stayingRetries(context, { group, topic }, steps);
     answerJson(
       responder,

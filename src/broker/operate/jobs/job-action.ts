@@ -1,11 +1,13 @@
-// Hastens, drops or dead-letters waiting jobs. What takes over from a job is stored first, so a crash can only repeat it.
+// Carries out an operator's action on waiting jobs: retry now, drop or dead-letter. The record that replaces a job is
+// stored before the job is finished, so a crash can duplicate a job but can't lose it.
 //
-//                  what is stored first         what ends the job
-//   check point    its retry or dead letter     an acknowledgement, which follows in the log
-//   copy           the same                     a delete order for the timer, which follows in the log
-//   ordered head   its dead letter              the saved state of its key or queue, once the log is durable
+//   the job waits as   what is stored first       what finishes the job
+//   a check point      its retry or dead letter   an acknowledgement, which follows in the log
+//   a delayed retry    its retry or dead letter   a cancellation for the timer, which follows in the log
+//   an ordered head    its dead letter            the saved state of its key or queue, once the log is durable
 //
-// An ordered head is hastened in place, so it keeps its order.
+// An ordered head is the first unfinished message of a key or queue. To retry it now, only its due time is changed, so
+// it keeps its place in the order.
 
 import { countOf, errorText, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -15,13 +17,14 @@ import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { type DelayedJob, type FoundJob, type PoppedJob, poppedJobOf } from '../../consume/pending/job-list.ts';
 import { popRetryOf, type RetryDependencies } from '../../consume/popped/retry-message.ts';
 import { failedPopOf } from '../../consume/unordered/delayed-retries.ts';
 import { withoutEarlierWait } from '../../produce/send/retry-delay.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
 import { dropNotes } from '../trace/drop-notes.ts';
-import { type DelayedJob, type FoundJob, messageOf, originOf, type PoppedJob, type ReadContext } from './found-job.ts';
+import { messageOf, originOf, type ReadContext } from './found-job.ts';
 import type { JobScan, ScanContext } from './job-scan.ts';
 import { type JobTally, Left, obstacleOf } from './job-tally.ts';
 import { cancellationOfRetry, recallOf, type TimerContext, whyNotAlone } from './retry-cancellation.ts';
@@ -55,14 +58,17 @@ export class JobActionRun {
   readonly #tally: JobTally;
   readonly #asked: AskedAction;
   readonly #slice: TimeSlice;
-  /** The ids of the jobs that the current batch has changed, and of the request's first few. */
+  /**
+   * `#batchIds` has the message ids of the jobs that the current batch has changed. `#firstIds` has the first few
+   * changed ids of the whole request, for the recorded event.
+   */
   #batchIds: string[] = [];
   readonly #firstIds: string[] = [];
   /** The topics to which the changed jobs were sent, and those from which they were popped. */
   readonly #topics = new Set<string>();
   readonly #poppedTopics = new Set<string>();
   #failure: string | undefined;
-  /** Each of these notes its failure in `#failure`. */
+  /** The writes that are still under way. They never reject, but record a failure in `#failure`. */
   #writes: Array<Promise<unknown>> = [];
 
   constructor(context: ActionContext, scan: JobScan, tally: JobTally, asked: AskedAction) {
@@ -96,11 +102,12 @@ export class JobActionRun {
   }
 
   /**
-   * Makes the changes outlast a kill and a failover. The group's offsets belong to them: without its offset, the message of
-   * a dropped job would be popped again. The answer to the request waits until they are saved and replicated.
+   * Makes the changes survive a crash and a failover. That includes the group's offsets, because with an older offset
+   * the message of a dropped job would be popped again. The answer to the request waits until the offsets are saved and
+   * replicated.
    */
   async commit(): Promise<void> {
-    // An offset is saved only once the check points of the pops before it are synced, so the log comes first.
+    // The log is synced first, because an offset is saved only once the check points of the pops before it are durable.
     await this.#whenDurable();
     for (const topic of this.#poppedTopics) this.#context.offsets.reportAsChange(this.#scan.group, topic);
   }
@@ -112,7 +119,10 @@ export class JobActionRun {
     await this.#context.store.flushLog();
   }
 
-  /** Must also be called after a failure, since some jobs may have changed. */
+  /**
+   * Logs the action and records it in the broker's history. This must be called even if the action has failed, since
+   * some jobs may have been changed.
+   */
   recordEvent(): void {
     const { logger, recordEvent } = this.#context;
     const { action, by } = this.#asked;
@@ -138,14 +148,15 @@ export class JobActionRun {
 
   async #changePopped(found: PoppedJob): Promise<void> {
     const { clock, pop } = this.#context;
-    const { interventions } = pop.pending;
+    const { interventions, queries } = pop.pending;
     const { job, offset, queue } = found;
     const message = await messageOf(this.#context, found);
-    const successors = await this.#successorsOf(queue, message, job.attempts, job.lastError);
+    const successors = await this.#successorsOf(found, message, job.attempts, job.lastError);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, message?.messageId);
-    // Nothing waits from here on, so neither a consumer nor the revive service comes between.
-    const meant = interventions.jobsAt(queue, offset).filter((one) => {
-      const now = this.#scan.describe(queue, 'popped', offset, one);
+    // There is no `await` below, so neither a consumer nor the revive service can change the job between this check and
+    // the action.
+    const meant = queries.jobsAt(queue, offset).filter((one) => {
+      const now = poppedJobOf(this.#context, queue, 'popped', offset, one);
       return this.#isMeant(now) && this.#scan.selector.matchesStatus(now) && one.dueMs > clock.now();
     });
     if (meant.length === 0)
@@ -160,7 +171,7 @@ export class JobActionRun {
     this.#expectNoFailure();
   }
 
-  // --- Copies
+  // --- Delayed retries
 
   async #changeDelayed(job: DelayedJob): Promise<void> {
     const context = this.#context;
@@ -169,12 +180,12 @@ export class JobActionRun {
     const obstacle = await whyNotAlone(context, job);
     if (obstacle !== undefined) return this.#tally.leave(obstacle, retry.msgId);
     const message = await messageOf(context, job);
-    const successors = await this.#successorsOf(queue, message, 0, undefined);
+    const successors = await this.#successorsOf(job, message, 0, undefined);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, retry.msgId);
-    // Nothing waits from here on, so the timer can't begin to deliver the copy in between.
+    // There is no `await` below, so the timer can't begin to deliver the retry between the check and the cancellation.
     const { key, slotMs } = recallOf(context, job);
     this.#expectKnownJobs();
-    if (!timer.mayRecall(slotMs) || !pop.pending.interventions.hasDelayedRetry(queue, id)) {
+    if (!timer.mayRecall(slotMs) || !pop.pending.queries.hasDelayedRetry(queue, id)) {
       return this.#tally.leave(Left.DUE, retry.msgId);
     }
     if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, retry.msgId);
@@ -187,14 +198,14 @@ export class JobActionRun {
   }
 
   /**
-   * Counts a changed job without order whose message comes again. If a kill or a reset has put the group's offset back
-   * before the message, it is delivered again, whatever has become of its retry.
+   * Counts a changed unordered job as `repeated` if its message is delivered again regardless of the action. That
+   * happens when a crash or a reset has moved the group's offset back before the message.
    */
   #countIfRepeated(queue: GroupQueue, offset: number): void {
     const { clock, offsets, pop } = this.#context;
-    const { interventions } = pop.pending;
+    const { queries } = pop.pending;
     const { group, queueId, topic } = queue;
-    const runsAgain = interventions.jobsAt(queue, offset).some((job) => interventions.isRunning(job, clock.now()));
+    const runsAgain = queries.jobsAt(queue, offset).some((job) => queries.isRunning(job, clock.now()));
     if (runsAgain || offset >= offsets.query(group, topic, queueId)) this.#tally.repeated++;
   }
 
@@ -209,7 +220,7 @@ export class JobActionRun {
       if (this.#slice.step()) await this.#slice.next();
       const { attempts, lastError } = head.job;
       const message = await messageOf(this.#context, head);
-      const letters = action === 'retry' ? [] : await this.#successorsOf(head.queue, message, attempts, lastError);
+      const letters = action === 'retry' ? [] : await this.#successorsOf(head, message, attempts, lastError);
       if (letters === undefined) this.#tally.leave(Left.UNREADABLE, message?.messageId);
       else if (!this.#isUnchanged(head, head.job)) this.#tally.leave(Left.TAKEN, message?.messageId);
       else if (!this.#appendSuccessors(letters)) this.#tally.leave(Left.TOO_LARGE, message?.messageId);
@@ -220,8 +231,8 @@ export class JobActionRun {
       const isUnchanged = (now: PoppedJob['job']): boolean => this.#isUnchanged(head, now);
       const { offset, queue } = head;
       const isDone = await (action === 'retry'
-        ? pending.retryNow(queue, offset, isUnchanged)
-        : pending.finish(queue, offset, isUnchanged));
+        ? pending.interventions.retryNow(queue, offset, isUnchanged)
+        : pending.interventions.finish(queue, offset, isUnchanged));
       if (isDone) this.#count(queue, msgId);
       else
         this.#tally.leave(
@@ -231,20 +242,24 @@ export class JobActionRun {
     }
   }
 
-  /** The object of a key goes on to describe its next message. */
+  /**
+   * Returns whether an ordered job is still the delivery that the scan found, and is still eligible for the action. The
+   * offset and the pop time are compared because a key reuses one object for all its messages.
+   */
   #isUnchanged({ offset, popTime, queue }: PoppedJob, now: PoppedJob['job']): boolean {
     const isSame = now.offset === offset && now.popTime === popTime;
-    return isSame && this.#isMeant(this.#scan.describe(queue, 'head', offset, now));
+    return isSame && this.#isMeant(poppedJobOf(this.#context, queue, 'head', offset, now));
   }
 
   // --- Records
 
   /**
-   * Returns the record that takes over from a job, or none for a drop. The job has had `attempts` more deliveries than its
-   * message says. The result is undefined if the message is needed and can't be read.
+   * Builds the retry or the dead letter that replaces a job. For a drop, the list is empty. `attempts` is the number of
+   * attempts that the stored message does not count yet. Returns undefined if the message is needed but could not be
+   * read.
    */
   async #successorsOf(
-    queue: GroupQueue,
+    { queue, sinceMs }: FoundJob,
     message: StoredMessage | undefined,
     attempts: number,
     lastError: string | undefined,
@@ -253,7 +268,9 @@ export class JobActionRun {
     if (action === 'drop') return [];
     if (message?.topic !== queue.topic) return undefined;
     if (action === 'retry') {
-      return [withoutEarlierWait(await popRetryOf(this.#context, queue.group, message, attempts, lastError))];
+      const countsUnseen = this.#context.pop.pending.handouts.lateResultOf(message.physicalOffset) === 'unseen';
+      const delivery = { group: queue.group, popTime: sinceMs, attempts, lastError, countsUnseen };
+      return [withoutEarlierWait(await popRetryOf(this.#context, message, delivery))];
     }
     const letter = withoutEarlierWait(deadLetterOf(queue.group, message, attempts, lastError));
     letter.properties.set(PropertyName.RETRY_TOPIC, originOf(queue)).set(PropertyName.DELAY, '0');
@@ -261,14 +278,20 @@ export class JobActionRun {
     return [letter];
   }
 
-  /** Returns false if the store will never take one of them, which must not hold up the other jobs. */
+  /**
+   * Appends the records that replace a job. Returns false if a record is too large for the store, so that the caller
+   * can skip this job and continue with the others.
+   */
   #appendSuccessors(successors: readonly InternalMessage[]): boolean {
     return successors.every((one) => this.#append(one, TOO_LARGE).status === PutMessageStatus.PUT_OK);
   }
 
-  /** A change of role or a failed write may have come during a wait. */
+  /**
+   * Refuses the request if the group's jobs are no longer fully known. A change of role or a failed write can cause
+   * that during any `await`.
+   */
   #expectKnownJobs(): void {
-    if (this.#context.pop.pending.knows(this.#scan.group)) return;
+    if (this.#context.pop.pending.queries.knows(this.#scan.group)) return;
     refuse(ResponseCode.SYSTEM_BUSY, 'this broker has to count its jobs again; try again');
   }
 
@@ -282,7 +305,10 @@ export class JobActionRun {
     return refuse(ResponseCode.SYSTEM_ERROR, `${message.topic} does not take the job, so it stays: ${result.reason}`);
   }
 
-  /** A record is dispatched only once the replicas have it, so a wait for that must end if they don't answer. */
+  /**
+   * Waits until the replicas have confirmed the log, and refuses the request if they don't do so in time. Waiting for
+   * dispatch instead could hang, because a record is dispatched only after that confirmation.
+   */
   async #whenConfirmed(): Promise<void> {
     const { store } = this.#context;
     await new Promise<void>((resolve) =>
@@ -306,7 +332,8 @@ export class JobActionRun {
   #count(queue: GroupQueue, msgId: string | undefined): void {
     this.#tally.changed++;
     this.#topics.add(originOf(queue));
-    // The message of a copy was popped from one of these two topics.
+    // A delayed retry was popped either from the original topic or from the retry topic, so the offsets of both must be
+    // saved.
     this.#poppedTopics.add(originOf(queue)).add(queue.topic);
     if (msgId === undefined) return;
     this.#batchIds.push(msgId);
@@ -317,9 +344,11 @@ export class JobActionRun {
     const { action, by } = this.#asked;
     const msgIds = this.#batchIds;
     this.#batchIds = [];
-    // After a failure, some of these jobs may still wait, and a trace must not call them dropped.
+    // No drop is noted after a failed write. Some of these jobs may still be waiting, and a trace must not report them
+    // as dropped.
     if (action !== 'drop' || this.#failure !== undefined) return;
-    // The drop for a reset concerns only the deliveries before it. The same messages may have run again since.
+    // A drop that is part of a reset applies only to the deliveries before the reset, so its note is dated just before
+    // then. The same messages may have been delivered again since.
     const { resetMs } = this.#scan.selector;
     const atMs = resetMs === undefined ? this.#context.clock.now() : resetMs - 1;
     for (const note of dropNotes(this.#context, queue, by, msgIds, atMs)) this.#append(note);

@@ -1,27 +1,27 @@
-// Goes through the selected jobs of a group, in an order that a further request can resume: by queue, by the kind of their
-// place, and by offset. One request covers what fits into its time, so that a large backlog needs no long request.
+// Iterates over the selected jobs of a group: by queue, then by kind of job, then by offset. A request scans only for a
+// limited time, and the next request resumes at its position. So a large backlog needs no long-running request.
 //
-// A job that is hastened may fail again while the scan goes on. Its message is then a new record, and the scan takes only
-// the records that the log had when it began. So no job is changed twice by one command. For the same reason it takes no
-// ordered head that was delivered since: dropping one head lets its successor run, which may fail too.
+// A job that is retried now may fail again while the scan is still running. Its message is then a new record, and the
+// scan considers only the records that were in the log when the command began. So one command never changes a job
+// twice. For a similar reason, the scan ignores ordered messages that were delivered after the command began: dropping
+// the first message of a key lets the next message run, which may fail too.
 
 import { attempt, endsWithin, TimeSlice } from '../../../common/index.ts';
 import { compareText, isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Unfinished } from '../../consume/popped/tracker.ts';
+import { delayedJobOf, type FoundJob, orderedJobsIn, unorderedJobAt } from '../../consume/pending/job-list.ts';
 import type { DelayedRetry } from '../../consume/unordered/job.ts';
 import { MAX_AHEAD_MS } from '../../consume/unordered/revive-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import { type DelayedJob, type FoundJob, hasRun, type PoppedJob } from './found-job.ts';
 import type { JobSelector } from './job-selector.ts';
 
 export type ScanContext = Pick<BrokerContext, 'clock' | 'consumers' | 'peerClock' | 'pop' | 'store'>;
 
 const KINDS = ['popped', 'head', 'delayed'] as const;
 
-/** The next job to look at. */
+/** Where a scan continues. `logEnd` and `startMs` record the end of the log and the time when the command began. */
 interface Position {
   readonly logEnd: number;
   readonly startMs: number;
@@ -31,17 +31,22 @@ interface Position {
   offset: number;
 }
 
-/** A request takes no further batch after this time, or after so many jobs if the clock stands still. */
+/**
+ * A request stops scanning after this time or this number of jobs. The second limit also works on a simulated clock
+ * that does not advance.
+ */
 const MAX_REQUEST_MS = 2000;
 const MAX_REQUEST_JOBS = 50_000;
 const BATCH_JOBS = 128;
-/** A queue's offsets are sorted once for this many jobs. */
+/**
+ * The scan takes this many jobs from a queue at a time, so that it need not sort the queue's offsets for every batch.
+ */
 const WINDOW_JOBS = 8192;
 const MAX_DISPATCH_MS = 1500;
 
 export class JobScan {
   readonly group: string;
-  /** It is false if this resumes an earlier scan. */
+  /** Whether this is the first request of a command, and does not resume an earlier scan. */
   readonly isFirst: boolean;
   readonly selector: JobSelector;
   readonly #context: ScanContext;
@@ -49,7 +54,7 @@ export class JobScan {
   readonly #slice: TimeSlice;
   #isOver = false;
 
-  /** `resume` is that of an earlier scan. */
+  /** To continue an earlier scan, pass the value of that scan's `resume` property. */
   constructor(context: ScanContext, selector: JobSelector, resume?: string) {
     this.group = selector.group;
     this.selector = selector;
@@ -61,7 +66,7 @@ export class JobScan {
     this.#position = resume === undefined ? first : positionIn(resume);
   }
 
-  /** It is undefined once all jobs have been seen. */
+  /** The token with which the next request continues this scan, or undefined if the scan is complete. */
   get resume(): string | undefined {
     return this.#isOver ? undefined : JSON.stringify(this.#position);
   }
@@ -73,13 +78,16 @@ export class JobScan {
 
   /** Returns the group's queues in the selected topics and their retry topics, in the order of the scan. */
   queues(): GroupQueue[] {
-    const all = this.#context.pop.pending.interventions.queuesOf(this.group);
+    const all = this.#context.pop.pending.queries.queuesOf(this.group);
     const byName = new Map(all.map((queue) => [`${queue.topic} ${queue.queueId}`, queue]));
     const selected = [...byName.values()].filter((queue) => this.selector.includesQueue(queue));
     return selected.sort(compareQueues);
   }
 
-  /** A batch has jobs of one kind and one queue. They may have changed since they were found. */
+  /**
+   * Yields the selected jobs in batches. All jobs of a batch have the same kind and queue. A job may have changed by
+   * the time the caller gets it.
+   */
   async *batches(): AsyncGenerator<FoundJob[]> {
     const { peerClock, store } = this.#context;
     const at = this.#position;
@@ -111,7 +119,8 @@ export class JobScan {
       const window = await this.#window(queue, kind);
       if (window.length === 0) return;
       for (let from = 0, to = 0; from < window.length; from = to) {
-        // Copies at different delay levels can have the same offset, and the position can't stand between them.
+        // Retries at different delay levels can have the same offset. They must stay in one batch, because the scan
+        // resumes at the next higher offset.
         to = Math.min(window.length, from + BATCH_JOBS);
         while (window[to]?.offset === window[to - 1]!.offset) to++;
         if (this.#slice.step(to - from)) await this.#slice.next();
@@ -123,7 +132,7 @@ export class JobScan {
   /** Returns the next jobs of a queue, by ascending offset. */
   async #window(queue: GroupQueue, kind: FoundJob['kind']): Promise<FoundJob[]> {
     const { clock, pop, store } = this.#context;
-    const { interventions } = pop.pending;
+    const { queries } = pop.pending;
     const { logEnd, offset: from, startMs } = this.#position;
     const endOf = (topic: string, queueId: number): number => store.offsetAtPosition(topic, queueId, logEnd);
     if (kind === 'delayed') {
@@ -131,34 +140,31 @@ export class JobScan {
       const timerEnd = endOf(TIMER_TOPIC, 0);
       const offsetOf = ([, { level, queueOffset }]: [string, DelayedRetry]): number =>
         level > 0 || queueOffset < timerEnd ? queueOffset : -1;
-      const entries = await this.#lowest(() => interventions.delayedRetriesIn(queue), offsetOf, from);
+      const entries = await this.#lowest(() => queries.delayedRetriesIn(queue), offsetOf, from);
       return entries.map(([id, retry]) => delayedJobOf(queue, id, retry));
     }
     if (kind === 'head') {
-      const inQueue = pop.pending.of(queue);
-      const heads = inQueue === undefined || inQueue.order === 'none' ? [] : inQueue.unfinished;
-      // A pop time in the future is from before the clock was set back.
+      // Messages that were delivered after the command began are left out. A pop time in the future is not such a
+      // delivery: it dates from before the clock was set back.
       const isNew = (popTime: number): boolean => popTime > startMs && popTime < clock.now() + MAX_AHEAD_MS;
-      const delivered = heads.filter((head) => hasRun(head) && !isNew(head.popTime) && head.offset >= from);
-      return delivered.map((job) => this.describe(queue, 'head', job.offset, job)).sort((a, b) => a.offset - b.offset);
+      return orderedJobsIn(this.#context, queue)
+        .filter(({ offset, popTime }) => !isNew(popTime) && offset >= from)
+        .sort((a, b) => a.offset - b.offset);
     }
-    const end = pop.pending.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
+    const end = pop.pending.queries.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
     const offsets = await this.#lowest(
-      () => interventions.offsetsIn(queue),
+      () => queries.offsetsIn(queue),
       (one) => (one < end ? one : -1),
       from,
     );
-    return offsets.flatMap((offset) => {
-      // A message that was popped again runs, while its earlier retry still waits.
-      const all = interventions
-        .jobsAt(queue, offset)
-        .map((job) => this.describe(queue, 'popped', offset, job))
-        .filter((job) => this.selector.matchesStatus(job));
-      return all.find(({ state }) => state === 'waiting') ?? all[0] ?? [];
-    });
+    const isSelected = (job: FoundJob): boolean => this.selector.matchesStatus(job);
+    return offsets.flatMap((offset) => unorderedJobAt(this.#context, queue, offset, isSelected) ?? []);
   }
 
-  /** Returns the items with the lowest offsets from `from` on. It makes two passes, in order not to hold all the others. */
+  /**
+   * Returns about WINDOW_JOBS items with the lowest offsets from `from` on, in order. The first pass finds the highest
+   * offset to include, and the second collects the items. That avoids holding all items in memory.
+   */
   async #lowest<T>(items: () => Iterable<T>, offsetOf: (item: T) => number, from: number): Promise<T[]> {
     const offsets: number[] = [];
     let seen = 0;
@@ -172,20 +178,6 @@ export class JobScan {
     for (const item of last < 0 ? [] : items()) if (offsetOf(item) >= from && offsetOf(item) <= last) lowest.push(item);
     return lowest.sort((a, b) => offsetOf(a) - offsetOf(b));
   }
-
-  describe(queue: GroupQueue, kind: PoppedJob['kind'], offset: number, job: Unfinished): PoppedJob {
-    const { clock, consumers, pop } = this.#context;
-    const { dueMs, isLeased, lastError, popTime, sinceMs } = job;
-    const reportsFailures = isLeased || consumers.find(this.group)?.behaviour.consumeType === 'CONSUME_PASSIVELY';
-    const isRunning = pop.pending.interventions.isRunning(job, clock.now());
-    const state = !isRunning ? 'waiting' : reportsFailures ? 'running' : 'held';
-    return { kind, queue, offset, state, dueMs, sinceMs, lastError, job, popTime };
-  }
-}
-
-function delayedJobOf(queue: GroupQueue, id: string, retry: DelayedRetry): DelayedJob {
-  const { dueMs, lastError, queueOffset: offset, sinceMs } = retry;
-  return { kind: 'delayed', queue, offset, state: 'waiting', dueMs, sinceMs, lastError, id, retry };
 }
 
 function compareQueues(a: Omit<GroupQueue, 'group'>, b: Omit<GroupQueue, 'group'>): number {

@@ -1,5 +1,5 @@
-// Counts the retries that a reset of a topic leaves in place. They have records of their own, which no offset of the topic
-// brings back or skips.
+// Counts the retries that a reset of a topic leaves in place. Retries are stored separately, so moving the group's
+// offsets in the topic neither repeats nor skips them.
 
 import { sumBy } from '../../../common/index.ts';
 import { type QueueReset, retryTopic, type StayingRetries } from '../../../protocol/index.ts';
@@ -13,12 +13,12 @@ export async function stayingRetries(
   steps: readonly QueueReset[],
 ): Promise<StayingRetries> {
   const { clock, pop, store, subscriptions } = context;
-  const { interventions } = pop.pending;
+  const { queries } = pop.pending;
   const isPulled = subscriptions.find(group, topic)?.mode === 'pull';
   const pulled = isPulled ? (await groupSnapshots(context, group))[0] : undefined;
   const waitingIn = (queue: GroupQueue): number[] =>
-    [...interventions.offsetsIn(queue)].filter((offset) =>
-      interventions.jobsAt(queue, offset).some((job) => !interventions.isRunning(job, clock.now())),
+    [...queries.offsetsIn(queue)].filter((offset) =>
+      queries.jobsAt(queue, offset).some((job) => !queries.isRunning(job, clock.now())),
     );
 
   const own = queuesOf(context, { group, topic }).map((queue) => ({ queue, offsets: waitingIn(queue) }));
@@ -29,12 +29,13 @@ export async function stayingRetries(
   const retryQueues = retryQueuesOf(context, { group, topic });
   const unread = retryQueues.filter((queue) => retriesAhead(context, queue) > 0);
   const ofPops = sumBy(retryQueues, (queue) => {
-    const delayedRetries = pop.pending.outstanding(queue, 0).delayedRetries.length;
+    const delayedRetries = pop.pending.queries.outstanding(queue, 0).delayedRetries.length;
     return waitingIn(queue).length + delayedRetries + retriesAhead(context, queue);
   });
   const elsewhere = ofPops + (pulled?.topics.find((one) => one.topic === retryTopic(group))?.lag ?? 0);
 
-  // The record of a retry does not say where its first message lies.
+  // A retry does not record the offset of its original message. So the original is certain to be delivered again only
+  // if the reset rewinds every queue to its start.
   const repeatsAll =
     steps.length === own.length && steps.every((one) => one.to <= store.minOffsetInQueue(topic, one.queueId));
   const repeatsAny = steps.some(({ from, to }) => to < from);
@@ -42,7 +43,7 @@ export async function stayingRetries(
     count: sumBy(own, ({ offsets }) => offsets.length) + elsewhere,
     twice: twice + (repeatsAll && !isPulled ? elsewhere : 0),
     perhapsTwice: repeatsAny && !(repeatsAll && !isPulled) ? elsewhere : 0,
-    isKnown: isPulled ? pulled?.hasUncountedRetries !== true : pop.pending.knows(group),
+    isKnown: isPulled ? pulled?.hasUncountedRetries !== true : pop.pending.queries.knows(group),
     isPulled,
     retryTopics: [...new Set(unread.map((queue) => queue.topic))],
   };

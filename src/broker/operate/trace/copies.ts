@@ -168,17 +168,17 @@ export class Search {
   }
 
   /**
-   * Returns the timer ids of the message's retries that are not among `copies` yet. A retry that has left the timer and a
-   * delete order name theirs. The id of a retry that still waits is in the account.
+   * Returns the timer ids of the message's retries that are not among `copies` yet. A retry that has left the timer and
+   * a cancellation name theirs. The id of a retry that still waits is in its job table.
    */
   async #timerIdsOf(key: string, copies: readonly Copy[]): Promise<Set<string>> {
     const { peerClock, pop } = this.#context;
-    const { interventions } = pop.pending;
+    const { queries } = pop.pending;
     const msgIds = new Set([key, ...copies.map(({ messageId }) => messageId)]);
     const timerIds = new Set(copies.flatMap(({ properties }) => properties.get(PropertyName.TIMER_ID) ?? []));
     const slice = new TimeSlice(peerClock);
-    for (const queue of [...interventions.queuesWithJobs()]) {
-      for (const [, { msgId = '', timerId }] of interventions.delayedRetriesIn(queue)) {
+    for (const queue of [...queries.queuesWithJobs()]) {
+      for (const [, { msgId = '', timerId }] of queries.delayedRetriesIn(queue)) {
         if (timerId !== undefined && msgIds.has(msgId)) timerIds.add(timerId);
         if (slice.step()) await slice.next();
       }

@@ -1,0 +1,307 @@
+// Tells diagnosis, retention and tools which popped messages are unfinished. No query delivers, changes or finishes a
+// message.
+
+import { type Clock, isSlaveRole, sumBy, Waiter } from '../../../common/index.ts';
+import { normalTopicOf, type StoredMessage } from '../../../message/index.ts';
+import { isRetryTopic } from '../../../protocol/index.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import type { KeyQueue } from '../by-key/key-queue.ts';
+import type { SampledKey } from '../by-key/key-sample.ts';
+import type { KeyHead } from '../by-key/key-tracker.ts';
+import { MessageState } from '../popped/open-message.ts';
+import { keylessName, type Unfinished } from '../popped/tracker.ts';
+import { type DelayServices, deliveredRetries } from '../unordered/delayed-retries.ts';
+import type { DelayedRetry, Job } from '../unordered/job.ts';
+import type { JobRebuild } from '../unordered/job-rebuild.ts';
+import type { JobTracker } from '../unordered/job-tracker.ts';
+import type { AdoptionDependencies } from './adoption.ts';
+
+export interface QueryDependencies extends AdoptionDependencies, DelayServices {
+  readonly jobs: JobTracker;
+  readonly rebuild: JobRebuild;
+}
+
+/** The state of a group's pops in one queue. The object is valid only until the next `await`. */
+export interface PendingInQueue {
+  readonly order: 'none' | 'queue' | 'key';
+  readonly unfinished: readonly Unfinished[];
+  /** The first offset that no pop has read yet. This value may be lower than the group's offset. */
+  readonly readTo: number;
+  /** For a group that is ordered by key: whether the queue has reached its limit of keys with unfinished messages. */
+  readonly isFull: boolean;
+  /**
+   * `usedMs` is when a pop last took a message. `newestDoneSinceMs` is the latest delivery time among the messages that
+   * have been acknowledged.
+   */
+  readonly usedMs: number;
+  readonly newestDoneSinceMs: number;
+}
+
+/**
+ * The unfinished messages of unordered pops. The group's offset has already passed them, so it does not reveal them.
+ */
+export interface Outstanding {
+  /** The unfinished messages that were popped from this queue. */
+  readonly popped: readonly Unfinished[];
+  /**
+   * For a queue of a retry topic: the retries that still wait in the timer or at a delay level, and will arrive in this
+   * queue.
+   */
+  readonly delayedRetries: readonly DelayedRetry[];
+  /**
+   * `count` is the total number of unfinished messages. `retrying` is how many of them have failed and wait for a
+   * retry.
+   */
+  readonly count: number;
+  readonly retrying: number;
+}
+
+export class PendingQueries {
+  readonly #deps: QueryDependencies;
+
+  constructor(deps: QueryDependencies) {
+    this.#deps = deps;
+  }
+
+  // --- Whether the answers are complete
+
+  /**
+   * Whether the job tables have been rebuilt from the stored records. Until then, `outstanding` may miss messages. A
+   * slave does not build these tables.
+   */
+  get isKnown(): boolean {
+    return this.#deps.rebuild.isKnown;
+  }
+
+  /** Whether this broker is a master that has not finished rebuilding its job tables. */
+  get isRebuilding(): boolean {
+    return !isSlaveRole(this.#deps.store.config.brokerRole) && !this.isKnown;
+  }
+
+  /**
+   * Returns whether all jobs of a group are known. That requires `isKnown`, and that the group has not exceeded the
+   * size limit of a job table.
+   */
+  knows(group: string): boolean {
+    return this.#deps.rebuild.knows(group);
+  }
+
+  /** Whether this is a master that has not counted all jobs of a group. */
+  isCounting(group: string): boolean {
+    return !isSlaveRole(this.#deps.store.config.brokerRole) && !this.knows(group);
+  }
+
+  /** Waits until a running rebuild of the job tables has ended, but at most for `limitMs`. */
+  async rebuilt(clock: Clock, limitMs: number): Promise<void> {
+    if (!this.#deps.rebuild.isUnderway) return;
+    const waiter = new Waiter(clock);
+    const stopListening = this.#deps.rebuild.whenDone(() => waiter.wakeAll());
+    await waiter.sleep(limitMs);
+    stopListening();
+  }
+
+  // --- Groups and topics
+
+  /** Returns every queue in which a group may have jobs. The list may contain duplicates. */
+  queuesOf(group: string): GroupQueue[] {
+    const { offsets, queues } = this.#deps;
+    const withOffsets = offsets
+      .topicsOf(group)
+      .flatMap((topic) => Array.from(offsets.find(group, topic)!.committed.keys(), (queueId) => ({ topic, queueId })));
+    return [...withOffsets, ...queues.ofGroup(group)].map(({ queueId, topic }) => ({ group, topic, queueId }));
+  }
+
+  /** Yields the queues that have jobs from unordered pops, for one group or for all groups. */
+  *queuesWithJobs(group?: string): Generator<GroupQueue> {
+    const { queues } = this.#deps;
+    for (const queue of group === undefined ? queues.all() : queues.ofGroup(group))
+      if (!queue.jobs.isEmpty) yield queue;
+  }
+
+  /** Returns whether the group has popped any message of a topic at or after `timeMs`. */
+  hasPoppedSince(group: string, topic: string, timeMs: number): boolean {
+    return this.#deps.queues.ofGroup(group).some((queue) => queue.topic === topic && queue.usedMs >= timeMs);
+  }
+
+  /** Whether a group has acknowledged a message in any queue of a topic since a time. */
+  hasAcknowledged(topic: string, group: string, sinceMs: number): boolean {
+    return this.#deps.queues.hasAcknowledged(topic, group, sinceMs);
+  }
+
+  /** Returns when a consumer of the group last reported that all its handlers were busy, or 0 if none has. */
+  busyMs(topic: string, group: string): number {
+    return this.#deps.queues.find(topic, group, 0)?.busyMs ?? 0;
+  }
+
+  sampledKeys(topic: string, group: string): SampledKey[] | undefined {
+    return this.#deps.keys.current({ topic, group, queueId: 0 })?.table.sample.list(this.#deps.clock.now());
+  }
+
+  // --- Queues
+
+  /** Returns how the group's pops of a queue are ordered, or undefined if no pop of the queue is known. */
+  orderOf(queue: GroupQueue): PendingInQueue['order'] | undefined {
+    const { keys, orders, queues } = this.#deps;
+    if (keys.current(queue) !== undefined) return 'key';
+    if (orders.byQueue.lastPop(queue) !== undefined) return 'queue';
+    return queues.find(queue.topic, queue.group, queue.queueId) && 'none';
+  }
+
+  /**
+   * Returns the state of a group's pops in a queue. Returns undefined if no pop of the queue is known, or while a reset
+   * of its offset is pending.
+   */
+  of(queue: GroupQueue): PendingInQueue | undefined {
+    const { jobs, keys: byKey, offsets, orders, queues } = this.#deps;
+    const { group, queueId, topic } = queue;
+    const order = this.orderOf(queue);
+    if (order === undefined || offsets.hasReset(group, topic, queueId)) return undefined;
+    const popped = queues.find(topic, group, queueId);
+    const keys = byKey.current(queue);
+    const committed = offsets.query(group, topic, queueId);
+    const all = order === 'none' ? [] : { queue: orders.byQueue, key: byKey }[order].list(queue);
+    // A pulling consumer or a tool may have moved the group's offset past messages of the last pop. Those messages
+    // count as finished.
+    const ordered = order === 'queue' ? all.filter(({ offset }) => offset >= committed) : all;
+    if (order === 'queue' && popped === undefined && ordered.length === 0) return undefined;
+    return {
+      order,
+      // The list is built on demand, because for unordered pops it can be long, and most callers don't need it.
+      get unfinished() {
+        return order === 'none' ? jobs.list(queue) : ordered;
+      },
+      readTo: keys?.scanned ?? Math.max(popped?.latest ?? -1, orders.byQueue.lastPop(queue)?.end ?? 0),
+      isFull: keys?.isFull ?? false,
+      usedMs: popped?.usedMs ?? 0,
+      newestDoneSinceMs: popped?.newestDoneSinceMs ?? 0,
+    };
+  }
+
+  /**
+   * Returns the unfinished messages of a queue's unordered pops, even if the group has since switched to ordered pops.
+   * Lag, retention, moves and drains all rely on this. Messages from the offset `unreadFrom` on are left out, because
+   * the caller counts them as unread: a crash or a reset may have put the group's offset back before a message that has
+   * a check point.
+   */
+  outstanding(queue: GroupQueue, unreadFrom: number): Outstanding {
+    const { jobs, store } = this.#deps;
+    const { group, queueId, topic } = queue;
+    const popped = jobs.list(queue).filter(({ offset }) => offset < unreadFrom);
+    const delayedRetries = jobs.delayedRetries(queue);
+    // A retry that has just been stored is not dispatched to its queue yet, but must be counted too.
+    const isRetry = isRetryTopic(topic) && normalTopicOf(topic, group) !== topic;
+    const arriving = isRetry
+      ? store.maxOffsetInQueue(topic, queueId, false) - store.maxOffsetInQueue(topic, queueId)
+      : 0;
+    const coming = delayedRetries.length + Math.max(0, arriving);
+    const failed = sumBy(popped, ({ state }) => Number(state === MessageState.FAILED));
+    return { popped, delayedRetries, count: popped.length + coming, retrying: failed + coming };
+  }
+
+  /** Whether any popped message of the queue is unfinished. */
+  hasPopped(queue: GroupQueue): boolean {
+    const { orders, queues } = this.#deps;
+    const popped = queues.find(queue.topic, queue.group, queue.queueId);
+    return popped !== undefined && popped.jobs.size + orders.byQueue.list(queue).length > 0;
+  }
+
+  /**
+   * Returns the key state of a queue, from which UnconsumedMessages computes the lag. The group's offset is not enough
+   * for that, because a group that is ordered by key also finishes messages beyond its offset.
+   */
+  scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'scanned' | 'unfinishedBetween'> | undefined {
+    return this.#deps.keys.current(queue);
+  }
+
+  /**
+   * Iterates over the offsets of a queue's unfinished messages from unordered pops. Unlike `outstanding`, this builds
+   * no array.
+   */
+  offsetsIn(queue: GroupQueue): Iterable<number> {
+    return this.#tableOf(queue)?.offsets() ?? [];
+  }
+
+  /** Yields the delayed retries that have not yet reached this queue of a retry topic, each with its id. */
+  *delayedRetriesIn(queue: GroupQueue): Generator<[string, DelayedRetry]> {
+    const isDelivered = deliveredRetries(this.#deps);
+    for (const entry of this.#tableOf(queue)?.delayedRetries() ?? []) if (!isDelivered(entry[1])) yield entry;
+  }
+
+  // --- Single messages
+
+  /** Returns the unfinished message at an offset of a queue that the group pops in order. */
+  orderedAt(queue: GroupQueue, offset: number): Unfinished | undefined {
+    const keys = this.#deps.keys.current(queue);
+    return keys?.deliveredAt(offset) ?? this.of(queue)?.unfinished.find((message) => message.offset === offset);
+  }
+
+  /**
+   * Returns the first unfinished message with the same key as `message`, or 'finished' if the group has finished
+   * `message`. Returns undefined if the group is not ordered by key, or if the scanned part of the queues does not give
+   * the answer.
+   */
+  keyHeadOf(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
+    return this.#deps.keys.headBefore(group, message);
+  }
+
+  /** Returns the newest unfinished delivery of a message from an unordered pop. */
+  jobAt({ group, queueId, topic }: GroupQueue, offset: number): Unfinished | undefined {
+    return this.#deps.queues.find(topic, group, queueId)?.jobs.all(offset)[0]?.at(offset);
+  }
+
+  /**
+   * Returns every unfinished unordered delivery of a message. There are several if the message was popped again after a
+   * reset or a crash.
+   */
+  jobsAt(queue: GroupQueue, offset: number): Job[] {
+    return this.#tableOf(queue)?.all(offset) ?? [];
+  }
+
+  /**
+   * Returns whether a consumer is still working on a job. During the grace period of a new master this includes an
+   * expired lease, because its consumer had no master at which to renew it.
+   */
+  isRunning(job: Unfinished, nowMs: number): boolean {
+    return job.isHeld(nowMs) || (job.isLeased && this.#deps.leases.protects(job.popTime));
+  }
+
+  hasDelayedRetry(queue: GroupQueue, id: string): boolean {
+    return this.#tableOf(queue)?.delayedRetries().has(id) ?? false;
+  }
+
+  #tableOf({ group, queueId, topic }: GroupQueue) {
+    return this.#deps.queues.find(topic, group, queueId)?.jobs;
+  }
+}
+
+/**
+ * Among the messages that are still invisible, returns the message that a connected consumer has held for the longest
+ * time.
+ */
+export function oldestHeld({ unfinished }: PendingInQueue, nowMs: number): Unfinished | undefined {
+  let oldest: Unfinished | undefined;
+  for (const message of unfinished) {
+    if (message.isHeld(nowMs) && message.holder?.isOpen && message.sinceMs < (oldest?.sinceMs ?? nowMs)) {
+      oldest = message;
+    }
+  }
+  return oldest;
+}
+
+/**
+ * Returns whether an unordered lease in the queue has been renewed and still holds, which shows that a handler is still
+ * running.
+ */
+export function hasRenewedLease({ unfinished }: PendingInQueue, nowMs: number): boolean {
+  return unfinished.some(
+    (one) => one.state === MessageState.LEASED && one.dueMs > nowMs && one.popTime !== one.sinceMs,
+  );
+}
+
+/**
+ * Takes an ordered message that waits in a retry topic. Returns whether it may be blocking later messages in the queue
+ * `queueId` of its original topic.
+ */
+export function holdsBack({ count, name, total = count }: Unfinished, queueId: number): boolean {
+  return total > count || name === keylessName(queueId);
+}
