@@ -4,7 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { codeLinesOf, linksOf, matches, pagesBelow, proseOf, read, spansOf, targetOf } from './pages.test.support.ts';
 
-const ORIGINALS = ['README.md', ...pagesBelow('docs/start'), 'docs/concepts/guarantees.md'];
+const ORIGINALS = [
+  'README.md',
+  ...pagesBelow('docs/start'),
+  'docs/concepts/guarantees.md',
+  'docs/reference/message-loss.md',
+];
 
 const translationOf = (page: string): string =>
   page === 'README.md' ? 'README.zh-CN.md' : page.replace('docs/', 'docs/zh/');

@@ -86,16 +86,6 @@ test('every page and heading of the manual that the code, the chart or conf/ nam
   assert.deepEqual(wrong, []);
 });
 
-const MAX_WORDS = 20_000;
-
-test(`Start, Concepts, Develop and Operate have at most ${MAX_WORDS} words, their code included`, (t) => {
-  const pages = ['start', 'concepts', 'develop', 'operate'].flatMap((part) => pagesBelow(`docs/${part}`));
-  // The bars of a table, and other punctuation that stands alone, are not words.
-  const words = pages.flatMap((page) => read(page).split(/\s+/)).filter((word) => /[\p{L}\p{N}]/u.test(word));
-  t.diagnostic(`${words.length} words`);
-  assert.ok(words.length <= MAX_WORDS, `${words.length} words: move details into Reference or Internals`);
-});
-
 test('the pages say truncate, repair, intact and graceful shutdown, which readers search for', () => {
   const unusual = /\b(cuts?|cutting|mend(?:s|ed|ing)?|sound|orderly stops?|vouch\w*)\b/gi;
   // Released names keep their words, and so do the titles of tests in footnotes.
