@@ -79,3 +79,13 @@ test('unknown settings and other defaults are only noted', () => {
   assert.ok(isHealthy(findings));
   assert.match(findings.at(-1)!.text, /syncFlushTimeout=2500 \(RocketMQ: 5000\)/);
 });
+
+test('the differences in memory mapping and concurrent dispatch are named, and do not prevent a migration', () => {
+  for (const file of ['', 'enableBuildConsumeQueueConcurrently=true']) {
+    const { findings } = check(file);
+    const texts = findings.map(({ text }) => text).join('\n');
+    assert.match(texts, /maps no files into memory by default/);
+    assert.match(texts, /enableBuildConsumeQueueConcurrently.* only during startup/);
+    assert.ok(isHealthy(findings));
+  }
+});

@@ -31,6 +31,12 @@ const START_CHECKS: ReadonlyArray<(settings: Settings) => unknown> = [
   checkRocksDb,
 ];
 
+/** The store works differently from RocketMQ's in these ways, which no verdict on a setting would reveal. */
+const STORAGE_DIFFERENCES = [
+  'Unlike RocketMQ, Gantry maps no files into memory by default (gantrySegments). It reads and writes the same files with system calls.',
+  'Concurrent dispatch (enableBuildConsumeQueueConcurrently) applies only during startup. A running broker always dispatches on its main thread.',
+];
+
 export function checkSettings({ configFile }: { configFile?: string }): SettingsCheck {
   const findings: Remark[] = [];
   const add = (severity: Remark['severity'], text: string): void => {
@@ -59,6 +65,7 @@ export function checkSettings({ configFile }: { configFile?: string }): Settings
   if (settings === undefined) return { verdicts, findings };
   for (const check of START_CHECKS) attempt(() => check(settings));
   for (const warning of settings.warnings) add('note', warning);
+  for (const difference of STORAGE_DIFFERENCES) add('note', difference);
   const otherDefaults = BROKER_TABLES.flatMap((table) => table.settings)
     .filter(({ key, rocketmq, state }) => rocketmq !== undefined && state === 'honoured' && !settings.isGiven(key))
     .map((setting) => `${setting.key}=${setting.default ?? ''} (RocketMQ: ${setting.rocketmq})`);
