@@ -56,7 +56,7 @@ export const PUTS_AND_READS = {
   gantryDamagedRecord: {
     type: ['refuse', 'cut', 'skip'],
     default: 'refuse',
-    text: 'What a start does if it finds a corrupt message that had been flushed to disk. refuse stops with an error. cut truncates the log before this message, as RocketMQ does. skip leaves out only the corrupt one.',
+    text: 'What a start does if it finds a corrupt message that had been flushed to disk. refuse stops with an error. cut truncates the log before this message, as RocketMQ does. skip leaves out only the corrupt one. If the end of the log has been zeroed and no intact message follows, the log is always truncated there.',
   },
   gantrySelfRepair: {
     type: 'bool',
