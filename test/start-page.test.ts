@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { exec, execFile, spawn } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
@@ -9,12 +10,11 @@ import { base, program, Run } from '../src/cli/run.test.support.ts';
 import { startBroker } from '../src/testing/index.ts';
 import { codeLinesOf, matches, read } from './pages.test.support.ts';
 
+const IN_UNIX_SHELL = { skip: process.platform === 'win32' && 'needs a POSIX shell' };
 const FREE_PORTS = ['--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '--no-dashboard'];
 
 for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
-  test(`the commands of ${page} print what the page says`, {
-    skip: process.platform === 'win32' && 'needs a POSIX shell',
-  }, async () => {
+  test(`the commands of ${page} print what the page says`, IN_UNIX_SHELL, async () => {
     const [start, ...lines] = codeLinesOf(page, 'sh');
     const server = new Run([...start!.split(' ').slice(1), ...FREE_PORTS]);
     const [banner, namesrv] = await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
@@ -30,12 +30,11 @@ for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
   });
 }
 
-test('the commands of docs/start/engine.md print what the page says', {
-  skip: process.platform === 'win32' && 'needs a POSIX shell',
-}, async () => {
+/** Runs the commands of a page that starts and kills servers on the folder `store`. */
+async function followTour(page: string, store: string): Promise<void> {
   const env = { PATH: process.env['PATH'], HOME: base, NAMESRV_ADDR: '' };
   let server!: Run;
-  for (const line of codeLinesOf('docs/start/engine.md', 'sh')) {
+  for (const line of codeLinesOf(page, 'sh')) {
     const [command = '', expected = ''] = line.split(/ +# → /);
     let output: string;
     if (command.startsWith('gantry start')) {
@@ -43,13 +42,26 @@ test('the commands of docs/start/engine.md print what the page says', {
       env.NAMESRV_ADDR = (await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/))[1]!;
       output = (await server.until(new RegExp(expected)))[0];
     } else {
-      const script = `gantry() { "${process.execPath}" "${program}" "$@"; }; ${command.replace('PID', '$(cat tour/abort)')}`;
+      const typed = command
+        .replace('PID', `$(cat ${store}/abort)`)
+        .replace('node CLONE', `"${process.execPath}" "${process.cwd()}"`);
+      const script = `gantry() { "${process.execPath}" "${program}" "$@"; }; ${typed}`;
       output = (await promisify(exec)(script, { cwd: base, env, timeout: 60_000 })).stdout;
       if (command.startsWith('kill')) await server.end();
     }
     assert.ok(output.replaceAll(/ +/g, ' ').includes(expected), `${line} has printed ${output}`);
   }
   assert.equal(await server.stop(), 0);
+}
+
+test('the commands of docs/start/engine.md print what the page says', IN_UNIX_SHELL, async () => {
+  await followTour('docs/start/engine.md', 'tour');
+});
+
+test('the commands of docs/start/storage-design.md print what the page says', IN_UNIX_SHELL, async () => {
+  const page = 'docs/start/storage-design.md';
+  writeFileSync(`${base}/design.conf`, codeLinesOf(page, 'properties').join('\n'));
+  await followTour(page, 'design');
 });
 
 test('the test of docs/start/first-test.md passes', async () => {
