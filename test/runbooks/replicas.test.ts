@@ -98,7 +98,7 @@ follow('Slow broker', 'a master whose disk is slow, and one whose disk hangs', a
 
   const hung = await holdSyncs(120_000);
   await book.sees('slow-sync');
-  book.says('yields by itself');
+  book.says('transfers its role automatically');
   await until(() => hung.master.broker.internals.role.isSlave);
   hung.hold.end();
   await cluster.waitUntilReady();
