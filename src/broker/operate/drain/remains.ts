@@ -94,7 +94,9 @@ async function ofPops(source: RemainsSource, groups: readonly GroupSnapshot[]): 
   }
   let count = await pop.openInRows(MAX_POP_ROWS);
   for (const { behind } of revive.progress()) count += behind;
-  const mayBeOpen = config.enableSlaveActingMaster || [...pop.queues.all()].some(({ jobs }) => jobs.size > 0);
+  const { queries } = pop.pending;
+  const mayBeOpen =
+    config.enableSlaveActingMaster || [...queries.queuesWithJobs()].some((queue) => queries.hasPopped(queue));
   for (const topic of mayBeOpen ? timer.metrics.topics : []) {
     if (topic.startsWith(REVIVE_TOPIC_PREFIX)) count += Math.max(0, timer.metrics.count(topic));
   }
