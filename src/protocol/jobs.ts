@@ -109,6 +109,19 @@ export interface JobChange extends JobCounts {
   repeated?: number | undefined;
 }
 
+/** Where the message of a job is stored now. For a delayed retry, that is the queue of the timer or of a delay level. */
+export interface JobRecord {
+  topic: string;
+  queueId: number;
+  queueOffset: number;
+  /** Selects this job alone, even if a producer has reused its id. It is the offset id, unless a batch shares that. */
+  exactId: string;
+}
+
+/** A job has `record` if the request has `withRecords`, the message is readable, and the broker is newer than 0.9.0. */
+export type ListedJob = JobInfo & { record?: JobRecord | undefined };
+export type ListedJobs = Omit<JobList, 'jobs'> & { jobs: ListedJob[] };
+
 export const JOB_ACTIONS = ['retry', 'drop', 'dead-letter'] as const;
 export type JobAction = (typeof JOB_ACTIONS)[number];
 
@@ -130,7 +143,7 @@ export interface BrokerJobs extends Omit<JobCounts, 'notes' | 'unmatched'> {
   matched?: JobNames;
   hasHiddenTopics?: boolean;
   /** The first jobs after the request's `after`, each with the text that orders it among those of all brokers. */
-  jobs: Array<JobInfo & { rank: string }>;
+  jobs: Array<ListedJob & { rank: string }>;
   /** The selected topics that the group pulls, and whether it pops any. */
   pulled: string[];
   pops: boolean;

@@ -1,6 +1,7 @@
 // Builds what a client tells each broker: its id, its producer groups, and what its consumer groups subscribe to.
 // RocketMQ calls this HeartbeatData.
 
+import { BUILD } from '../../common/index.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
 
 /** With CLUSTERING, the members of a group share the messages. With BROADCASTING, each member gets all of them. */
@@ -27,6 +28,8 @@ export function heartbeatBody(
     JSON.stringify({
       clientID,
       consumerDataSet: [...consumers],
+      // Our frames name the language JAVA, because RocketMQ 4 and its tools know no NODE_JS. They ignore this field.
+      gantryClientProperties: { gantryLibrary: `Gantry ${BUILD.version}` },
       heartbeatFingerprint: 0,
       producerDataSet: Array.from(producerGroups, (groupName) => ({ groupName })),
       withoutSub: false,

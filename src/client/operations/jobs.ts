@@ -8,10 +8,10 @@ import {
   type JobAction,
   type JobChange,
   type JobCounts,
-  type JobList,
   type JobNames,
   type JobSelection,
   type JobsLeft,
+  type ListedJobs,
   MAX_JOB_ERRORS,
   MAX_JOB_PAGE,
   MAX_NAMED_JOBS,
@@ -54,7 +54,7 @@ export interface JobActionOptions extends JobSelection {
   onProgress?: ((changed: number) => void) | undefined;
 }
 
-export async function listJobs(scope: JobScope, options: JobListOptions = {}): Promise<JobList> {
+export async function listJobs(scope: JobScope, options: JobListOptions = {}, withRecords?: true): Promise<ListedJobs> {
   const { after, count = DEFAULT_JOB_PAGE } = options;
   if (!Number.isInteger(count) || count < 0 || count > MAX_JOB_PAGE) {
     throw new GantryError('CONFIG_VALUE', `a page has at most ${countText(MAX_JOB_PAGE)} jobs, not ${count}`);
@@ -63,7 +63,11 @@ export async function listJobs(scope: JobScope, options: JobListOptions = {}): P
     throw new GantryError('CONFIG_VALUE', `${JSON.stringify(after)} does not name the end of a page of jobs`);
   }
   const query = queryOf(options);
-  const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', query, () => ({ after, count: count && count + 1 }));
+  const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', query, () => ({
+    after,
+    count: count && count + 1,
+    withRecords,
+  }));
   const ranked = parts.flatMap(({ jobs }) => jobs).sort((a, b) => (a.rank < b.rank ? -1 : 1));
   const jobs = ranked.slice(0, count).map(({ rank, ...job }) => job);
   return { ...countsOf(scope, query, parts), jobs, ...(ranked.length > count && { next: ranked[count - 1]!.rank }) };

@@ -6,7 +6,7 @@ import type {
   CancelledMessage,
   ClusterQuota,
   JobChange,
-  JobList,
+  ListedJobs,
   MessageTrace,
   MovedMessage,
 } from '../../protocol/index.ts';
@@ -18,8 +18,8 @@ export type {
   JobAction,
   JobChange,
   JobCounts,
-  JobInfo,
-  JobList,
+  ListedJob,
+  ListedJobs,
   MessageFate,
   MessageTrace,
   QuotaLimit,
@@ -313,12 +313,13 @@ export interface GroupDetail extends Listing<GroupQueue> {
   runningRetries: number;
   /** What `gantry doctor` says about the group. */
   problems: Problem[];
-  clients: Array<{ id: string; address: string; language: string }>;
+  /** `library` names Gantry's own client with its version. The `language` of that client is JAVA. */
+  clients: Array<{ id: string; address: string; language: string; library?: Maybe<string> }>;
 }
 
 /** It has either a list, or the reason why the brokers can give none. */
 export interface JobPage extends Joined {
-  list?: JobList;
+  list?: ListedJobs;
   unlisted?: 'pulls' | 'unsupported' | 'uncounted' | 'hidden-topics';
 }
 
@@ -417,7 +418,8 @@ export interface Waiting extends Joined {
 export interface WaitingPage extends Waiting {
   /**
    * The failed messages that wait for their next attempt, and the groups that have the most. Those that wait at a delay
-   * level or in the timer are counted in `delayed` or `timed` too.
+   * level or in the timer are counted in `delayed` or `timed` too. The query `withoutRetries=true` leaves them out of
+   * `timed`.
    */
   retries: { count: number; uncounted: boolean; groups: GroupRow[] };
 }

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { PushConsumer, SimpleConsumer } from '../../client/index.ts';
-import { FakeClock, HOUR_MS, silentLogger } from '../../common/index.ts';
+import { FakeClock, HOUR_MS, silentLogger, systemClock } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { RetryLaterError, Worker } from '../../entry/client.ts';
-import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { startCluster } from '../../testing/index.ts';
 import { type ApiClient, guardedWorld, PASSWORD, serveInFront, world } from './dashboard.test.support.ts';
 import { serveParts } from './index.ts';
@@ -78,6 +78,47 @@ test('jobs are counted by error, filtered, and listed in pages', async (t) => {
   await assert.rejects(keysOf({ state: 'asleep' }), /400 state must be/);
   await assert.rejects(keysOf({ after: 'x' }), /400 .*does not name the end of a page/);
 });
+
+for (const [kind, retryDelayMs] of [
+  ['check point', HOUR_MS / 2],
+  ['delayed retry', 2 * HOUR_MS],
+] as const) {
+  test(`a job that waits as a ${kind} names its record, which selects it among jobs with the same id`, async (t) => {
+    const start = clientsOf(t);
+    const { api, mq } = await world(t);
+    const handler = () => Promise.reject(new Error('down'));
+    const worker = new Worker({ namesrvAddr: mq.namesrvAddress, group, logger: silentLogger, retryDelayMs, handler });
+    worker.subscribe(topic);
+    await start(worker);
+    const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+    for (const body of ['first', 'second']) {
+      const fields = {
+        a: 'shop',
+        b: topic,
+        c: 'TBW102',
+        d: 1,
+        e: 0,
+        f: 0,
+        g: 1,
+        h: 0,
+        i: `UNIQ_KEY\x01reused\x02KEYS\x01${body}`,
+      };
+      await client.invoke(mq.broker.address, RequestCode.SEND_MESSAGE_V2, fields, Buffer.from(body), HOUR_MS);
+    }
+    await client.close();
+    await untilWaiting(api, 2);
+    const { brokerName: broker, record } = (await api.get('jobs', { name, key: 'second' })).list!.jobs[0]!;
+    const place = { broker, topic: record!.topic, queue: record!.queueId, offset: record!.queueOffset };
+    assert.equal((await api.get('message', place)).body.text, 'second');
+    await api.logIn();
+    await api.post('changeJobs', { group, action: 'drop', msgId: record!.exactId, apply: true });
+    const { jobs } = await mq.listJobs(group);
+    assert.deepEqual(
+      jobs.map((job) => [job.key, job.msgId, 'record' in job]),
+      [['first', 'reused', false]],
+    );
+  });
+}
 
 test('an action needs a login, changes nothing without "apply", and reports its progress', async (t) => {
   const { api, mq, retried } = await outage(t, 4);

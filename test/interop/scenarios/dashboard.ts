@@ -8,34 +8,26 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
+import type { Locator } from 'playwright-core';
 import { AdminClient, Producer, PushConsumer, TransactionProducer, Worker } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
-import { RetryLaterError } from '../../../src/entry/client.ts';
 import {
   type ApiClient,
   guardedWorld,
-  PASSWORD,
   position,
   serveInFront,
   world,
 } from '../../../src/monitoring/dashboard/dashboard.test.support.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
-import { launchBrowser } from '../browser.ts';
 import { Child } from '../child.ts';
-import type { Env, Scenario, Suite } from '../runner.ts';
+import type { Env, Suite } from '../runner.ts';
 import { ROOT } from '../toolchain.ts';
 import { until } from '../wait.ts';
+import { jobScenarios } from './dashboard-jobs.ts';
+import { button, checkLayout, inBrowser, LOOKS, logIn, PHONE, see, type Visit } from './dashboard-visit.ts';
 
 const topic = 'orders';
-const PHONE = { viewport: { width: 360, height: 740 }, hasTouch: true };
-const LOOKS: Record<string, BrowserContextOptions> = {
-  light: {},
-  'dark-chinese': { colorScheme: 'dark', locale: 'zh-CN' },
-  'phone-dark': { ...PHONE, colorScheme: 'dark' },
-  'phone-chinese': { ...PHONE, locale: 'zh-CN' },
-};
 const PAGES = [
   'overview',
   'topics',
@@ -46,54 +38,6 @@ const PAGES = [
   'message?topic=orders&queue=0&offset=0',
   'waiting',
 ];
-
-interface Visit {
-  dir: string;
-  open(url: string, look?: BrowserContextOptions): Promise<Page>;
-  after(end: () => unknown): void;
-}
-
-/** Also fails if a page throws, opens an alert or breaks its content security policy. */
-function inBrowser(name: string, run: (visit: Visit) => Promise<void>): Scenario {
-  return {
-    name,
-    async run({ dir }) {
-      const browser = await launchBrowser();
-      const ends: Array<() => unknown> = [];
-      const faults: string[] = [];
-      const open: Visit['open'] = async (url, look) => {
-        const page = await browser.newPage({ locale: 'en-US', timezoneId: 'Asia/Shanghai', ...look });
-        page.setDefaultTimeout(60_000);
-        page.on('pageerror', (error) => faults.push(`${error.stack}`));
-        page.on('dialog', (dialog) => faults.push(dialog.message()) && dialog.dismiss());
-        page.on('console', (line) => line.text().includes('Content Security Policy') && faults.push(line.text()));
-        await page.goto(url);
-        return page;
-      };
-      try {
-        await run({ dir, open, after: (end) => ends.unshift(end) });
-      } finally {
-        await browser.close();
-        for (const end of ends) await end();
-        assert.deepEqual(faults, []);
-      }
-    },
-  };
-}
-
-const button = (within: Page | Locator, name: string): Locator => within.getByRole('button', { name, exact: true });
-const see = (page: Page, text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
-
-async function logIn(page: Page, password = PASSWORD): Promise<void> {
-  await page.getByLabel('Password').fill(password);
-  await page.keyboard.press('Enter');
-}
-
-async function checkLayout(page: Page, name: string): Promise<void> {
-  const folder = process.env['GANTRY_SCREENSHOTS'];
-  if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true });
-  assert.equal(await page.evaluate('document.documentElement.scrollWidth > innerWidth'), false, `${name} is too wide`);
-}
 
 async function sendAllKinds(mq: TestBroker, body: string, keys: string): Promise<void> {
   const producer = new TransactionProducer({
@@ -313,123 +257,6 @@ async function workOffFailures(visit: Visit): Promise<void> {
   await button(page, 'Cancel delivery').click();
   await button(page, 'Apply').click();
   await page.getByRole('link', { name: 'reminder' }).waitFor({ state: 'detached' });
-}
-
-async function freeKey(visit: Visit): Promise<void> {
-  const { mq, api } = await world(visit);
-  const runs: string[] = [];
-  const worker = new Worker({
-    namesrvAddr: mq.namesrvAddress,
-    group: 'shipping',
-    order: 'key',
-    retryDelayMs: 3_600_000,
-    logger: silentLogger,
-    handler(message) {
-      runs.push(message.text());
-      if (message.text() === 'poison') throw new Error('no address');
-    },
-  });
-  visit.after(() => worker.close());
-  worker.subscribe(topic);
-  await worker.start();
-  for (const body of ['poison', 'next']) await mq.publish(topic, { body, shardingKey: 'order-17' });
-  const page = await visit.open(`${api.url}/#/group?name=shipping`);
-  const rows = page.getByRole('row').filter({ hasText: 'order-17' });
-  await rows.filter({ hasText: 'is retried at' }).getByRole('cell', { name: '2', exact: true }).waitFor();
-  assert.equal(await button(page, 'Skip').count(), 0);
-  await checkLayout(page, 'jobs');
-  await button(rows, 'Move to dead letters').click();
-  await logIn(page);
-  await button(page, 'Apply').click();
-  await until('the key goes on', () => runs.length > 1);
-  assert.deepEqual(runs, ['poison', 'next']);
-}
-
-/** A dependency was down, and 5,000 jobs wait. A tenth of them wait for so long that they are copies in the timer. */
-async function afterAnOutage(visit: Visit): Promise<void> {
-  const { mq, api } = await world(visit, {}, { clock: systemClock });
-  const html = '<img/src=x/onerror=alert(1)>';
-  const errorOf = (id: number): string => {
-    if (id === 17) return `no such user ${html}`;
-    return id % 10 === 0 ? 'the mail server answers HTTP 503' : 'connect ECONNREFUSED 10.0.0.7:25';
-  };
-  const retried: number[] = [];
-  const worker = new Worker({
-    namesrvAddr: mq.namesrvAddress,
-    group: 'mailer',
-    logger: silentLogger,
-    concurrency: 64,
-    handler(message) {
-      const { id } = message.json<{ id: number }>();
-      if (message.reconsumeTimes === 0) throw new RetryLaterError(id % 10 === 0 ? 7_200_000 : 1_800_000, errorOf(id));
-      retried.push(id);
-    },
-  });
-  visit.after(() => worker.close());
-  worker.subscribe(topic);
-  for (let id = 0; id < 5000; id++) await mq.publish(topic, { json: { id }, keys: id === 17 ? html : `mail-${id}` });
-  await worker.start();
-  await until('all jobs wait', async () => (await mq.listJobs('mailer').catch(() => undefined))?.waiting === 5000);
-  await mq.advance('5m');
-  for (const [look, options] of Object.entries(LOOKS)) {
-    const page = await visit.open(api.url, options);
-    await page.locator('.notice').getByText('ECONNREFUSED').waitFor();
-    assert.equal(await page.getByText("consumer's log").count(), 0);
-    await checkLayout(page, `outage-${look}-overview`);
-    await page.goto(`${api.url}/#/waiting`);
-    await page.locator('.figure').getByText('5,000').waitFor();
-    await checkLayout(page, `outage-${look}-waiting`);
-    await page.getByRole('link', { name: 'mailer', exact: true }).click();
-    await see(page, html);
-    await checkLayout(page, `outage-${look}-group`);
-    await page.close();
-  }
-
-  const page = await visit.open(`${api.url}/#/group?name=mailer`);
-  const firstKey = () =>
-    page
-      .getByRole('link', { name: /^mail-/ })
-      .first()
-      .textContent();
-  const key = await firstKey();
-  await button(page, 'Next').click();
-  await until('the second page shows', async () => (await firstKey()) !== key);
-  await button(page, 'Previous').click();
-  await until('the first page shows', async () => (await firstKey()) === key);
-  await page.getByRole('button', { name: html }).click();
-  await see(page, 'Running: 0. Waiting: 1.');
-  await button(page, 'Make dead letters').click();
-  await logIn(page);
-  await see(page, 'Jobs to move to the dead letters: 1.');
-  assert.equal(await page.locator('body img').count(), 0);
-  await checkLayout(page, 'outage-dead-letter');
-  await button(page, 'Apply').click();
-  await see(page, 'Jobs moved to the dead letters: 1.');
-  await button(page, 'Close').click();
-  await button(page, 'Clear the filter').click();
-  await page.getByLabel('Error contains').fill('econnrefused');
-  await page.keyboard.press('Enter');
-  await see(page, 'Waiting: 4,499.');
-
-  await button(page, '中文').click();
-  await button(page, '立即重试').click();
-  await see(page, '将立即运行 4,499 个任务');
-  await checkLayout(page, 'outage-retry-zh');
-  await button(page, '执行').click();
-  await see(page, '已安排 4,499 个任务立即运行');
-  await until('the jobs have run', () => new Set(retried).size === 4499);
-  await button(page, '关闭').click();
-  await button(page, '重置消费位点').click();
-  await button(page, '预览').click();
-  await see(page, /500 个重试会保留.*500 个会运行两次/);
-  await checkLayout(page, 'outage-reset-zh');
-  await page.getByLabel('重置到').selectOption('end');
-  await button(page, '预览').click();
-  await page.getByLabel('同时丢弃 500 个重试').check();
-  await button(page, '执行').click();
-  await see(page, '已丢弃 500 个重试');
-  await checkLayout(page, 'outage-dropped-zh');
-  await until('no job is left', () => mq.lag('mailer', topic) === 0);
 }
 
 async function repairConsumer(visit: Visit): Promise<void> {
@@ -699,8 +526,7 @@ export const dashboard: Suite = {
     inBrowser('after a bad night: groups, quotas, the last error and events, in both languages', afterANight),
     inBrowser('from the packed tarball: log in, send and find by keyboard', packedByKeyboard),
     inBrowser('skip a message with a preview, and send a dead letter again', repairConsumer),
-    inBrowser('a row is one job, and a blocked key is freed without a reset', freeKey),
-    inBrowser('after an outage: find, retry and drop among 5,000 waiting jobs', afterAnOutage),
+    ...jobScenarios,
     inBrowser('replay dead letters by their error, and cancel a delayed message', workOffFailures),
     inBrowser('a stalled disk turns its mark amber and says why', stalledDisk),
     inBrowser('HTML, terminal codes and formulas stay text', textStaysText),

@@ -203,10 +203,11 @@ async function groupSnapshot(
     ...(context.history.isSilenced(group) && { isSilenced: true }),
     ...(isAbandoned(context, group) && { isAbandoned: true }),
     mode: pops ? 'pop' : type && MODES[type],
-    clients: [...(online?.channels.values() ?? [])].map(({ channel, clientId, language, version }) => ({
+    clients: [...(online?.channels.values() ?? [])].map(({ channel, clientId, language, properties, version }) => ({
       clientId,
       address: channel.remoteAddress,
       language,
+      library: properties?.get('gantryLibrary'),
       version,
     })),
     ...(silentMs > 0 && { silentMs }),

@@ -341,7 +341,14 @@ export interface GroupSnapshot extends Lag {
   /** @internal True if it has had neither a member nor a read for longer than messages are kept. */
   readonly isAbandoned?: boolean;
   readonly mode: 'push' | 'pull' | 'pop' | undefined;
-  readonly clients: ReadonlyArray<{ clientId: string; address: string; language: string; version: number }>;
+  readonly clients: ReadonlyArray<{
+    clientId: string;
+    address: string;
+    language: string;
+    version: number;
+    /** The name and version of Gantry's own client, whose `language` is JAVA. */
+    library?: string | undefined;
+  }>;
   /** An older Gantry doesn't say. */
   readonly state?: GroupState;
   /** The lag in each of the last 15 minutes, the oldest first. It is absent if there was none. */

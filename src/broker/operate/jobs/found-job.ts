@@ -1,13 +1,14 @@
 // Reads the message of a job, whether the job waits in its own queue, in the timer or at a delay level.
 
 import { decodeMessages, normalTopicOf, type StoredMessage, withRealId } from '../../../message/index.ts';
-import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
+import { type JobRecord, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { DelayedJob, FoundJob } from '../../consume/pending/job-list.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
 import { delayedEntryOf, recordIdOf } from '../../consume/unordered/delayed-retries.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { messagesWithOffsetId } from '../trace/copies.ts';
 
 export type ReadContext = Pick<BrokerContext, 'schedule' | 'store' | 'timer'>;
 
@@ -28,6 +29,15 @@ export async function messageOf(context: ReadContext, job: FoundJob): Promise<St
   if (job.kind !== 'delayed') return await messageInQueue(context.store, job.queue, job.offset);
   const record = await recordOfRetry(context, job);
   return record && { ...withRealId(record), topic: job.queue.topic, queueId: job.queue.queueId };
+}
+
+/** Returns where the message of a job is stored, unless it is deleted or corrupt. @throws if it can't be read now */
+export async function recordOf(context: ReadContext, job: FoundJob): Promise<JobRecord | undefined> {
+  const message = await (job.kind === 'delayed' ? recordOfRetry(context, job) : messageOf(context, job));
+  if (message === undefined) return undefined;
+  const { messageId, offsetMessageId, queueId, queueOffset, topic } = message;
+  const isAlone = (await messagesWithOffsetId(context.store, offsetMessageId)).length === 1;
+  return { topic, queueId, queueOffset, exactId: isAlone ? offsetMessageId : messageId };
 }
 
 async function recordOfRetry(context: ReadContext, { retry, id }: DelayedJob): Promise<StoredMessage | undefined> {

@@ -4,7 +4,7 @@
 
 import type { BrokerJobs } from '../../../protocol/index.ts';
 import { detailsOf, type FoundJob } from '../../consume/pending/job-list.ts';
-import { messageOf, originOf, type ReadContext } from './found-job.ts';
+import { messageOf, originOf, type ReadContext, recordOf } from './found-job.ts';
 
 const TIME_DIGITS = 16;
 
@@ -44,14 +44,15 @@ export class JobPage {
     this.#lastMs = Math.max(0, this.#first.at(-1)!.job.dueMs);
   }
 
-  async describe(context: ReadContext): Promise<BrokerJobs['jobs']> {
+  async describe(context: ReadContext, withRecords: boolean): Promise<BrokerJobs['jobs']> {
     this.#shorten();
     const jobs: BrokerJobs['jobs'] = [];
     for (const { job, rank } of this.#first) {
       const { dueMs, queue } = job;
       const state = job.state === 'waiting' ? 'waiting' : 'running';
       const details = await detailsOf(job, () => messageOf(context, job).catch(() => undefined));
-      jobs.push({ rank, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, ...details });
+      const record = withRecords ? await recordOf(context, job).catch(() => undefined) : undefined;
+      jobs.push({ rank, record, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, ...details });
     }
     return jobs;
   }

@@ -44,6 +44,7 @@ function listJobs(context: Context, request: Request): void {
   if (size < 0 || size > MAX_JOB_PAGE + 1)
     refuse(ResponseCode.INVALID_PARAMETER, `count may be at most ${MAX_JOB_PAGE}`);
   const page = new JobPage(context.config.brokerName, size, header.get('after') ?? '');
+  const withRecords = header.bool('withRecords', false);
   const isPreview = header.bool('isPreview', false);
   const selector = new JobSelector(context, request, isPreview);
   answer(context, request, selector, async (scan, tally) => {
@@ -60,7 +61,7 @@ function listJobs(context: Context, request: Request): void {
       }
     }
     if (isPreview) await leaveReadyRetries(context, scan, tally);
-    return await page.describe(context);
+    return await page.describe(context, withRecords);
   });
 }
 

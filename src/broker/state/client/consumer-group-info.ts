@@ -40,7 +40,7 @@ export interface ClientChannelInfo {
   /** Language and version come from the client's requests. */
   readonly language: string;
   readonly version: number;
-  /** How a gRPC client describes itself, for diagnosis only. */
+  /** How a gRPC client or Gantry's own client describes itself, for diagnosis only. */
   properties?: ReadonlyMap<string, string> | undefined;
   /** True if the connection is one that Gantry's proxy keeps for a gRPC client. */
   readonly isGrpc?: boolean;

@@ -29,7 +29,7 @@ export async function jobs(call: SiteCall): Promise<JobPage> {
   if (masters.length === 0) throw new Refusal(503, 'No master answers, and only a master knows the jobs.');
   const scope = { requests: brokers.requestsOf(visitor), masters, group };
   try {
-    const list = await listJobs(scope, { ...selection, count: PAGE_JOBS, after: input.text('after') });
+    const list = await listJobs(scope, { ...selection, count: PAGE_JOBS, after: input.text('after') }, true);
     return { list, missing: named(missing) };
   } catch (error) {
     const unlisted = whyUnlisted(error);

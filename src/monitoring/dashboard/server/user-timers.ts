@@ -6,32 +6,35 @@ import type { Clock } from '../../../common/index.ts';
 import { nextTurn, SharedRun } from '../../../common/index.ts';
 import { PropertyBytes, PropertyTable } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
-import { REVIVE_TOPIC_PREFIX, TIMER_TOPIC } from '../../../protocol/index.ts';
+import { RETRY_GROUP_TOPIC_PREFIX, REVIVE_TOPIC_PREFIX, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { MessageStore, TagFilter } from '../../../store/index.ts';
 
 const MAX_USER_TIMERS = 200;
 const WINDOW = 4096;
 const MAX_WAIT_MS = 500;
 const properties = new PropertyTable();
-const OF_USERS: TagFilter = {
+const filterWithout = (prefixes: readonly string[]): TagFilter => ({
   ...MATCH_ALL,
   record: {
     mayMatch: () => true,
     matches(bytes, start, end) {
       properties.read(bytes, start, end);
-      return !properties.get(PropertyBytes.REAL_TOPIC)?.startsWith(REVIVE_TOPIC_PREFIX);
+      const topic = properties.get(PropertyBytes.REAL_TOPIC) ?? '';
+      return !prefixes.some((prefix) => topic.startsWith(prefix));
     },
   },
-};
+});
 
 export class UserTimers {
   readonly #clock: Clock;
   readonly #store: MessageStore;
+  readonly #filter: TagFilter;
   readonly #search = new SharedRun<void>();
   /** The records from `from` up to `to` have been looked at. The offsets descend. */
   #known: { from: number; to: number; offsets: number[] } | undefined;
 
-  constructor(clock: Clock, store: MessageStore) {
+  constructor(clock: Clock, store: MessageStore, withoutRetries = false) {
+    this.#filter = filterWithout([REVIVE_TOPIC_PREFIX, ...(withoutRetries ? [RETRY_GROUP_TOPIC_PREFIX] : [])]);
     this.#clock = clock;
     this.#store = store;
     store.watchLog({
@@ -78,7 +81,7 @@ export class UserTimers {
         at,
         256,
         2 ** 20,
-        OF_USERS,
+        this.#filter,
       );
       offsets.push(...queueOffsets.subarray(0, count).filter((offset) => offset < to));
       at = nextBeginOffset > at ? nextBeginOffset : to;

@@ -97,7 +97,12 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
     ),
     retrying: snapshot.retrying ?? 0,
     problems: (await call.cluster.get()).problems.map(({ problem }) => problem).filter(isAboutIt),
-    clients: snapshot.clients.map(({ clientId: id, address, language }) => ({ id, address, language })),
+    clients: snapshot.clients.map(({ clientId: id, address, language, library }) => ({
+      id,
+      address,
+      language,
+      library,
+    })),
   };
 }
 

@@ -1,7 +1,9 @@
 // Counts the delayed, timed and half messages that wait, and lists some of them.
 
 import { brokerSnapshot, topicNames } from '../../../broker/index.ts';
+import { sumBy } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, withRealId } from '../../../message/index.ts';
+import { isRetryTopic } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { Place, Waiting, WaitingMessage } from '../api.ts';
 import type { Call } from './call.ts';
@@ -24,7 +26,11 @@ export async function waiting(call: Call): Promise<Waiting> {
     schedule.cancelled.atMs(message) === undefined
       ? message.storeTimestamp + schedule.delayOf(message.queueId + 1)
       : undefined;
-  const timed = timer === undefined ? 0 : timer.waiting + timer.unread;
+  const withoutRetries = call.input.flag('withoutRetries');
+  const { metrics } = context.timer;
+  const leftOut = withoutRetries ? [...metrics.topics].filter(isRetryTopic) : [];
+  const retries = sumBy(leftOut, (topic) => Math.max(0, metrics.count(topic)));
+  const timed = timer === undefined ? 0 : Math.max(0, timer.waiting + timer.unread - retries);
   const inRows = await context.transactions.rows?.open(MAX_ROWS);
   const parked = TRANS_CHECK_MAX_TIME_TOPIC;
   return {
@@ -33,7 +39,7 @@ export async function waiting(call: Call): Promise<Waiting> {
       count: delayLevels.reduce((sum, level) => sum + level.waiting, 0),
       rows: await rowsAt(call, nextOfLevels(call), due),
     },
-    timed: { count: timed, rows: timed === 0 ? [] : await timedRows(call) },
+    timed: { count: timed, rows: timed === 0 ? [] : await timedRows(call, withoutRetries) },
     half: { count: transactions.open, rows: await rowsAt(call, openHalves(call), born, inRows?.halves) },
     parked: {
       count: store.maxOffsetInQueue(parked, 0) - store.minOffsetInQueue(parked, 0),
@@ -74,11 +80,13 @@ async function rowsAt(
     }));
 }
 
-const userTimers = new WeakMap<MessageStore, UserTimers>();
+const allTimers = new WeakMap<MessageStore, UserTimers>();
+const timersWithoutRetries = new WeakMap<MessageStore, UserTimers>();
 
-async function timedRows(call: Call): Promise<WaitingMessage[]> {
+async function timedRows(call: Call, withoutRetries: boolean): Promise<WaitingMessage[]> {
   const { peerClock, store, timer } = call.context;
-  if (!userTimers.has(store)) userTimers.set(store, new UserTimers(peerClock, store));
+  const userTimers = withoutRetries ? timersWithoutRetries : allTimers;
+  if (!userTimers.has(store)) userTimers.set(store, new UserTimers(peerClock, store, withoutRetries));
   const places = (await userTimers.get(store)!.newest()).map((offset) => ({ topic: TIMER_TOPIC, queue: 0, offset }));
   const { readMs = 0, queueOffset: unreadFrom = 0 } = timer.position ?? {};
   // A recall, or a newer copy of a message with a long delay, has the same id and hides the older record.

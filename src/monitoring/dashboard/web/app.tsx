@@ -16,6 +16,7 @@ import { WaitingPage } from './pages/waiting.tsx';
 import { Card, Failure } from './parts/basics.tsx';
 import { Dialog, Form, InputField } from './parts/forms.tsx';
 import { isNote } from './parts/problems.tsx';
+import { merged } from './problem-words.ts';
 import { get, type Loaded, NO_ANSWER, post, Shared, usePolling } from './requests.ts';
 import { currentRoute, link } from './route.ts';
 import { save, saved } from './saved.ts';
@@ -130,7 +131,7 @@ function Health(props: {
   onPause(paused: boolean): void;
 }) {
   const { name, overview, paused, onPause } = props;
-  const problems = overview.data?.problems.filter((problem) => !isNote(problem)).length ?? 0;
+  const problems = merged(overview.data?.problems ?? []).filter((problem) => !isNote(problem)).length;
   const health =
     overview.error === NO_ANSWER ? 'bad' : problems > 0 || overview.error || overview.data?.missing ? 'warn' : 'good';
   useEffect(() => {

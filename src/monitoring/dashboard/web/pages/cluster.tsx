@@ -3,6 +3,7 @@ import { Card, Heading, Progress } from '../parts/basics.tsx';
 import { ClusterMap } from '../parts/cluster-map.tsx';
 import { isNote, Notice } from '../parts/problems.tsx';
 import { Table } from '../parts/table.tsx';
+import { merged } from '../problem-words.ts';
 import { useRead } from '../requests.ts';
 import { duration, type Phrase, t, visible } from '../text.ts';
 
@@ -36,7 +37,9 @@ export function ClusterPage() {
         note={examinedAt !== undefined && t('{0} ago', duration(now - examinedAt))}
       >
         {problems.length === 0 && <p class="empty">{t(examinedAt === undefined ? 'Loading…' : 'Nothing is wrong.')}</p>}
-        {problems.map(Notice)}
+        {merged(problems).map((problem) => (
+          <Notice key={problem.identity} problem={problem} />
+        ))}
       </Card>
     </>
   );

@@ -1,13 +1,14 @@
 import { useContext, useState } from 'preact/hooks';
 import type { GroupDetail, GroupQueue, GroupRow } from '../../api.ts';
-import { Amount, BrokerBadge, Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Amount, BrokerBadge, Card, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Change, Dialog } from '../parts/forms.tsx';
-import { BlockedKeys, OrderChange } from '../parts/group-order.tsx';
+import { OrderChange } from '../parts/group-order.tsx';
 import { GroupState, LagTrend, reasonOf } from '../parts/group-state.tsx';
-import { Jobs } from '../parts/jobs.tsx';
+import { JobSummary } from '../parts/job-summary.tsx';
+import { JOBS_INTERVAL_MS, Jobs } from '../parts/jobs.tsx';
 import { MoveForm } from '../parts/move-form.tsx';
 import { Plot, remember } from '../parts/plot.tsx';
-import { Problems } from '../parts/problems.tsx';
+import { GroupProblems } from '../parts/problems.tsx';
 import { ResetForm } from '../parts/reset.tsx';
 import { type Column, Filter, Pager, Table } from '../parts/table.tsx';
 import { Shared, useRead } from '../requests.ts';
@@ -83,9 +84,11 @@ function Presence({ group }: { group: GroupRow }) {
 
 export function GroupPage({ query }: { query: Query }) {
   const loaded = useRead('group', { name: query.name, page: query.page });
+  const jobs = useRead('jobs', { name: query.name }, JOBS_INTERVAL_MS);
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
   const { group, topics } = data;
+  const counts = jobs.data?.list;
   const figure = (value: number) => (group.uncounted ? t('unknown') : count(value));
   return (
     <>
@@ -94,32 +97,25 @@ export function GroupPage({ query }: { query: Query }) {
         note={
           <>
             {t('Group')} · {t('Lag')}: {figure(group.lag)} · <Presence group={group} /> <GroupState group={group} />{' '}
-            {reasonOf(group)}
+            <span class="extra">{reasonOf(group)}</span>
           </>
         }
       >
-        {group.deadLetters > 0 && (
-          <a class="button" href={deadLettersOf(group)}>
-            {t('Dead letters')}: {count(group.deadLettersWaiting)}
-          </a>
-        )}
         <a class="button" href={link('events', { group: group.name })}>
           {t('Events')}
         </a>
         {!group.system && <OrderChange detail={data} />}
         {topics.length > 0 && (
-          <Change title={t('Reset offsets')}>
+          <Change title={t('Reset offsets')} isPrimary={false}>
             <ResetForm group={group.name} topics={topics} />
           </Change>
         )}
       </Heading>
       <Progress of={loaded} />
-      <Problems problems={data.problems} />
-      <div class="figures">
-        <Figure label={t('With consumers')}>{figure(data.running)}</Figure>
-        <Figure label={t('Running retries')}>{figure(data.runningRetries)}</Figure>
-        <Figure label={t('Waiting retries')}>{figure(data.retrying)}</Figure>
-      </div>
+      <GroupProblems problems={data.problems} counts={counts} />
+      <JobSummary counts={counts} detail={data} />
+      <Jobs all={jobs} detail={data} query={query} />
+      <Queues detail={data} />
       <div class="columns">
         <Card title={t('Lag')}>
           <Plot lines={[t('Lag')]} points={remember(`group ${group.name}`, [data.now, group.lag])} />
@@ -132,14 +128,11 @@ export function GroupPage({ query }: { query: Query }) {
             columns={[
               { title: 'Id', cell: (row) => row.id, class: 'name' },
               { title: 'Address', cell: (row) => row.address },
-              { title: 'Language', class: 'extra', cell: (row) => row.language },
+              { title: 'Library', class: 'name', cell: (row) => row.library ?? row.language },
             ]}
           />
         </Card>
       </div>
-      <BlockedKeys detail={data} />
-      <Jobs detail={data} query={query} />
-      <Queues detail={data} />
     </>
   );
 }
@@ -184,7 +177,7 @@ function Queues({ detail }: { detail: GroupDetail }) {
           },
           { title: 'Offset', class: 'number extra', cell: (row) => count(row.offset) },
           { title: 'End offset', class: 'number extra', cell: (row) => count(row.max) },
-          { title: 'In flight', class: 'number extra', cell: (row) => count(row.inFlight) },
+          { title: 'Running or waiting', class: 'number extra', cell: (row) => count(row.inFlight) },
           { title: 'Lag', class: 'number', cell: (row) => <Amount value={row.lag} among={lags} /> },
           { title: 'Next message', class: 'number', cell: next },
         ]}

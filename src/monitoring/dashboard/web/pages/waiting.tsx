@@ -12,7 +12,7 @@ type Columns = Column<WaitingMessage>[];
 export function WaitingPage() {
   const { asUser } = useContext(Shared);
   const [chosen, setChosen] = useState<WaitingMessage>();
-  const loaded = useRead('waiting', {});
+  const loaded = useRead('waiting', { withoutRetries: 'true' });
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
   const topic: Columns[0] = { title: 'Topic', class: 'clipped', cell: (row) => <Name of="topic" name={row.target} /> };
@@ -39,7 +39,12 @@ export function WaitingPage() {
       ),
   };
   const lists: Array<[Phrase, WaitingList, Columns, Phrase]> = [
-    ['Delayed by level', data.delayed, delayed, 'The next ones of each level. Retries wait here, too.'],
+    [
+      'Delayed by level',
+      data.delayed,
+      delayed,
+      'The next ones of each level. The retries of groups that pull are among them.',
+    ],
     ['Timed', data.timed, delayed, 'Those that still wait among the 200 sent last.'],
     ['Half messages', data.half, half, 'The oldest open transactions. End one with: gantry transactions commit ID'],
     ['Given up', data.parked, half, 'Checked too often. Ask again with: gantry transactions recheck ID'],
@@ -49,9 +54,7 @@ export function WaitingPage() {
       <Heading title={t('Waiting')} note={t('Messages that are stored, but that consumers cannot see yet.')} />
       <Progress of={loaded} />
       <div class="figures five">
-        <Figure label={t('Waiting retries')}>
-          {data.retries.uncounted ? t('unknown') : count(data.retries.count)}
-        </Figure>
+        <Figure label={t('Waiting jobs')}>{data.retries.uncounted ? t('unknown') : count(data.retries.count)}</Figure>
         {lists.map(([title, list]) => (
           <Figure key={title} label={t(title)}>
             {count(list.count)}
@@ -59,13 +62,13 @@ export function WaitingPage() {
         ))}
       </div>
       {data.retries.count > 0 && (
-        <Card title={t('Waiting retries')} note={t('Some of them may also be counted as delayed or timed.')}>
+        <Card title={t('Waiting jobs')} note={t('These messages have failed, and wait for their next attempt.')}>
           <Table
             rows={data.retries.groups}
             id={(row) => row.name}
             columns={[
               { title: 'Group', cell: (row) => <Name of="group" name={row.name} /> },
-              { title: 'Waiting retries', class: 'number', cell: (row) => count(row.retrying) },
+              { title: 'Waiting jobs', class: 'number', cell: (row) => count(row.retrying) },
             ]}
           />
         </Card>

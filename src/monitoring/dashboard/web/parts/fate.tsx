@@ -26,14 +26,14 @@ const LOOKS: Record<MessageFate['state'] | GroupFate['state'], Look> = {
   recalled: ['recalled', 'bad'],
   expired: ['expired', 'bad'],
   unknown: ['not known'],
-  waiting: ['waiting', '', 'messages ahead: {1}'],
-  'in-flight': ['in flight', 'warn', 'until {0}'],
-  retrying: ['waits for a retry', 'warn', 'due at {0}'],
+  waiting: ['not delivered yet', '', 'messages ahead: {1}'],
+  'in-flight': ['running', 'warn', 'until {0}'],
+  retrying: ['waiting', 'warn', 'is retried at {0}'],
   'dead-letter': ['dead letter', 'bad', 'since {0}'],
   filtered: ['not matched', 'warn', 'by the filter {1}'],
   'skipped-by-reset': ['skipped', 'bad', 'by a reset at {0}'],
   'before-start': ['skipped', 'bad', 'the group began at a later message, at {0}'],
-  passed: ['passed', 'good', 'no failure known'],
+  passed: ['consumed', 'good', 'no failure was reported'],
 };
 
 /** Draws what has happened to a message as a time line, which ends in its present state and that of each group. */

@@ -24,12 +24,12 @@ export function Dialog({ title, onClose, children }: { title: string; onClose():
 }
 
 /** A button that opens a dialog for a change, after a login if one is needed. */
-export function Change({ title, children }: { title: string } & Children) {
+export function Change({ title, isPrimary = true, children }: { title: string; isPrimary?: boolean } & Children) {
   const { asUser } = useContext(Shared);
   const [open, setOpen] = useState(false);
   return (
     <>
-      <button type="button" class="primary" onClick={() => asUser(() => setOpen(true))}>
+      <button type="button" class={isPrimary ? 'primary' : undefined} onClick={() => asUser(() => setOpen(true))}>
         {title}
       </button>
       {open && (
@@ -41,13 +41,17 @@ export function Change({ title, children }: { title: string } & Children) {
   );
 }
 
+interface FormProps extends Children {
+  /** The label of the button. */
+  action: string;
+  isDestructive?: boolean;
+  isDisabled?: boolean;
+  onSubmit(values: Query): unknown;
+  onInput?(): void;
+}
+
 /** Submits one request at a time, and shows why it failed. */
-export function Form({
-  action,
-  onSubmit,
-  onInput,
-  children,
-}: { action: string; onSubmit(values: Query): unknown; onInput?(): void } & Children) {
+export function Form({ action, isDestructive, isDisabled, onSubmit, onInput, children }: FormProps) {
   const [state, setState] = useState<{ busy?: boolean; error?: string }>({});
   const submit = async (event: Event) => {
     event.preventDefault();
@@ -64,7 +68,12 @@ export function Form({
     <form onSubmit={submit} onInput={onInput}>
       {children}
       <Failure error={state.error} />
-      <button type="submit" class="primary" aria-disabled={state.busy}>
+      <button
+        type="submit"
+        class={isDestructive ? 'primary danger' : 'primary'}
+        disabled={isDisabled}
+        aria-disabled={state.busy}
+      >
         {action}
       </button>
     </form>

@@ -1,64 +1,99 @@
 // Retries, drops or dead-letters the selected jobs, after a preview of what would change and what would stay.
 
-import { useContext, useEffect, useState } from 'preact/hooks';
-import type { JobAction, JobChange } from '../../api.ts';
-import { post, Shared } from '../requests.ts';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { GroupDetail, JobAction, JobChange, ListedJob, Place } from '../../api.ts';
+import { post } from '../requests.ts';
 import type { Query } from '../route.ts';
 import { count, fromServer, type Phrase, t, visible } from '../text.ts';
-import { Facts, Progress } from './basics.tsx';
+import { Progress } from './basics.tsx';
 import { Dialog, Form } from './forms.tsx';
-import { Table } from './table.tsx';
+import { MoveForm } from './move-form.tsx';
 
-/** The fields that select jobs, with their labels. */
-export const SELECTORS = {
-  topic: 'Topic',
-  state: 'State',
-  msgId: 'Id',
-  key: 'Key',
-  error: 'Error contains',
-} as const satisfies Record<string, Phrase>;
+/** Each field of a selection, in words. */
+const CONDITIONS: Record<string, Phrase> = {
+  topic: 'the topic is “{0}”',
+  state: 'the state is “{0}”',
+  key: 'the key is “{0}”',
+  msgId: 'the id is “{0}”',
+  error: 'the last error matches “{0}”',
+};
 
-const ACTIONS: Record<JobAction, Record<'title' | 'would' | 'done', Phrase>> = {
-  retry: { title: 'Retry now', would: 'Jobs to run now: {0}.', done: 'Jobs made to run now: {0}.' },
+/** In `confirm` and `done`, {0} is the number of jobs with its noun. */
+const ACTIONS: Record<JobAction, Record<'title' | 'confirm' | 'effect' | 'done', Phrase>> = {
+  retry: {
+    title: 'Retry now',
+    confirm: 'Retry {0} now',
+    effect: 'A retried job does not run again at its old time.',
+    done: 'Retried {0}.',
+  },
   'dead-letter': {
-    title: 'Make dead letters',
-    would: 'Jobs to move to the dead letters: {0}.',
-    done: 'Jobs moved to the dead letters: {0}.',
+    title: 'Dead-letter',
+    confirm: 'Dead-letter {0}',
+    effect: 'You can replay a dead letter later.',
+    done: 'Moved {0} to the dead letters.',
   },
   drop: {
     title: 'Drop',
-    would: 'Jobs to drop: {0}. They leave no dead letter, and this cannot be undone.',
-    done: 'Jobs dropped: {0}.',
+    confirm: 'Drop {0}',
+    effect: 'A dropped job leaves no dead letter. This cannot be undone.',
+    done: 'Dropped {0}.',
   },
 };
 
-interface Selected {
-  group: string;
+export interface JobRequest {
+  action: JobAction;
   selection: Query;
+  /** The job whose row has asked for the action. */
+  job?: ListedJob & { place: Place | undefined };
 }
 
-/** An open dialog outlasts `isOffered`, so that it can show the result when no job is left. */
-export function JobActions({ isOffered, ...selected }: Selected & { isOffered: boolean }) {
-  const { asUser } = useContext(Shared);
-  const [open, setOpen] = useState<Selected & { action: JobAction }>();
-  const actions = isOffered ? (Object.keys(ACTIONS) as JobAction[]) : [];
+const jobCount = (jobs: number): string => t(jobs === 1 ? '{0} job' : '{0} jobs', count(jobs));
+
+export function ActionButtons({ onAction }: { onAction(action: JobAction): void }) {
+  const looks = { retry: 'primary', 'dead-letter': undefined, drop: 'danger' };
+  return (Object.keys(ACTIONS) as JobAction[]).map((action) => (
+    <button key={action} type="button" class={looks[action]} onClick={() => onAction(action)}>
+      {t(ACTIONS[action].title)}
+    </button>
+  ));
+}
+
+interface DialogProps {
+  detail: GroupDetail;
+  request: JobRequest;
+  onClose(hasChanged: boolean): void;
+}
+
+export function ActionDialog({ detail: { group, order = 'none' }, request, onClose }: DialogProps) {
+  const hasChanged = useRef(false);
+  const { action, job } = request;
+  // The actions on jobs leave a running job alone. But a hanging job of an ordered group blocks later messages, and
+  // "gantry dead-letters move" can remove it.
+  const blocking = action === 'dead-letter' && order !== 'none' && job?.state === 'running' && job.place;
+  const onApply = () => {
+    hasChanged.current = true;
+  };
   return (
-    <>
-      {actions.map((action) => (
-        <button key={action} type="button" onClick={() => asUser(() => setOpen({ ...selected, action }))}>
-          {t(ACTIONS[action].title)}
-        </button>
-      ))}
-      {open && (
-        <Dialog key="dialog" title={t(ACTIONS[open.action].title)} onClose={() => setOpen(undefined)}>
-          <ActionForm {...open} />
-        </Dialog>
+    <Dialog title={t(ACTIONS[action].title)} onClose={() => onClose(hasChanged.current)}>
+      {blocking ? (
+        <>
+          <Summary total={1} {...request} />
+          <MoveForm
+            group={group.name}
+            isByKey={order === 'key'}
+            place={blocking}
+            action={t('Dead-letter {0}', jobCount(1))}
+          />
+        </>
+      ) : (
+        <ActionForm group={group.name} onApply={onApply} {...request} />
       )}
-    </>
+    </Dialog>
   );
 }
 
-function ActionForm({ action, group, selection }: Selected & { action: JobAction }) {
+function ActionForm({ group, onApply, ...asked }: JobRequest & { group: string; onApply(): void }) {
+  const { action, selection } = asked;
   const [withHeld, setWithHeld] = useState(false);
   const [preview, setPreview] = useState<{ data?: JobChange; error?: string }>({});
   const [changed, setChanged] = useState<number>();
@@ -73,8 +108,8 @@ function ActionForm({ action, group, selection }: Selected & { action: JobAction
   if (done) {
     return (
       <>
-        <p class="notice good" role="status">
-          {t(ACTIONS[action].done, count(done.changed))}
+        <p class={`notice ${done.changed > 0 ? 'good' : 'warn'}`} role="status">
+          {t(ACTIONS[action].done, jobCount(done.changed))}
         </p>
         <Staying change={done} withHeld={withHeld} />
       </>
@@ -84,6 +119,7 @@ function ActionForm({ action, group, selection }: Selected & { action: JobAction
   if (data === undefined) return <Progress of={preview} />;
   const total = data.changed + (withHeld ? data.held : 0);
   const apply = async () => {
+    onApply();
     setChanged(0);
     const applied = post('changeJobs', { ...request, withHeld, apply: true }, (progress) =>
       setChanged((before) => progress.changed ?? before),
@@ -91,8 +127,13 @@ function ActionForm({ action, group, selection }: Selected & { action: JobAction
     setDone(await applied.finally(() => setChanged(undefined)));
   };
   return (
-    <Form action={t('Apply')} onSubmit={apply}>
-      <Selection selection={selection} />
+    <Form
+      action={t(ACTIONS[action].confirm, jobCount(total))}
+      isDestructive={action === 'drop'}
+      isDisabled={total === 0}
+      onSubmit={apply}
+    >
+      <Summary total={total} {...asked} />
       <Errors change={data} />
       <Staying change={data} withHeld={withHeld} />
       {data.held > 0 && (
@@ -106,24 +147,29 @@ function ActionForm({ action, group, selection }: Selected & { action: JobAction
           {t('Also change the jobs that a simple consumer holds. One that it still works on may run twice.')}
         </label>
       )}
-      <p class="notice warn" role="status">
+      <p class={`notice ${action === 'drop' ? 'bad' : ''}`} role="status">
         {changed === undefined
-          ? `${t(ACTIONS[action].would, count(total))} ${t('Matching jobs that fail meanwhile are changed too.')}`
+          ? `${t(ACTIONS[action].effect)} ${asked.job ? '' : t('Matching jobs that fail meanwhile are changed too.')}`
           : t('Changed so far: {0} of {1}. It goes on if you close this.', count(changed), count(total))}
       </p>
     </Form>
   );
 }
 
-function Selection({ selection }: { selection: Query }) {
-  const state = selection.state === 'running' ? t('running') : t('waits for a retry');
-  const rows = Object.entries(SELECTORS)
-    .filter(([name]) => selection[name] !== undefined)
-    .map(([name, label]): [string, string] => [t(label), name === 'state' ? state : selection[name]!]);
-  return rows.length > 0 ? (
-    <Facts rows={rows} />
-  ) : (
-    <p>{t('No filter is set, so this is for all jobs of the group.')}</p>
+/** Says how many jobs an action would change, and how they are selected. */
+function Summary({ job, selection, total }: JobRequest & { total: number }) {
+  const shown: Query = job ? { key: job.key, msgId: job.msgId } : selection;
+  const conditions = Object.entries(CONDITIONS).flatMap(([name, phrase]) => {
+    const value = shown[name];
+    return value ? t(phrase, name === 'state' ? fromServer(value) : visible(value)) : [];
+  });
+  return (
+    <p class="selection" role="status">
+      <strong>{jobCount(total)}</strong>{' '}
+      {conditions.length > 0
+        ? t('where {0}.', conditions.join(t(' and ')))
+        : t('from the whole group, because no filter is set.')}
+    </p>
   );
 }
 
@@ -131,14 +177,16 @@ function Selection({ selection }: { selection: Query }) {
 function Errors({ change: { errors } }: { change: JobChange }) {
   if (errors.length === 0) return null;
   return (
-    <Table
-      rows={errors}
-      id={({ error }) => JSON.stringify([error])}
-      columns={[
-        { title: 'Last error', class: 'name', cell: ({ error }) => error ?? t('No error was recorded') },
-        { title: 'Jobs', class: 'number', cell: (row) => count(row.count) },
-      ]}
-    />
+    <ul class="errors" aria-label={t('Last error')}>
+      {errors.map(({ count: jobs, error = t('No error was recorded') }) => (
+        <li key={error}>
+          <span class="line" title={visible(error)}>
+            {visible(error)}
+          </span>
+          {count(jobs)}
+        </li>
+      ))}
+    </ul>
   );
 }
 

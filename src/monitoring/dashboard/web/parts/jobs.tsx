@@ -1,18 +1,18 @@
-// Shows a group's jobs: the counts by error, a filter, and one page of the list. The address holds the filter and the page.
+// Shows a group's jobs: a filter, the actions on what the filter selects, and one page of the list. The address holds the
+// filter and the page.
 
-import { useRef, useState } from 'preact/hooks';
-import type { GroupDetail, JobInfo, JobList, JobPage } from '../../api.ts';
-import { useRead } from '../requests.ts';
-import { link, type Query, refine } from '../route.ts';
-import { count, dateTime, type Phrase, t, visible } from '../text.ts';
-import { Amount, Card, Name, Progress } from './basics.tsx';
-import { Field, Form, InputField } from './forms.tsx';
-import { JobActions, SELECTORS } from './job-actions.tsx';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { GroupDetail, JobPage } from '../../api.ts';
+import { get, type Loaded, Shared, usePolling } from '../requests.ts';
+import { type Query, refine } from '../route.ts';
+import { count, type Phrase, t, visible } from '../text.ts';
+import { Card, Progress } from './basics.tsx';
+import { ActionButtons, ActionDialog, type JobRequest } from './job-actions.tsx';
+import { JobList } from './job-list.tsx';
 import { OldestJobs } from './oldest-jobs.tsx';
-import { Table } from './table.tsx';
 
 /** For each answer the brokers go through all jobs of the group, so the page asks seldom. */
-const INTERVAL_MS = 5000;
+export const JOBS_INTERVAL_MS = 5000;
 const UNLISTED: Record<NonNullable<JobPage['unlisted']>, Phrase> = {
   pulls:
     'This group pulls, so the broker does not know its single jobs, and their retries come at their time. To control single jobs, consume with a Worker or another consumer that pops.',
@@ -20,155 +20,111 @@ const UNLISTED: Record<NonNullable<JobPage['unlisted']>, Phrase> = {
   uncounted: 'A broker is still counting its unfinished jobs. They appear here when it has finished.',
   'hidden-topics': 'You may not see all topics of this group. Choose one.',
 };
-const NO_FILTER = Object.fromEntries(Object.keys(SELECTORS).map((name) => [name, undefined]));
+const NO_FILTER: Query = { topic: undefined, state: undefined, msgId: undefined, key: undefined, error: undefined };
+const TEXT_FIELDS = { msgId: 'Id', key: 'Key', error: 'Error contains' } as const;
 
-function select(values: Query): void {
-  refine({ ...values, after: undefined });
+function selectionIn(values: Query): Query {
+  return Object.fromEntries(Object.entries(values).filter(([name, value]) => Object.hasOwn(NO_FILTER, name) && value));
 }
 
-export function Jobs({ detail, query }: { detail: GroupDetail; query: Query }) {
+/** Replaces the whole filter, and goes to the first page. */
+export function selectJobs(selection: Query): void {
+  refine({ ...NO_FILTER, ...selection, after: undefined });
+}
+
+/** `all` is the first page without a filter, which the page of the group has loaded already. */
+export function Jobs({ all, detail, query }: { all: Loaded<JobPage>; detail: GroupDetail; query: Query }) {
+  const { asUser, paused } = useContext(Shared);
   const group = detail.group.name;
-  const selection = Object.fromEntries(Object.entries(query).filter(([name, value]) => name in NO_FILTER && value));
-  const loaded = useRead('jobs', { name: group, ...selection, after: query.after }, INTERVAL_MS);
-  const { list, unlisted } = loaded.data ?? {};
+  const selection = selectionIn(query);
   const isFiltered = Object.keys(selection).length > 0;
-  const totals = list && t('Running: {0}. Waiting: {1}.', count(list.running), count(list.waiting));
+  const wanted = isFiltered || query.after ? { name: group, ...selection, after: query.after } : undefined;
+  const load = async () => wanted && (await get('jobs', wanted));
+  const narrowed = usePolling(JSON.stringify([wanted]), load, wanted && !paused ? JOBS_INTERVAL_MS : 0);
+  const loaded = wanted ? narrowed : all;
+  const { list, unlisted } = loaded.data ?? {};
+
+  // The form may differ from the address, until it is submitted.
+  const [form, setForm] = useState(selection);
+  useLayoutEffect(() => setForm(selection), [JSON.stringify(selection)]);
+  // The dialog belongs to no row, so that it can show the result after the job has left the list.
+  const [request, setRequest] = useState<JobRequest>();
+  const ask = (asked: JobRequest) => asUser(() => setRequest(asked));
+  const actOnForm = (action: JobRequest['action']) => {
+    selectJobs(form);
+    ask({ action, selection: selectionIn(form) });
+  };
+  const listBox = useRef<HTMLDivElement>(null);
+  const closeDialog = (hasChanged: boolean) => {
+    setRequest(undefined);
+    // The browser would return the focus to the button of a row that is about to vanish.
+    if (hasChanged && request?.job) setTimeout(() => listBox.current?.focus());
+  };
+  const selected = isFiltered && (
+    <span class="row">
+      {list && t('Selected: {0} running, {1} waiting', count(list.running), count(list.waiting))}
+      <button type="button" class="link" onClick={() => selectJobs({})}>
+        {t('Clear the filter')}
+      </button>
+    </span>
+  );
   return (
     <>
-      {list && list.errors.length > 0 && <Errors list={list} />}
-      <Card title={t('Jobs')} note={totals}>
+      <Card title={t('Jobs')} note={selected}>
         {(list || isFiltered || unlisted === 'hidden-topics') && (
-          <JobFilter key={JSON.stringify(selection)} topics={detail.topics} selection={selection} />
+          <div class="job-tools">
+            <JobFilter topics={detail.topics} form={form} onChange={setForm} />
+            <div class="row">
+              <ActionButtons onAction={actOnForm} />
+            </div>
+          </div>
         )}
         <Progress of={loaded} />
         {unlisted && <p class="muted">{t(UNLISTED[unlisted])}</p>}
-        <div class="row">
-          <JobActions group={group} selection={selection} isOffered={!!list && list.waiting + list.held > 0} />
-          {isFiltered && (
-            <button type="button" onClick={() => select(NO_FILTER)}>
-              {t('Clear the filter')}
-            </button>
-          )}
+        <div ref={listBox} tabIndex={-1} class="job-list">
+          {list && <JobList list={list} detail={detail} after={query.after} onRequest={ask} />}
         </div>
-        {list && <JobTable list={list} after={query.after} />}
       </Card>
+      {request && <ActionDialog detail={detail} request={request} onClose={closeDialog} />}
       {unlisted === 'unsupported' && <OldestJobs detail={detail} />}
     </>
   );
 }
 
-function Errors({ list: { errors, waiting } }: { list: JobList }) {
-  const counts = errors.map((row) => row.count);
-  const others = counts.reduce((rest, one) => rest - one, waiting);
-  const errorLink = (error: string) => (
-    <button type="button" class="link" onClick={() => select({ error })}>
-      {visible(error)}
-    </button>
-  );
-  return (
-    <Card title={t('Errors of the waiting jobs')} note={others > 0 && t('With other errors: {0}', count(others))}>
-      <Table
-        rows={errors}
-        id={({ error }) => JSON.stringify([error])}
-        columns={[
-          {
-            title: 'Last error',
-            class: 'name',
-            cell: ({ error }) => (error ? errorLink(error) : t('No error was recorded')),
-          },
-          { title: 'Jobs', class: 'number', cell: (row) => <Amount value={row.count} among={counts} /> },
-        ]}
-      />
-    </Card>
-  );
-}
-
-function JobFilter({ topics, selection }: { topics: string[]; selection: Query }) {
-  const [topic, setTopic] = useState(selection.topic ?? '');
-  const [state, setState] = useState(selection.state ?? '');
+function JobFilter({ topics, form, onChange }: { topics: string[]; form: Query; onChange(form: Query): void }) {
   const own = topics.filter((name) => !name.startsWith('%RETRY%'));
-  const choices = new Set(selection.topic === undefined ? own : [...own, selection.topic]);
-  return (
-    <search>
-      <Form action={t('Filter')} onSubmit={select}>
-        <Field label={t('Topic')}>
-          <select name="topic" value={topic} onInput={(event) => setTopic(event.currentTarget.value)}>
-            <option value="">{t('all')}</option>
-            {Array.from(choices, (name) => (
-              <option key={name} value={name}>
-                {visible(name)}
-              </option>
-            ))}
-          </select>
-        </Field>
-        <Field label={t('State')}>
-          <select name="state" value={state} onInput={(event) => setState(event.currentTarget.value)}>
-            <option value="">{t('all')}</option>
-            <option value="running">{t('running')}</option>
-            <option value="waiting">{t('waits for a retry')}</option>
-          </select>
-        </Field>
-        {(['msgId', 'key', 'error'] as const).map((name) => (
-          <InputField key={name} label={t(SELECTORS[name])} name={name} defaultValue={selection[name]} />
-        ))}
-      </Form>
-    </search>
-  );
-}
-
-function stateOf({ consumer, dueMs, state }: JobInfo): string {
-  if (state === 'waiting') return t('is retried at {0}', dateTime(dueMs));
-  return consumer === undefined ? t('running') : t('runs at {0}', consumer);
-}
-
-function JobTable({ list, after }: { list: JobList; after: string | undefined }) {
-  const nameOf = ({ key, msgId: id, topic }: JobInfo) =>
-    id === undefined ? key || '–' : <a href={link('messages', { by: 'id', id, topic })}>{visible(key || id)}</a>;
-  return (
-    <>
-      {list.notes.map((note) => (
-        <p key={note} class="notice">
-          {visible(note)}.
-        </p>
-      ))}
-      {list.ready > 0 && (
-        <p class="muted">
-          {t('Retries that are due and go to the next consumer are not included: {0}.', count(list.ready))}
-        </p>
-      )}
-      <Table
-        rows={list.jobs}
-        id={(job) => list.jobs.indexOf(job)}
-        empty="No job found."
-        columns={[
-          { title: 'Key', class: 'clipped', cell: nameOf },
-          { title: 'Topic', class: 'clipped extra', cell: (job) => <Name of="topic" name={job.topic} /> },
-          { title: 'Attempt', class: 'number extra', cell: (job) => count(job.attempt) },
-          { title: 'State', cell: stateOf },
-          { title: 'Last error', class: 'sentence', cell: (job) => job.lastError ?? '–' },
-        ]}
-      />
-      <JobPager after={after} next={list.next} />
-    </>
-  );
-}
-
-/** The brokers can only go forward, so this remembers the way back. After a reload, that leads to the first page. */
-function JobPager({ after, next }: Record<'after' | 'next', string | undefined>) {
-  const before = useRef(new Map<string | undefined, string | undefined>()).current;
-  if (after === undefined && next === undefined) return null;
-  const forward = () => {
-    before.set(next, after);
-    refine({ after: next });
+  const choices = new Set(form.topic ? [...own, form.topic] : own);
+  const control = (name: string, label: Phrase) => ({
+    name,
+    'aria-label': t(label),
+    value: form[name] ?? '',
+    onInput: (event: { currentTarget: { value: string } }) => onChange({ ...form, [name]: event.currentTarget.value }),
+  });
+  const submit = (event: Event) => {
+    event.preventDefault();
+    selectJobs(form);
   };
   return (
-    <div class="row end">
-      <button type="button" disabled={after === undefined} onClick={() => refine({ after: before.get(after) })}>
-        {t('Previous')}
-      </button>
-      <button type="button" disabled={next === undefined || next === after} onClick={forward}>
-        {t('Next')}
-      </button>
-    </div>
+    <search>
+      <form onSubmit={submit}>
+        <select {...control('topic', 'Topic')}>
+          <option value="">{t('All topics')}</option>
+          {Array.from(choices, (name) => (
+            <option key={name} value={name}>
+              {visible(name)}
+            </option>
+          ))}
+        </select>
+        <select {...control('state', 'State')}>
+          <option value="">{t('All states')}</option>
+          <option value="running">{t('running')}</option>
+          <option value="waiting">{t('waiting')}</option>
+        </select>
+        {Object.entries(TEXT_FIELDS).map(([name, label]) => (
+          <input key={name} placeholder={t(label)} {...control(name, label)} />
+        ))}
+        <button type="submit">{t('Filter')}</button>
+      </form>
+    </search>
   );
 }

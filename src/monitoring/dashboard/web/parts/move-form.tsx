@@ -4,8 +4,16 @@ import { post } from '../requests.ts';
 import { t } from '../text.ts';
 import { Form } from './forms.tsx';
 
+interface MoveProps {
+  group: string;
+  isByKey: boolean;
+  place: Place;
+  /** The label of the button. */
+  action?: string;
+}
+
 /** Moves the message that blocks a queue, or with `isByKey` a key, to the dead letters. */
-export function MoveForm({ group, isByKey, place }: { group: string; isByKey: boolean; place: Place }) {
+export function MoveForm({ group, isByKey, place, action = t('Apply') }: MoveProps) {
   const { broker, offset, queue, topic } = place;
   const [outcome, setOutcome] = useState<string>();
   if (outcome !== undefined) {
@@ -18,7 +26,7 @@ export function MoveForm({ group, isByKey, place }: { group: string; isByKey: bo
   }
   const move = async () => setOutcome((await post('move', { broker, topic, queue, offset, group })).outcome);
   return (
-    <Form action={t('Apply')} onSubmit={move}>
+    <Form action={action} onSubmit={move}>
       <p>
         {t(
           isByKey

@@ -20,7 +20,7 @@ export function OldestJobs({ detail }: { detail: GroupDetail }) {
   if (rows.length === 0) return null;
   const total = detail.running + detail.retrying;
   return (
-    <Card title={t('Running jobs and waiting retries')}>
+    <Card title={t('The oldest running and waiting jobs')}>
       <Table
         rows={rows.sort((a, b) => a.atMs - b.atMs)}
         id={({ rowId }) => rowId}

@@ -2,9 +2,9 @@
 
 import { useRef } from 'preact/hooks';
 import type { BucketView, Mark, Overview } from '../../api.ts';
+import { wordsOf } from '../problem-words.ts';
 import { bytes, count, duration, type Phrase, t, visible } from '../text.ts';
 import { Card } from './basics.tsx';
-import { wordsOf } from './problems.tsx';
 
 const MAX_BLOCKS = 32;
 const MIN_VIEW_BYTES = 4096;
@@ -80,7 +80,7 @@ function BucketLane({
   const late = overview.problems.find(
     ({ id, place }) => id === 'backup-behind' && (place?.endsWith(overview.drawn.address) ?? true),
   );
-  const why = bucket.problem ?? (late && wordsOf(late)[0]);
+  const why = bucket.problem ?? (late && wordsOf(late).text);
   const distance = behindBytes > 0 ? t('{0} behind', bytes(behindBytes)) : t('up to date');
   const facts = [
     url,
@@ -109,7 +109,7 @@ function BucketLane({
 function whyHeldUp({ marks, problems }: Overview, mark: Mark): string | undefined {
   const problemOf = (name: Mark) => problems.find(({ watermark }) => watermark === name);
   const own = problemOf(mark);
-  if (own !== undefined) return wordsOf(own)[0];
+  if (own !== undefined) return wordsOf(own).text;
   if (marks[mark] === marks.wrote) return undefined;
   const earlier = LANES.slice(
     0,
@@ -150,7 +150,7 @@ function Files({ overview: { marks, fileBytes, problems }, files }: { overview: 
       </div>
       <div class="heading">
         <span class={`minimum ${problem ? 'warn' : ''}`} data-mark="minimum">
-          <b>{t('minimum')}</b> {count(marks.minimum)} {problem && `· ${wordsOf(problem)[0]}`}
+          <b>{t('minimum')}</b> {count(marks.minimum)} {problem && `· ${wordsOf(problem).text}`}
         </span>
         <span class="muted">{perBlock > 1 ? t('A block is {0} files', perBlock) : t('A block is a file')}</span>
       </div>

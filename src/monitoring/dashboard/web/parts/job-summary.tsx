@@ -1,0 +1,71 @@
+// Counts all jobs of a group by state and by error, whatever the filter of the list selects.
+
+import { useState } from 'preact/hooks';
+import type { GroupDetail, JobCounts } from '../../api.ts';
+import { link } from '../route.ts';
+import { count, t, visible } from '../text.ts';
+import { Amount, Card, Figure } from './basics.tsx';
+import { selectJobs } from './jobs.tsx';
+
+const SHOWN_ERRORS = 5;
+
+/** `counts` is undefined if the brokers cannot list the jobs, as for a group that pulls. */
+export function JobSummary({ counts, detail }: { counts: JobCounts | undefined; detail: GroupDetail }) {
+  const { group } = detail;
+  const figure = (value: number) => (group.uncounted ? t('unknown') : count(value));
+  const deadLetters = count(group.deadLettersWaiting);
+  return (
+    <div class="job-summary">
+      <div class="figures">
+        <Figure label={t('Running')}>
+          {figure(counts?.running ?? detail.running)}
+          {detail.runningRetries > 0 && <small>{t('retries: {0}', figure(detail.runningRetries))}</small>}
+        </Figure>
+        <Figure label={t('Waiting')}>{figure(counts?.waiting ?? detail.retrying)}</Figure>
+        {counts && <Figure label={t('Due')}>{count(counts.ready)}</Figure>}
+        <Figure label={t('Dead letters')}>
+          {group.deadLetters > 0 ? (
+            <a href={link('dead-letters', { name: group.name })} aria-label={`${t('Dead letters')}: ${deadLetters}`}>
+              {deadLetters}
+            </a>
+          ) : (
+            deadLetters
+          )}
+        </Figure>
+      </div>
+      {counts && counts.errors.length > 0 && <Errors counts={counts} />}
+    </div>
+  );
+}
+
+function Errors({ counts: { errors, waiting } }: { counts: JobCounts }) {
+  const [showsAll, setShowsAll] = useState(false);
+  const shown = showsAll ? errors : errors.slice(0, SHOWN_ERRORS);
+  const amounts = shown.map((row) => row.count);
+  const others = amounts.reduce((rest, amount) => rest - amount, waiting);
+  const note = errors.length > SHOWN_ERRORS && (
+    <button type="button" class="link" aria-expanded={showsAll} onClick={() => setShowsAll(!showsAll)}>
+      {showsAll && others === 0 ? t('Show fewer') : t('Others: {0}', count(others))}
+    </button>
+  );
+  return (
+    <Card title={t('Most frequent errors')} note={note}>
+      <ul class="errors">
+        {shown.map(({ count: jobs, error }) => (
+          <li key={JSON.stringify([error])}>
+            {error ? (
+              <button type="button" class="link line" title={visible(error)} onClick={() => selectJobs({ error })}>
+                {visible(error)}
+              </button>
+            ) : (
+              <span class="line">{t('No error was recorded')}</span>
+            )}
+            <span>
+              <Amount value={jobs} among={amounts} />
+            </span>
+          </li>
+        ))}
+      </ul>
+    </Card>
+  );
+}
