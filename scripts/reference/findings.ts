@@ -149,7 +149,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'group-name-refused':
     'a consumer uses a group whose name is too long or invalid, or whose retry topic the disk cannot hold, or tell from another',
   'group-missing': "a consumer uses a group that doesn't exist, and `autoCreateSubscriptionGroup` is false",
-  'broadcast-refused': 'a consumer broadcasts, and `consumeBroadcastEnable` of its group is false',
+  'broadcast-refused': 'a push consumer broadcasts, and `consumeBroadcastEnable` of its group is false',
   'topic-missing':
     "a connected push consumer of any client, or any consumer of `gantry/client`, asks Gantry's name server for a topic that no broker has (a note)",
   'subscriptions-differ': 'the members of a group differ in their subscriptions to a topic (a note)',

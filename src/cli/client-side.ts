@@ -80,7 +80,9 @@ export function withHint(namesrvAddr: string, error: unknown): unknown {
     );
   }
   if (code === 'REMOTING_CLOSED') {
-    return new CommandFailure(`${message}; if the server requires TLS, see GANTRY_TLS in docs/operate/security.md`);
+    return new CommandFailure(
+      `${message}; check that this is the right port, and if the server requires TLS, see GANTRY_TLS in docs/operate/security.md`,
+    );
   }
   const entries = splitEntries(namesrvAddr);
   const isNameServer = entries.some((address) => message.includes(address));

@@ -36,19 +36,16 @@ export async function consume(topic: string, options: ConsumeOptions): Promise<n
   return withHints(clientAddress(options.namesrvAddr), () => read(topic, options, interrupted));
 }
 
-/** Returns a function that prints the client's warnings, and adds once for each obstacle that the command keeps waiting. */
+/** Returns a function that prints the client's warnings. If one explains a wait, it adds once that the command goes on. */
 function warningPrinter(topic: string, options: ConsumeOptions): (text: string) => void {
-  const awaited = new Map([
-    [/^the route of .* could not be asked for/, `a name server answers at ${clientAddress(options.namesrvAddr)}`],
-    [/no route/, `a broker has the topic ${topic}`],
-  ]);
+  let hasTold = false;
   return (text) => {
     quietLogger.warn(text);
-    for (const [warning, condition] of awaited) {
-      if (!warning.test(text)) continue;
-      awaited.delete(warning);
-      quietLogger.warn(`this command keeps waiting until ${condition}; Ctrl-C stops it`);
-    }
+    const lacksServer = /^the route of .* could not be asked for/.test(text);
+    if (hasTold || !(lacksServer || text.includes('no route'))) return;
+    hasTold = true;
+    const server = lacksServer ? `a name server answers at ${clientAddress(options.namesrvAddr)} and ` : '';
+    quietLogger.warn(`this command keeps waiting until ${server}a broker has the topic ${topic}; Ctrl-C stops it`);
   };
 }
 

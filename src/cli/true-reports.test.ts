@@ -45,7 +45,7 @@ for (const flags of [[], ['--pop']]) {
     const { broker, remarksOf } = await withBroker(t);
     const words = ['consume', 'later', '--group', 'g', '--from-start', '--count', '1', ...flags];
     const alone = new Run([...words, '-n', '127.0.0.1:1']);
-    await alone.until(/keeps waiting until a name server answers at 127\.0\.0\.1:1;/);
+    await alone.until(/keeps waiting until a name server answers at 127\.0\.0\.1:1 and/);
     await alone.stop('SIGKILL');
     const early = new Run([...words, '-n', broker.namesrvAddress]);
     await early.until(/keeps waiting until a broker has the topic later/);

@@ -109,7 +109,8 @@ for (const [kind, retryDelayMs] of [
     await untilWaiting(api, 2);
     const { brokerName: broker, record } = (await api.get('jobs', { name, key: 'second' })).list!.jobs[0]!;
     const place = { broker, topic: record!.topic, queue: record!.queueId, offset: record!.queueOffset };
-    assert.equal((await api.get('message', place)).body.text, 'second');
+    const { body, id, trace } = await api.get('message', place);
+    assert.deepEqual([body.text, id, trace.messages[0]?.state], ['second', 'reused', 'visible']);
     await api.logIn();
     await api.post('changeJobs', { group, action: 'drop', msgId: record!.exactId, apply: true });
     const { jobs } = await mq.listJobs(group);

@@ -1,7 +1,7 @@
 // Builds what the page shows of one message, and the download of its body.
 
 import { copyIn, traceOnBroker } from '../../../broker/index.ts';
-import { describeRecord, SysFlag } from '../../../message/index.ts';
+import { describeRecord, SysFlag, withRealId } from '../../../message/index.ts';
 import type { BrokerTrace } from '../../../protocol/index.ts';
 import type { MessageDetail } from '../api.ts';
 import type { Call } from './call.ts';
@@ -19,7 +19,8 @@ export async function message(call: ShelfCall): Promise<Omit<MessageDetail, 'gro
   const text = textOf(bytes, SHOWN_BODY_BYTES);
   const compressed = (stored.sysFlag & SysFlag.COMPRESSED) !== 0;
   return {
-    ...messageRow(stored),
+    // A delayed retry is stored under an id of its own, but it is shown and traced by the id of its message.
+    ...messageRow(withRealId(stored)),
     offsetId: stored.offsetMessageId,
     bornHost: stored.bornHost,
     retries: stored.reconsumeTimes,

@@ -2,7 +2,7 @@
 
 import type { GroupSnapshot } from '../../../broker/index.ts';
 import { deadLetterTopic } from '../../../client/index.ts';
-import { totalLag } from '../../../common/index.ts';
+import { sumBy, totalLag } from '../../../common/index.ts';
 import type { Problem } from '../api.ts';
 import type { Visitor } from './visitor.ts';
 
@@ -24,5 +24,6 @@ function visiblePart(visitor: Visitor, whole: GroupSnapshot): GroupSnapshot {
     whole.deadLetters > 0 && visitor.sees('Topic', deadLetterTopic(whole.group)) ? whole.deadLetters : 0;
   const deadLettersWaiting = Math.min(deadLetters, whole.deadLettersWaiting ?? deadLetters);
   const own = { ...whole, topics: parts, ...totalLag(parts), deadLetters, deadLettersWaiting };
-  return parts.length === whole.topics.length ? own : { ...own, lagByMinute: undefined };
+  if (parts.length === whole.topics.length) return own;
+  return { ...own, retrying: sumBy(parts, ({ retrying = 0 }) => retrying), lagByMinute: undefined };
 }

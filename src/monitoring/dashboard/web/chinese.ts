@@ -200,7 +200,13 @@ export const CHINESE = {
   'A dropped job leaves no dead letter. This cannot be undone.': '丢弃的任务不产生死信，且无法撤销。',
   'Dropped {0}.': '已丢弃 {0}。',
   'Findings: {0}': '{0} 条诊断',
-  'Also on {0}': '同样出现在 {0}',
+  'Also on {0}, with other figures': '同样出现在 {0}，数字不同',
+  'A Worker starts the next message only when its handler has ended. If the handler ignores its abort signal, restart that Worker afterwards.':
+    'Worker 要等当前处理函数结束后才会开始下一条消息。如果处理函数不响应中止信号，请随后重启该 Worker。',
+  'Failed jobs are waiting for their next attempt.': '有失败的任务正在等待下一次尝试。',
+  'The figures on this page leave out the topics that you may not see.': '本页的数字不包含你无权查看的主题。',
+  'No queue to show.': '没有可显示的队列。',
+  'Invisible until': '不可见至',
   'Open a job below to see its body and error. You can then retry, dead-letter or drop it.':
     '展开下方的任务可查看消息体和错误，然后可以立即重试、转为死信或丢弃。',
   'Click the number of dead letters to read them, and replay them once the cause is fixed.':
@@ -313,7 +319,6 @@ export const CHINESE = {
   Id: 'ID',
   Address: '地址',
   Skip: '跳过',
-  'The broker has no offsets of this group.': 'Broker 没有此消费组的位点。',
   'Next message': '下一条消息',
   '(no preview)': '（无预览）',
   Search: '搜索',

@@ -113,8 +113,13 @@ export function GroupPage({ query }: { query: Query }) {
       </Heading>
       <Progress of={loaded} />
       <GroupProblems problems={data.problems} counts={counts} />
+      {jobs.data?.unlisted === 'hidden-topics' && (
+        <p class="notice">{t('The figures on this page leave out the topics that you may not see.')}</p>
+      )}
       <JobSummary counts={counts} detail={data} />
-      <Jobs all={jobs} detail={data} query={query} />
+      {(topics.length > 0 || jobs.data?.unlisted !== 'hidden-topics') && (
+        <Jobs all={jobs} detail={data} query={query} />
+      )}
       <Queues detail={data} />
       <div class="columns">
         <Card title={t('Lag')}>
@@ -165,7 +170,7 @@ function Queues({ detail }: { detail: GroupDetail }) {
       <Table
         rows={detail.rows}
         id={(row) => `${row.broker} ${row.topic} ${row.queue}`}
-        empty="The broker has no offsets of this group."
+        empty="No queue to show."
         columns={[
           {
             title: 'Queue',

@@ -29,6 +29,8 @@ const givesUp = ({ manyNewDeadLetters, state }: GroupRow) => state === 'keeping-
 
 export function reasonOf(group: GroupRow): string {
   if (group.uncounted) return t('A broker has not counted its unfinished jobs.');
+  if (group.state === 'keeping-up' && group.retrying > 0 && !givesUp(group))
+    return t('Failed jobs are waiting for their next attempt.');
   return t(
     givesUp(group) ? 'Ten or more messages have become dead letters in the last ten minutes.' : REASONS[group.state],
   );

@@ -74,10 +74,15 @@ export function ActionDialog({ detail: { group, order = 'none' }, request, onClo
     hasChanged.current = true;
   };
   return (
-    <Dialog title={t(ACTIONS[action].title)} onClose={() => onClose(hasChanged.current)}>
+    <Dialog title={t(ACTIONS[action].title)} onClose={() => onClose(hasChanged.current || Boolean(blocking))}>
       {blocking ? (
         <>
           <Summary total={1} {...request} />
+          <p class="notice warn">
+            {t(
+              'A Worker starts the next message only when its handler has ended. If the handler ignores its abort signal, restart that Worker afterwards.',
+            )}
+          </p>
           <MoveForm
             group={group.name}
             isByKey={order === 'key'}

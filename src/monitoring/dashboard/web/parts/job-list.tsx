@@ -88,7 +88,7 @@ function OpenJob({ detail, job, onRequest }: ListContext & { job: ListedJob }) {
     ['Sharding key', property('__SHARDINGKEY')],
     ['Messages held back', heldBackBy(job, detail)],
     ['Failed attempts', attempt && attempt - 1],
-    ['Next attempt', state === 'waiting' ? dateTime(dueMs) : undefined],
+    [state === 'waiting' ? 'Next attempt' : 'Invisible until', dateTime(dueMs)],
     ['Consumer', job.consumer],
     ['Last error', lastError],
   ];

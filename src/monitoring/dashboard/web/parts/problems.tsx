@@ -142,7 +142,7 @@ export function Notice({ problem, advice, children }: { problem: MergedProblem; 
       </p>
       {others.length > 0 && (
         <details>
-          <summary>{t('Also on {0}', others.map(placeOf).join(', '))}</summary>
+          <summary>{t('Also on {0}, with other figures', others.map(placeOf).join(', '))}</summary>
           {others.map((report) => (
             <p key={report.place}>{`${placeOf(report)}: ${wordsOf(report).text}`}</p>
           ))}
