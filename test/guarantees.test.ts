@@ -62,5 +62,5 @@ test('without its bucket a broker warns, and consumers skip the cold tier', asyn
   await world.restart({ config: { gantryBucket: '' } });
   assert.equal((await world.pull('T', 0)).code, ResponseCode.PULL_OFFSET_MOVED);
   assert.equal(await world.minOffset('T'), 100);
-  assert.ok(world.logged(/this store has had a bucket/));
+  assert.ok(world.logged(/this store used a bucket before/));
 });

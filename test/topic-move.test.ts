@@ -207,7 +207,7 @@ for (const way of ['--back', '--to a']) {
     assert.match(await move(`${way} --grace 1h`), /b is away.*stranded/);
     assert.deepEqual(perms(a), [6]);
     const returned = await start('b');
-    assert.match(await doctor(), /b takes sends for it again/);
+    assert.match(await doctor(), /b accepts sends for it again/);
     await move(way, 1);
     assert.deepEqual(perms(a, returned), [6, 4]);
     await commit(returned, 'shop', 1);
@@ -244,7 +244,7 @@ test('the way back stops waiting when the trial broker dies, and doctor notices 
   await move('--finish --ignore b');
   await start('b');
   await gantry.run('topics set orders --perm 6 -b b');
-  assert.match(await doctor(), /b takes sends for it again/);
+  assert.match(await doctor(), /b accepts sends for it again/);
 });
 
 test('sources that have moved one by one all come back, and a user that only the target has deleted is named', async (t) => {

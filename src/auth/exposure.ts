@@ -43,7 +43,7 @@ export function reportExposure(
     findings.raise({
       id: 'replica-port-open',
       severity: 'warning',
-      text: `The port for replicas on ${host} bypasses access control: whoever can connect to it can read all messages.`,
+      text: `The replication port on ${host} bypasses access control: whoever can connect to it can read all messages.`,
       advice:
         'Set gantryHaLoginRequired=true if all replicas are Gantry brokers. Otherwise name the replicas in ' +
         'gantryHaAllowedAddresses or gantryHaTrustedSubjects (docs/operate/security.md).',

@@ -41,7 +41,7 @@ export interface BackupChecksDependencies extends BaseDependencies {
 
 /** Keeps a file on the disk until this broker has read all of its pieces from the bucket. */
 export class RemovalCheck implements RetentionFloor {
-  readonly name = 'the bucket, whose copy has not passed its check yet';
+  readonly name = 'the backup, which has not verified their upload yet';
   readonly countsBytes = true;
   readonly #deps: BackupChecksDependencies;
   readonly #retry: RetryPause;

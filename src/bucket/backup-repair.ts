@@ -162,8 +162,10 @@ export class BackupRepair {
       severity: 'error',
       text: `The backup has ${countOf(this.count, 'lost or corrupt object')}: ${which}.`,
       advice:
-        "The broker repairs what it can from its disk. Put the rest back from a copy or from the bucket's versions. " +
-        '"gantry backup verify" names every object, and the part of the log that a restore would lack.',
+        'The broker uploads the affected data again if it is still on the local disk. ' +
+        "Restore the other objects from another backup, or from the bucket's object versions. " +
+        '"gantry backup verify" names every affected object, and the part of the CommitLog that a restore ' +
+        'would lack.',
     });
   }
 }

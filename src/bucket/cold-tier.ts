@@ -36,7 +36,7 @@ export type ColdTierDependencies = ColdViewDependencies &
   Omit<ColdUpkeepDependencies, 'view' | 'sections' | 'log' | 'repair'>;
 
 export class ColdTier implements OlderMessages, RetentionFloor {
-  readonly name = 'the bucket, which does not have them and their index yet';
+  readonly name = 'the backup, which has not uploaded and indexed them yet';
   readonly countsBytes = true;
   readonly removalCheck: RemovalCheck;
   readonly scrub: Scrub;
@@ -251,8 +251,10 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       id: 'backup-damaged',
       subject: `record ${position}`,
       severity: 'warning',
-      text: `The record at offset ${position} of the log was corrupt before its upload, so consumers skip that message.`,
-      advice: 'No copy of it is intact. "gantry backup verify" names all such records.',
+      text:
+        `The record at offset ${position} of the CommitLog was already corrupt when it ` +
+        'was uploaded to the bucket, so consumers skip that message.',
+      advice: 'The message cannot be recovered from the backup. "gantry backup verify" names all such records.',
       forMs: CORRUPT_FINDING_MS,
     });
     return false;
@@ -350,13 +352,18 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
 function readAdvice(error: unknown): string {
   if (error instanceof BucketDamage) {
-    return 'The master rebuilds a lost index. Put any other object back from a copy, or move the groups past it with "gantry reset".';
+    return (
+      'If the lost object is an index, the master rebuilds it. ' +
+      'Restore any other object from another backup, or let the groups skip its messages with ' +
+      '"gantry reset".'
+    );
   }
   if (!(error instanceof MissingBackup)) {
-    return 'They continue when the bucket answers. "gantry backup status" tells more.';
+    return 'The consumers continue when the bucket answers again. "gantry backup status" shows details.';
   }
   return (
-    'Check gantryBucket and its mount. To give the old messages up instead, give the master an empty prefix, and set ' +
-    'gantryBucketTakeOver to the number that "gantry doctor" then names.'
+    'Check gantryBucket and its mount. To abandon the old messages instead, point ' +
+    "the master's gantryBucket at an empty prefix, and set gantryBucketTakeOver to " +
+    'the number that "gantry doctor" then names.'
   );
 }

@@ -406,7 +406,9 @@ export class ColdUpkeep {
     findings.raise({
       id: 'cold-tier-failing',
       severity: 'warning',
-      text: `The cold tier in ${bucket.url} is not kept up, so old files stay on the disk and in the bucket: ${errorText(error)}.`,
+      text:
+        `Indexing or expiry of the tiered storage in ${bucket.url} is failing, so old files are ` +
+        `not deleted from the disk or from the bucket: ${errorText(error)}.`,
       advice: 'The broker keeps trying. "gantry backup verify" checks the bucket.',
     });
   }

@@ -233,8 +233,12 @@ export class ColdView {
       findings.raise({
         ...ABSENT,
         severity: 'warning',
-        text: `This slave could neither read old messages nor continue the backup as master: ${lack}.`,
-        advice: 'Give it the same gantryBucket as its master, and check that a directory is mounted on this machine.',
+        text:
+          'If this slave became master, it could neither read old messages ' +
+          `from the bucket nor continue the backup: ${lack}.`,
+        advice:
+          'Give the slave the same gantryBucket as its master. If the bucket is a ' +
+          'directory, check that it is mounted on this machine.',
       });
     }
     if (lacksFiles && this.#catalog === 'unknown') throw new MissingBackup('BUCKET', lack);

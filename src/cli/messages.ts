@@ -39,7 +39,11 @@ export function printMessages(
 
 /** Returns the state of a message and of each of its groups, for `facts`. */
 export function fateFacts({ groups, state, text }: MessageFate): Array<[string, string]> {
-  const lines = groups.map((one): [string, string] => ['group', `${one.group}: ${one.text}`]);
+  const lines = groups.map((one): [string, string] => {
+    // The released text of this state gives only the number of messages ahead.
+    const prefix = one.state === 'waiting' ? 'waiting for delivery, ' : '';
+    return ['group', `${one.group}: ${prefix}${one.text}`];
+  });
   return [['state', state === 'visible' && groups.length === 0 ? `${text}; no group reads the topic` : text], ...lines];
 }
 

@@ -13,7 +13,9 @@ export function saveFailed(findings: Findings, what: string, error: unknown): vo
     subject: what,
     severity: 'error',
     text: `${what} could not be saved (${errorText(error)}); it is tried again.`,
-    advice: "Check the disk's space, inodes and permissions. Until then, a restart goes back to the last saved state.",
+    advice:
+      "Check the disk's space, inodes and permissions. Until a save succeeds, " +
+      'a restart would go back to the last saved state.',
   });
 }
 

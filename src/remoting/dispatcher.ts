@@ -139,7 +139,8 @@ class FrameRequest implements Request {
         severity: 'warning',
         text: `The Go consumer at ${channel.remoteAddress} cannot return a failed message for a retry: ${remark}. It keeps the message, and tries it again by itself.`,
         advice:
-          'Remove that cause. Until the message succeeds or is taken back, the offset of its queue stays before it.',
+          "Fix that cause. The group's offset in that queue cannot advance until the message " +
+          'is consumed successfully, or the broker accepts it for a retry.',
         forMs: WITHHELD_MS,
       });
       return true;

@@ -237,7 +237,7 @@ test('a new replica gets the list, and reads the tier at once and as the next ma
 test('with the list it learns which topics of the tier were deleted', async (t) => {
   const slave = await withNewSlave(t, (store) => store.deleteTopics(['Tiered']));
   const notes = slave.broker.internals.findings.list().map(({ text }) => text);
-  assert.match(notes.join(), /The tier that Java wrote has no messages left/);
+  assert.match(notes.join(), /The tiered storage that a Java broker wrote has no messages left/);
 });
 
 for (const isRewritten of [false, true]) {

@@ -233,7 +233,7 @@ scenario('doctor says what limits a group that pops', { mode: 'single' }, async 
     .sort();
   assert.equal(texts.length, 2, `${texts}`);
   assert.match(texts[0]!, /^one-key .* have the key "hot"/);
-  assert.match(texts[1]!, /^slots .* all their slots are busy/);
+  assert.match(texts[1]!, /^slots .* all their handlers are busy/);
 });
 
 scenario(

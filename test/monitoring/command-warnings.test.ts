@@ -152,14 +152,17 @@ test('find and trace tell of a message that still waits, and of what a group did
   await broker.broker.registration.registerAll();
   await gantry('reset billing fates --to now --write');
   const { stdout, stderr } = await gantry('trace plain --topic fates');
-  assert.match(stdout, /: visible\nstate +visible since \S+\ngroup +billing: skipped by a reset at \S+\n$/);
+  assert.match(
+    stdout,
+    /: visible\nstate +visible to consumers since \S+\ngroup +billing: skipped by a reset at \S+\n$/,
+  );
   assert.equal(stderr, '');
 });
 
 test('a trace that finds nothing names what may be wrong with the question', async () => {
   assert.match((await gantry('trace unknown --topic ordrs')).stderr, /there is no topic ordrs/);
   assert.match((await gantry('trace 7f00000100002a9f0000000000000000')).stderr, /write it in upper case/);
-  assert.match((await node([PROGRAM, 'trace', 'two words'])).stderr, /a space separates the keys/);
+  assert.match((await node([PROGRAM, 'trace', 'two words'])).stderr, /spaces separate the keys/);
   assert.doesNotMatch((await gantry('trace unknown --topic orders')).stderr, /no topic|upper case|a space/);
 });
 

@@ -120,8 +120,10 @@ test('a sync that hangs, and then was slow', async (t) => {
   const hold = patient.disk.hold('sync', 'commitlog');
   await patient.send(1, '', 64 * KIB);
   await patient.pass(20);
-  await patient.has('slow-sync', /^"flushed" stands 64.\d KiB behind/).finally(() => hold.end());
-  await patient.has('slow-sync', /moves slowly/);
+  await patient
+    .has('slow-sync', /^Flushing of the CommitLog is stalled, with 64.\d KiB not yet on disk/)
+    .finally(() => hold.end());
+  await patient.has('slow-sync', /CommitLog is slow/);
   await patient.pass(70);
   await patient.doctor('', 0);
 });
@@ -157,7 +159,7 @@ test('sends that are refused after a failed write', async (t) => {
   await patient.send(1);
   const fault = patient.disk.fail({ operation: 'write', path: /commitlog|probe/, times: Infinity });
   await patient.send(1);
-  await patient.has('sends-refused', /takes no messages.*commitlog/).finally(() => fault.clear());
+  await patient.has('sends-refused', /refuses all sends.*commitlog/).finally(() => fault.clear());
 });
 
 test("only sends of clients count as refused, and not the puts of the broker's own services", async (t) => {
@@ -250,7 +252,9 @@ test('an expired file that cannot be deleted', async (t) => {
   const fault = patient.disk.fail({ operation: 'remove', path: 'commitlog', times: Infinity });
   await patient.ask(RequestCode.DELETE_EXPIRED_COMMITLOG, {});
   await until(() => fault.hits > 0);
-  await patient.has('files-not-deleted', /^"minimum" stands still.*commitlog\/0{20}/).finally(() => fault.clear());
+  await patient
+    .has('files-not-deleted', /^Disk space is not being freed.*commitlog\/0{20}/)
+    .finally(() => fault.clear());
   await patient.pass(150);
   await patient.doctor('', 0);
 });
@@ -288,7 +292,7 @@ test('a master that lacks a slave, and a slave that has lost its master', async 
   await Promise.all([master.doctor('', 0), slave.doctor('', 0)]);
   await master.stop();
   await until(() => !slave.broker.ha!.isFollowing);
-  await slave.has('no-master', /This slave copies no log/);
+  await slave.has('no-master', /This slave is not replicating the CommitLog/);
 });
 
 /** A heartbeat of a consumer of the group G that subscribes to T. */

@@ -213,7 +213,7 @@ test("a simple consumer's jobs change only with --with-held", async (t) => {
   await until(async () => (await simple.receive(1, HOUR_MS)).length > 0);
   assert.match(await gantry.run('jobs drop simple --yes'), /^Done: 0 jobs dropped\.\nUnchanged: 1 job .* --with-held/);
   await gantry.run(`jobs drop simple --id ${ids['a0']} --yes`, 1);
-  assert.match(gantry.stderr, /--with-held changes it/);
+  assert.match(gantry.stderr, /add --with-held to change it/);
   assert.match(await gantry.run('jobs drop simple --with-held --yes'), /^Done: 1 job dropped\.\n$/);
 });
 

@@ -73,7 +73,7 @@ test('without a master, lag counts the slave, reset refuses, and doctor says why
   assert.match(reset, /broker-b has T, but no master now/);
   assert.match(
     doctor,
-    /^broker group broker-b: 1 problem\n +error +No member that answers is the master.*\nThe cluster has \d problems\.\n$/ms,
+    /^broker group broker-b: 1 problem\n +error +None of the brokers that answer is the master.*\nThe cluster has \d problems\.\n$/ms,
   );
 });
 

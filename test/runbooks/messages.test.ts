@@ -175,7 +175,9 @@ follow('Missing message', 'one that a filter has rejected, and one without a key
   await join('paid || refund');
   await book.gantry('reset G orders --to 1h --yes');
   await until(() => got.includes('refund 4711'));
-  await until(async () => /G: passed/.test(await book.run('gantry trace order-4711 --topic orders')));
+  await until(async () =>
+    /G: consumed, as far as the broker knows/.test(await book.run('gantry trace order-4711 --topic orders')),
+  );
   Object.assign(book.names, { DIRECTORY: server.broker.internals.store.config.storePathRootDir, TEXT: 4712 });
   assert.match(await book.run('gantry store grep DIRECTORY TEXT'), /paid 4712/);
   assert.match(
@@ -202,7 +204,7 @@ follow('Lost messages', 'messages that expire unread', async (book, t) => {
   const lost = await book.sees('messages-lost');
   assert.match(lost.text, /^\d+ messages of T for group G expired unread\..* queue 0 offsets 0 to \d+/);
   assert.doesNotMatch(await book.gantry('doctor --ignore-losses'), /expired unread/);
-  assert.match(await book.gantry('doctor --ignore-losses'), /nobody has used .*: G\./);
+  assert.match(await book.gantry('doctor --ignore-losses'), /no consumer has used .*: G\./);
   book.names['ID'] = /not acknowledged, id (\S+)/.exec(await book.run('gantry events --unacknowledged'))![1]!;
   assert.ok(lost.advice.includes(`"gantry events ack ${book.names['ID']}"`));
   await book.run('gantry events ack ID');

@@ -127,7 +127,7 @@ test('the inner user is replaced one server at a time, and a server that lags be
 
   await ok(operator()('AUTH_DELETE_USER', { username: ADMIN.accessKey }));
   const finding = await until(() => lagging(master)[0], OFTEN);
-  assert.ok(finding.startsWith(`The name server ${names.address} takes another password for admin`), finding);
+  assert.ok(finding.startsWith(`The name server ${names.address} expects a different password for admin`), finding);
   await names.stop();
   await nameServer(names.port, NEXT);
   assert.equal(await takes(names.address, ADMIN), false);

@@ -29,10 +29,13 @@ test('a trace leaves out the topics and groups of others, and says so', async (t
   ]);
   const own = await trace(shop, { key: 'k' });
   assert.deepEqual(namesIn(own), [['orders', 'shop', 'shop']]);
-  assert.match(own.notes.join(), /Groups on which the user has neither Sub nor Get/);
+  assert.match(own.notes.join(), /Groups for which your user has neither the Sub nor the Get permission/);
   assert.match((await trace(shop, { key: 'k', topic: 'secret' })).notes.join(), /Sub or Get on Topic:secret/);
   for (const key of [ids.get('secret')!, 'absent']) {
-    assert.match((await trace(shop, { key })).notes.join(), /Topics on which the user has neither Sub nor Get/);
+    assert.match(
+      (await trace(shop, { key })).notes.join(),
+      /Topics for which your user has neither the Sub nor the Get permission/,
+    );
   }
   assert.deepEqual((await trace(admin, { key: 'absent' })).notes, []);
   for (const more of [{}, { topic: 'orders' }]) {

@@ -264,9 +264,12 @@ export class LogDraft {
     findings.raise({
       id: 'backup-gap',
       severity: 'warning',
-      text: `The log from ${from} to ${minimum} left the disk before it was uploaded, so ${bucket.url} lacks it.`,
+      text:
+        `The CommitLog from offset ${from} to ${minimum} was deleted from the disk before ` +
+        `it was uploaded, so the backup in ${bucket.url} lacks it.`,
       advice:
-        'A restore begins after this gap. Give the broker more disk, so that it outlasts an outage of the bucket.',
+        'A restore recovers only the messages after this gap. Give the broker more disk space, ' +
+        'so that it can keep its files while the bucket is unavailable.',
       forMs: 24 * 3_600_000,
     });
   }

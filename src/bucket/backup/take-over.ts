@@ -174,14 +174,15 @@ function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): vo
   const setting = `set gantryBucketTakeOver=${epochOf(note.writer)}.`;
   if (note.url === bucket.url) {
     throw new Refusal(
-      'the backup that this store has had there is gone',
+      "this store's earlier backup is no longer there",
       `Check that the directory is mounted, or the endpoint is right. To begin a new backup there, ${setting}`,
     );
   }
   if (store.watermarks.minimum === 0) return;
   throw new Refusal(
     `it is empty, and this store's old messages are in ${note.url}`,
-    `Check gantryBucket. To begin a new backup there, which puts those messages out of reach, ${setting}`,
+    'Check gantryBucket. To begin a new backup there, after which the broker ' +
+      `can no longer read those old messages, ${setting}`,
   );
 }
 
@@ -213,7 +214,10 @@ async function chooseAfterRestore(
   if (config.gantryBucketTakeOver === epoch) return isMember ? undefined : end;
   const override = `set gantryBucketTakeOver=${epoch}.`;
   if (isRehearsal) {
-    throw new Refusal('this store was restored for a rehearsal', `If it is to replace the original, ${override}`);
+    throw new Refusal(
+      'this store was restored for a rehearsal',
+      `If this broker is meant to replace the original broker, ${override}`,
+    );
   }
   if (isMember) return undefined;
   if (restored !== undefined) {
@@ -223,11 +227,11 @@ async function chooseAfterRestore(
     // An answer holds only for the writer that was asked. Under a later one, the store asks again.
     if (!isOutlived && !(await isWriterRunning(deps, head, `${restored.atMs}-${epoch}`, check))) return end;
     throw new Refusal(
-      'this store was restored, and the master that writes there was still running after that',
-      `Rehearse with "gantry restore --rehearse". If that master is gone for good now, ${override}`,
+      'this store was restored from that backup, and the original master was still running after the restore',
+      `To test a restore, use "gantry restore --rehearse". If the original master is now permanently gone, ${override}`,
     );
   }
-  const taken = `another copy of this store took the backup over after a restore, at ${timeText(successor?.atMs ?? head.timeMs)}`;
+  const taken = `another broker took the backup over after a restore, at ${timeText(successor?.atMs ?? head.timeMs)}`;
   // If the backup has dropped messages since, an operator has chosen the other store, and they may be the ones here.
   const isOverruled = head.forks.some((fork) => fork.epoch > epochOf(writer));
   const isInUse =
@@ -237,7 +241,8 @@ async function chooseAfterRestore(
     logger.warn(`${taken}. It has added no message and does not answer, so this broker takes ${bucket.url} back`);
     return end;
   }
-  const added = head.end > end ? ` The backup then drops the ${bytesText(head.end - end)} that it has added.` : '';
+  const added =
+    head.end > end ? ` The backup then drops the ${bytesText(head.end - end)} that the other broker has added.` : '';
   throw new Refusal(
     taken,
     `If this is the old machine, shut it down. If the other broker was only a rehearsal, this store has lost nothing: stop that broker and ${override}${added}`,
@@ -305,7 +310,7 @@ async function judge(deps: UploadDependencies, log: BucketLog, deposed: string |
   const term = deps.term();
   if (term < head.term && !isOwn) {
     return refuse(
-      `the master of election ${head.term} has written there`,
+      `a newer master (epoch ${head.term}) has written there`,
       'This broker should become a slave by itself.',
     );
   }
@@ -319,12 +324,13 @@ async function judge(deps: UploadDependencies, log: BucketLog, deposed: string |
   if (sharedEnd < head.end && term <= head.term) {
     return refuse(
       `it has messages from ${sharedEnd} to ${head.end} that this store lacks`,
-      'This store may be an old copy: restore a new one, or give this one another prefix.',
+      'This store may be outdated. Restore the store from the backup, or ' +
+        'give this broker another prefix in gantryBucket.',
     );
   }
   // Two copies of a store that both run as master would otherwise take the prefix from each other for ever.
   if (deposed !== undefined && !isOwn && term === head.term && store.watermarks.confirmed <= head.end) {
-    return refuse('another master with a copy of this store writes there', OWN_PREFIX);
+    return refuse('another master, which runs on a clone of this store, writes there', OWN_PREFIX);
   }
   return verdict;
 }

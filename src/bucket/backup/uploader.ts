@@ -42,7 +42,8 @@ const ADVICE = {
   directoryAway: 'The broker keeps trying. Check that the directory exists, and that its disk is mounted and answers.',
   directoryRefusing: 'Check that the directory exists, that its disk is mounted, and that the broker may write to it.',
   refusing:
-    'Check gantryBucket, its endpoint and region, and the credentials and their rights. "gantry backup check" tries each.',
+    'Check gantryBucket, its endpoint and region, and the credentials and their ' +
+    'permissions. "gantry backup check" tests each of these.',
   full: 'Make room in the bucket, or raise its quota.',
   missing: 'Create the bucket, or correct its name in gantryBucket, and check its endpoint.',
   other: 'The broker keeps trying. "gantry backup verify" checks the bucket, and "gantry doctor" the local disk.',

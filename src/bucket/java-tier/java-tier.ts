@@ -237,18 +237,19 @@ export class JavaTier implements OlderMessages {
       }
     }
     if (failure !== undefined) this.#unreadable(failure);
-    const until = lastExpiry < 8.64e15 ? `, the last until ${new Date(lastExpiry).toISOString()}` : '';
+    const until = lastExpiry < 8.64e15 ? `, the last of which expires at ${new Date(lastExpiry).toISOString()}` : '';
     findings.raise({
       id: 'java-tier',
       severity: 'note',
       text:
         messages > 0
-          ? `The tier that Java wrote serves ${countOf(messages, 'message')}${until}. New messages do not go into it.`
-          : 'The tier that Java wrote has no messages left. New messages do not go into it.',
+          ? 'The tiered storage that a Java broker wrote still serves ' +
+            `${countOf(messages, 'message')}${until}. New messages do not go into it.`
+          : 'The tiered storage that a Java broker wrote has no messages left. New messages do not go into it.',
       advice:
         messages > 0
-          ? 'To keep them longer than fileReservedTime, set gantryBucket.'
-          : 'Remove messageStorePlugIn from the settings, and the files below tieredStoreFilePath.',
+          ? 'To keep new messages longer than fileReservedTime, set gantryBucket.'
+          : 'Remove messageStorePlugIn from the settings, and delete the files under tieredStoreFilePath.',
     });
     if (messages === 0) findings.clear('java-tier-unreadable');
   }
@@ -263,9 +264,12 @@ export class JavaTier implements OlderMessages {
       id: hasFiles ? 'java-tier-unreadable' : 'java-tier',
       subject: 'list',
       severity: hasFiles ? 'error' : 'note',
-      text: `This store lacks ${path}, the list of a Java tier's files. Consumers skip any messages in ${folder}.`,
+      text:
+        `This store lacks ${path}, which lists the files of a Java broker's tiered ` +
+        `storage. Consumers skip any messages in ${folder}.`,
       advice:
-        'Copy that file from the store that wrote the tier, and restart. If it has none, unset messageStorePlugIn.',
+        'Copy that file from the store of the Java broker that wrote the tiered storage, and ' +
+        'restart. If that store has no such file, unset messageStorePlugIn.',
     });
   }
 
@@ -311,9 +315,13 @@ export class JavaTier implements OlderMessages {
     findings.raise({
       id: 'java-tier-unreadable',
       severity: 'error',
-      text: `The tier that Java wrote ${lacking ?? `cannot be read: ${errorText(error)}`}. Consumers of its messages wait.`,
+      text:
+        'The tiered storage that a Java broker wrote ' +
+        `${lacking ?? `cannot be read: ${errorText(error)}`}. Consumers of its ` +
+        'messages wait.',
       advice:
-        'Check tieredStoreFilePath and brokerClusterName, and mount its disk. "gantry reset" lets a group skip them.',
+        'Check tieredStoreFilePath and brokerClusterName, and make sure that the disk is ' +
+        'mounted. "gantry reset" lets a group skip the unreadable messages.',
       forMs: 2 * EXPIRY_MS,
     });
   }
@@ -323,8 +331,8 @@ export class JavaTier implements OlderMessages {
       id: 'java-tier-damaged',
       subject: what,
       severity: 'warning',
-      text: `A message in the tier that Java wrote is corrupt, and consumers skip it: ${what}.`,
-      advice: 'If there is a copy of that file, put it back.',
+      text: `A message in the tiered storage that a Java broker wrote is corrupt, and consumers skip it: ${what}.`,
+      advice: 'If you have a backup of that file, restore it.',
       forMs: HOUR_MS,
     });
   }

@@ -40,7 +40,7 @@ export function reportShortened(findings: Findings, { kept }: Catalog, graceMs: 
   const lines = [...kept].flatMap(([name, { value, lowered }]) => {
     if (lowered === undefined) return [];
     const atMs = lowered.sinceMs + graceMs;
-    const what = name === LOG ? 'all topics without a longer time of their own' : name;
+    const what = name === LOG ? 'all topics without a longer retention time of their own' : name;
     const times = `${durationText(lowered.value)} instead of ${durationText(value)}`;
     return `From ${timeText(atMs)} on, the bucket keeps ${what} for ${times}. The messages from before ${timeText(atMs - lowered.value)} are then deleted for good, unless the disk still has them.`;
   });
@@ -49,7 +49,9 @@ export function reportShortened(findings: Findings, { kept }: Catalog, graceMs: 
     id: FINDING,
     severity: 'note',
     text: lines.join(' '),
-    advice: 'To keep them, set the longer time again. To free the space now, lower gantryRetentionGraceHours.',
+    advice:
+      'To keep those messages, set the longer retention time again. ' +
+      'To free the space now, lower gantryRetentionGraceHours.',
     forMs,
   });
 }

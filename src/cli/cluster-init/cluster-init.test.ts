@@ -48,7 +48,7 @@ test('whatever weakens the cluster is said', () => {
   assert.equal(warnings({}), '');
   assert.match(warnings({ settings: { flushDiskType: 'ASYNC_FLUSH' } }), /replaces SYNC_FLUSH/);
   assert.match(warnings({ hosts: ['a1', 'a2'], replicas: 2 }), /group of two refuses.*\nno master is elected/);
-  assert.match(warnings({ replicas: 1 }), /one copy/);
+  assert.match(warnings({ replicas: 1 }), /only one replica/);
   assert.match(warnings({ secrets: undefined }), /--acl/);
   assert.match(warnings({ store: 'data', tls: './tls' }), /^--store data is relative.*\n--tls \.\/tls is relative/);
   assert.match(warnings({ settings: { gantryBucket: 'file:///backups' } }), /mount the same shared disk/);

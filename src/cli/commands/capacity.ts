@@ -91,7 +91,7 @@ export function addCapacity(program: Command, ends: Ends): void {
     .option('--rate <bytes>', 'assume that the log grows by so much a second, like 500KB or 2MiB', parseBytes)
     .option('--keep <duration>', 'assume this retention (fileReservedTime), like 12h or 7d', wholeHours)
     .addOption(new Option('--hours <n>').argParser(wholeNumber).hideHelp())
-    .option('--copies <n>', 'assume so many copies (default: the master and its connected slaves)', wholeNumber)
+    .option('--copies <n>', 'assume this many replicas (default: the master and its connected slaves)', wholeNumber)
     .action(async function (this: Command, options: Assumptions & { keep?: number }) {
       const { broker, json, namesrvAddr } = this.opts();
       const { copies = 1, keep: hours = options.hours, rate } = options;
@@ -119,7 +119,7 @@ function printPlan(rate: number, hours: number, copies: number, json: boolean): 
       ['derived', `queues and index add ${percentText(withDerived - 1)} to the log, with messages of 1 KiB`],
       ['needs', `${bytesText(neededBytes)} to keep ${hours} hours`],
       [`${copies} copies`, copies > 1 ? `${bytesText(copies * neededBytes)} on all disks together` : undefined],
-      ['disk', `${bytesText(diskBytes)} for each copy, to stay below ${percentText(PLANNED_USE)}`],
+      ['disk', `${bytesText(diskBytes)} for each replica, to stay below ${percentText(PLANNED_USE)}`],
     ]),
   );
 }

@@ -32,7 +32,7 @@ It does name hosts, topics and groups. It is also written if no server answers; 
   })
     .argument('[directory]', 'read this store, of Gantry or Java, instead of asking brokers')
     .option('-c, --configFile <file>', 'the broker.conf of that store, or for the report')
-    .option('--ignore-losses', 'leave out past losses, as a gate before a restart or an update')
+    .option('--ignore-losses', 'ignore past message losses, to check whether a restart or an update is safe now')
     .option('--report <file>', 'also write what a bug report needs to this file, as JSON')
     .option('--log <file>', "with --report: the server's log, or - for stdin (default: systemd's units gantry*)")
     .action(async (directory: string | undefined, options: DoctorOptions) => {

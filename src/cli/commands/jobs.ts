@@ -15,19 +15,19 @@ const REPEATABLE = ['--id', '--key'];
 
 const ACTIONS: Readonly<Record<JobAction, { description: string; example: string; would: string; done: string }>> = {
   retry: {
-    description: 'Run waiting jobs now.',
+    description: 'Retry waiting jobs now, instead of at their scheduled time.',
     example: '--error ECONNREFUSED --limit 10',
     would: 'would run now',
     done: 'made to run now',
   },
   drop: {
-    description: 'Give waiting jobs up, without a dead letter.',
+    description: 'Discard waiting jobs, without moving them to the dead-letter queue.',
     example: '--key order-17',
     would: 'would be dropped',
     done: 'dropped',
   },
   'dead-letter': {
-    description: 'Move waiting jobs to the dead letters.',
+    description: 'Move waiting jobs to the dead-letter queue.',
     example: '--topic mails --error "no such user"',
     would: 'would go to the dead letters',
     done: 'moved to the dead letters',
@@ -35,27 +35,41 @@ const ACTIONS: Readonly<Record<JobAction, { description: string; example: string
 };
 
 export function addJobs(program: Command): void {
-  const jobs = command(program, 'jobs', 'List, retry and drop the unfinished jobs of a group that pops.');
-  const list = clusterCommand(jobs, 'list <group>', 'List the jobs that run or wait for a retry, by their due time.', {
-    failsIf: 'the group is unknown or only pulls, or a master is missing or still counts its jobs',
-    examples: ['gantry jobs list mailer', 'gantry jobs list mailer --state waiting --error ECONNREFUSED'],
-  });
+  const jobs = command(
+    program,
+    'jobs',
+    'List, retry and drop jobs: messages that a group has popped and not finished.',
+  );
+  const list = clusterCommand(
+    jobs,
+    'list <group>',
+    'List the jobs that are being handled or are waiting for a retry, sorted by due time.',
+    {
+      failsIf: 'the group does not exist or pulls instead of popping, or a master is down or is still loading its jobs',
+      examples: ['gantry jobs list mailer', 'gantry jobs list mailer --state waiting --error ECONNREFUSED'],
+    },
+  );
   withSelection(list)
-    .option('--count <n>', 'how many jobs a page has, at most 1000', wholeNumber, 50)
-    .option('--after <end>', 'begin after this end of the page before')
+    .option('--count <n>', 'the number of jobs per page, at most 1000', wholeNumber, 50)
+    .option('--after <end>', 'show the next page; use the value that the previous page printed')
     .action(onCluster(listJobs));
   refuseRepeats(list);
   for (const [action, { description, example }] of Object.entries(ACTIONS) as Array<
     [JobAction, (typeof ACTIONS)['drop']]
   >) {
     const change = clusterCommand(jobs, `${action} <group>`, `${description} Without --yes it is a preview.`, {
-      notes: 'A running job is left alone. An ordered job keeps its order.',
+      notes:
+        'A job that a consumer is handling is not changed. In an ordered group, the order of messages is preserved.',
       failsIf:
-        'the group is unknown or only pulls, a master is missing or still counts its jobs, a waiting job stays, or a job that --id names stays',
+        'the group does not exist or pulls instead of popping, a master is down or is still loading ' +
+        'its jobs, or a waiting job or a job named with --id could not be changed',
       examples: [`gantry jobs ${action} mailer ${example} --yes`],
     });
     withSelection(change)
-      .option('--with-held', 'also the jobs that a simple consumer has received, which cannot report a failure')
+      .option(
+        '--with-held',
+        'also change jobs that a SimpleConsumer holds; they count as running, because it cannot report failures',
+      )
       .option('--limit <n>', 'change at most this many of the selected jobs', wholeNumber)
       .addOption(yesOption())
       .action(
@@ -70,11 +84,7 @@ function withSelection(of: Command): Command {
     .option('--topic <topic>', 'only the jobs of this topic')
     .addOption(new Option('--state <state>', 'only the jobs in this state').choices(['running', 'waiting']))
     .option('--id <msgId>', 'only the job with this message id or offset id; may be repeated', appended)
-    .option(
-      '--key <key>',
-      'only the jobs with this sharding key, or with this among their keys; may be repeated',
-      appended,
-    )
+    .option('--key <key>', 'only the jobs with this sharding key or message key; may be repeated', appended)
     .option('--error <text>', 'only the jobs whose last error contains this text');
 }
 
@@ -104,7 +114,10 @@ async function scopeOf(cluster: Cluster, group: string, topic: string | undefine
   if (topic) await cluster.queues(topic);
   const [missing] = cluster.onlyAddress === undefined ? withoutMaster(await cluster.routes()) : [];
   if (missing !== undefined) {
-    throw new CommandFailure(`${missing} has no master now, and may have jobs: wait for one, or name one broker`);
+    throw new CommandFailure(
+      `${missing} has no master now, so its jobs cannot be reached: wait until ` +
+        'it has a master, or select another broker with -b',
+    );
   }
   return { requests: cluster, masters: await cluster.mastersOf(group), group };
 }
@@ -204,16 +217,17 @@ function whatStays(action: JobAction, change: JobChange, { id, limit, withHeld }
   const waiting = sumBy(left, ({ count, isDue }) => (isDue && action === 'retry' ? 0 : count));
   if (waiting > 0) {
     const advice = left.some(({ isDue }) => isDue)
-      ? '. A job that is due can be changed again if its next attempt fails'
+      ? '. A job that is already due will be delivered; if that attempt fails, you can repeat this command'
       : '';
-    return `not all waiting jobs were changed: ${countText(waiting)} stay${advice}`;
+    return `not all waiting jobs were changed: ${countText(waiting)} stayed unchanged${advice}`;
   }
   if (id === undefined) return undefined;
   if (held > 0 && !withHeld)
-    return 'a job that --id names stays, because a simple consumer has it; --with-held changes it';
+    return 'a job named with --id was not changed, because a simple consumer holds it; add --with-held to change it anyway';
   if (running === held) return undefined;
   return (
-    'a job that --id names stays, because it is running. Repeat this once it has failed. A gRPC push consumer with order ' +
-    'retries inside the client, so its job is always running: "gantry dead-letters move" ends that job'
+    'a job named with --id was not changed, because it is running. ' +
+    'Repeat this command once it has failed. An ordered gRPC push consumer retries inside the ' +
+    'client, so its job always counts as running: use "gantry dead-letters move" to end such a job'
   );
 }

@@ -13,7 +13,7 @@ export function addStart(program: Command, ends: Ends): void {
     .option('--brokers <count>', 'run this many brokers, each on its own core; auto: one for each core', (text) =>
       text === 'auto' ? text : wholeNumber(text),
     )
-    .option('--replicas <count>', 'keep this many copies of each broker, with automatic failover', wholeNumber)
+    .option('--replicas <count>', 'run this many replicas of each broker, with automatic failover', wholeNumber)
     .option('--definitions <file>', 'create the topics, groups, users and quotas of this YAML file')
     .option('--namesrv-port <port>', 'port of the name server (default: 9876)')
     .option('--namesrv-config <file>', "read RocketMQ's configuration file of a name server")

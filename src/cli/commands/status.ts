@@ -63,19 +63,20 @@ function reportText({ broker, groups, findings }: BrokerReport): string {
     ['refused', refusals.join(', ') || undefined],
     ['log', `${bytesText(wrote - minimum)} in ${countOf(log.files, 'file')}, ${log.folder}`],
     ['oldest', log.firstMs === undefined ? undefined : timeText(log.firstMs)],
-    ['sync', `${log.flushDiskType}, ${bytesText(Math.max(0, wrote - flushed))} behind`],
+    ['sync', `${log.flushDiskType}, ${bytesText(Math.max(0, wrote - flushed))} not yet flushed`],
     ['disk', disk && `${percentText(disk.used)} of ${bytesText(disk.totalBytes)} used`],
     ...folderFacts(log.folders),
     ['consumers', `${countOf(ofUsers.length, 'group')}, ${lag} behind, ${dead}`],
     [
       'waiting',
-      `${delayed} delayed, ${countText(timer?.waiting)} timed, ${countOf(transactions.open, 'open transaction')}`,
+      `${delayed} delayed and ${countText(timer?.waiting)} timed messages, ` +
+        `${countOf(transactions.open, 'open transaction')}`,
     ],
   ]);
 }
 
 function replicationText({ master, replicas }: ReplicationState): string | undefined {
-  if (master !== undefined) return master.connected ? `follows ${master.address}` : 'not connected to a master';
+  if (master !== undefined) return master.connected ? `replicates from ${master.address}` : 'not connected to a master';
   return (
     replicas.map(({ address, behindBytes }) => `${address} is ${bytesText(behindBytes)} behind`).join(', ') || undefined
   );

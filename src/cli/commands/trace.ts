@@ -46,14 +46,21 @@ const COLUMNS: ReadonlyArray<Column<ClientEvent>> = [
 
 export function addTrace(program: Command): void {
   clientCommand(program, 'trace <msgId>', 'Print what has happened to a message, and what each group did with it.')
-    .option('--topic <topic>', 'search only this topic (default: all); a Java broker needs it')
-    .option('--trace-topic <topic>', "the clients' customizedTraceTopic", TRACE_TOPIC)
+    .option('--topic <topic>', 'search only this topic (default: all); required for a Java broker')
+    .option(
+      '--trace-topic <topic>',
+      'the topic to which clients write their traces (customizedTraceTopic)',
+      TRACE_TOPIC,
+    )
     .option('--json', 'print JSON')
     .addHelpText(
       'after',
       helpText({
         notes:
-          'A key can stand in place of the id. Clients need no tracing; what those with enableMsgTrace have noted follows.\nLines on standard error say what a broker could not find out. To find nothing is no failure.',
+          'You can give a message key instead of the id. Tracing need not be enabled in the clients.\n' +
+          'If clients have enableMsgTrace set, the events that they recorded are printed as well.\n' +
+          'Notes on standard error say what a broker could not find out. ' +
+          'The exit code is 0 even if no message is found.',
         failsIf: 'no name server answers',
         examples: ['gantry trace 7F00000100002A9F0000000000000000', 'gantry trace order-1017 --topic orders'],
       }),
@@ -81,13 +88,13 @@ async function trace(cluster: Cluster, key: string, options: { topic?: string; t
     ]),
   );
   if (rows.length > 0) blocks.push(table(rows, COLUMNS));
-  const doubt = notes.length > 0 ? ' That is not certain: see the notes above.' : '';
+  const doubt = notes.length > 0 ? ' The search may be incomplete: see the notes above.' : '';
   print(blocks.join('\n\n') || `No trace of this message.${doubt}`);
 }
 
 /** Names what may be wrong with a question that has found nothing. */
 async function warnOfMistakes(cluster: Cluster, key: string, topic: string | undefined): Promise<void> {
-  if (key.includes(' ')) quietLogger.warn('a space separates the keys of a message, so ask for one of the words');
+  if (key.includes(' ')) quietLogger.warn('spaces separate the keys of a message, so search for one key at a time');
   if (/^(?=.*[a-f])[\da-f]{32,}$/.test(key)) quietLogger.warn('if this is a message id, write it in upper case');
   if (topic !== undefined) await cluster.queues(topic).catch((error) => warn(failureLine(error)));
 }
@@ -99,7 +106,7 @@ async function clientEvents(cluster: Cluster, msgId: string, traceTopic: string)
     .catch((error) => {
       // The default topic exists only with traceTopicEnable.
       if (error.code !== 'NO_ROUTE' || traceTopic !== TRACE_TOPIC) {
-        quietLogger.warn(`${traceTopic} was not read: ${failureLine(error)}`);
+        quietLogger.warn(`the trace topic ${traceTopic} could not be read: ${failureLine(error)}`);
       }
       return [];
     });

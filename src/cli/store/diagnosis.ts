@@ -64,13 +64,20 @@ export function damageOf({ problems }: Inspection): Remark[] {
 }
 
 export function foldersOf({ log }: StoreDirectory): Remark[] {
-  const advice = 'A start makes the folder if it is to get new files, and continues without what it may have held.';
+  const advice =
+    'At its next start, the broker creates the folder if it is configured to receive new ' +
+    'files. The broker continues without any messages that the folder held.';
   return log.warnings.map((text) => ({ id: 'log-folder', severity: 'warning', text: `${text}.`, advice }));
 }
 
 export function* libraryOf({ lacksLibrary }: Inspection, severity: Remark['severity']): Iterable<Remark> {
   if (lacksLibrary !== undefined) {
-    yield { id: 'rocksdb', severity, text: 'What the store has in RocksDB cannot be read here.', advice: lacksLibrary };
+    yield {
+      id: 'rocksdb',
+      severity,
+      text: 'The parts of the store that are kept in RocksDB cannot be read on this machine.',
+      advice: lacksLibrary,
+    };
   }
 }
 
@@ -80,21 +87,25 @@ export function* lastStopOf({ isClean }: Inspection): Iterable<Remark> {
     id: 'not-stopped',
     severity: 'note',
     text: 'A broker has the store open, or did not shut down gracefully.',
-    advice: 'After a crash, the next start checks the end of the log, which takes longer.',
+    advice: 'After a crash, the next start checks the end of the CommitLog, which takes longer.',
   };
 }
 
 function* diskOf({ diskUsed = 0, folders = [], watermarks }: Inspection, settings: StoreSettings): Iterable<Remark> {
   for (const { path, isWritable, used = 0 } of folders) {
     if (!isWritable || used <= settings.diskSpaceCleanForciblyRatio / 100) continue;
-    const text = `The disk of ${path} is ${percentText(used)} full. It gets no new files while another has room.`;
+    const text =
+      `The disk of ${path} is ${percentText(used)} full. New CommitLog files go ` +
+      'to the other folders, as long as one of them has room.';
     yield { id: 'log-folder', severity: 'warning', text, advice: 'Add space, or wait until its files expire.' };
   }
   if (diskUsed >= settings.diskSpaceCleanForciblyRatio / 100 - DISK_MARGIN) {
     yield {
       id: 'disk-nearly-full',
       severity: 'warning',
-      text: `The disk is ${percentText(diskUsed)} full. A broker soon removes messages early, then refuses sends.`,
+      text:
+        `The disk is ${percentText(diskUsed)} full. As it fills up, a broker first deletes ` +
+        'messages before their retention time is over, and then refuses sends.',
       advice: `Add space, or lower fileReservedTime (now ${settings.fileReservedTime} hours).`,
     };
   }
@@ -102,7 +113,7 @@ function* diskOf({ diskUsed = 0, folders = [], watermarks }: Inspection, setting
     yield {
       id: 'files-not-deleted',
       severity: 'note',
-      text: `${bytesText(watermarks.expired - watermarks.minimum)} of the log have expired.`,
+      text: `${bytesText(watermarks.expired - watermarks.minimum)} of the CommitLog have expired, and are not deleted yet.`,
       advice: `A broker deletes them at deleteWhen=${settings.deleteWhen}. To keep them, raise fileReservedTime.`,
     };
   }
@@ -115,8 +126,12 @@ function* backlogsOf({ groups, isClean, log, queues, watermarks }: Inspection): 
     yield {
       id: 'dispatch-behind',
       severity: 'warning',
-      text: `"dispatched" is ${bytesText(wrote - dispatched)} behind: these messages are in no queue.`,
-      advice: 'The next start takes longer to add them. "gantry store rebuild" does it beforehand.',
+      text:
+        `Dispatch is ${bytesText(wrote - dispatched)} behind the CommitLog: ` +
+        'these messages are not in any ConsumeQueue yet.',
+      advice:
+        'The broker dispatches them at its next start, which therefore takes ' +
+        'longer. "gantry store rebuild" does that work in advance.',
     };
   }
   const behind = groups

@@ -17,7 +17,8 @@ export async function rehearseStart(store: StoreDirectory, hasSettings: boolean)
   const { log } = store;
   const isPlain = log.headBytes === 0 && allFolders(log.folders).join() === `${store.root}/commitlog`;
   const hasFolders = store.given.storePathCommitLog != null || store.given.enableDLegerCommitLog === true;
-  if (!isPlain && !hasFolders) return [untried('the log is not in its usual form and folder', NAME_SETTINGS)];
+  if (!isPlain && !hasFolders)
+    return [untried('the CommitLog does not have the default format and location', NAME_SETTINGS)];
   let isChecked = false;
   let firstChange = '';
   const fs = unchangeable(nodeFileSystem, (path) => {
@@ -37,18 +38,25 @@ export async function rehearseStart(store: StoreDirectory, hasSettings: boolean)
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;
     if (firstChange !== '') {
-      const advice = '"gantry store verify" checks everything without a start.';
-      return isChecked ? [] : [untried(`it would first open or change ${firstChange}`, advice)];
+      const advice = '"gantry store verify" checks the whole store without starting a broker.';
+      return isChecked
+        ? []
+        : [untried(`this check is read-only, and a start would first open or change ${firstChange}`, advice)];
     }
     if (!hasSettings && !CERTAIN.includes(error.code)) return [untried(errorText(error), NAME_SETTINGS)];
     const repair = store.isReplicated && error.code === 'STORE_DAMAGED' ? ', unless a replica can repair it' : '';
-    const text = `A start is refused${repair}: ${errorText(error)}.`;
+    const text = `A broker would refuse to start on this store${repair}: ${errorText(error)}.`;
     return [{ id: 'start-refused', severity: 'error', text, advice: '"gantry store verify" checks everything.' }];
   }
 }
 
 function untried(why: string, advice: string): Remark {
-  return { id: 'start-not-tried', severity: 'note', text: `Whether a start succeeds is unknown: ${why}.`, advice };
+  return {
+    id: 'start-not-tried',
+    severity: 'note',
+    text: `It is unknown whether a broker can start on this store: ${why}.`,
+    advice,
+  };
 }
 
 /** Returns a view of a disk that calls `refuse` in place of each change. It opens no database, and maps no file. */

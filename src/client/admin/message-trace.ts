@@ -21,8 +21,12 @@ type Asked = { readonly requests: AdminRequests; readonly name: string; readonly
 /** If brokers report different states for a message, the one that comes first here holds. */
 const STATES = ['visible', 'recalled', 'scheduled', 'transaction-open', 'transaction-parked', 'rolled-back', 'unknown'];
 const MAX_MESSAGES = 64;
-const OFFSETS_ONLY = 'This broker is RocketMQ or an older Gantry. It tells only of visible messages and offsets.';
-const ONLY_PAST = 'The offset of the group is past the message, but this broker does not tell why.';
+const OFFSETS_ONLY =
+  'This broker is RocketMQ or an older Gantry. It reports only the messages ' +
+  "that consumers can already see, and the groups' offsets.";
+const ONLY_PAST =
+  "The group's offset is past the message, but this broker does not report " +
+  'whether the message was consumed, filtered out or skipped.';
 
 export function traceInCluster(
   requests: AdminRequests,
@@ -82,10 +86,12 @@ const withReason = (text: string, reason?: string): string => (reason === undefi
 
 function messageText({ state, atMs, checks = 0 }: MessageFinding): string {
   const texts: Partial<Record<typeof state, string>> = {
-    visible: `visible since ${timeText(atMs)}`,
-    scheduled: `due at ${timeText(atMs)}`,
+    visible: `visible to consumers since ${timeText(atMs)}`,
+    scheduled: `scheduled, due at ${timeText(atMs)}`,
     'transaction-open': `transaction open, ${countOf(checks, 'check')}`,
-    'transaction-parked': `transaction parked after ${countOf(checks, 'check')}; see "gantry transactions"`,
+    'transaction-parked':
+      `transaction parked: it was still undecided after ${countOf(checks, 'check')}, so ` +
+      'the broker has stopped checking it; see "gantry transactions"',
     'rolled-back': 'rolled back',
     recalled: `recalled at ${timeText(atMs)}`,
   };
@@ -103,8 +109,8 @@ function groupText(fate: Omit<GroupFinding, 'sinceMs'>, wasDeadLetter: boolean):
     'dead-letter': `dead letter since ${time}; "${replay}" sends it again`,
     filtered: `not matched by filter ${filter}`,
     'skipped-by-reset': `${prefix}skipped by a reset at ${time}`,
-    'before-start': `skipped, because the group began at a later message at ${time}`,
-    passed: `${prefix}passed with no ${retry > 0 || wasDeadLetter ? 'further ' : ''}failure known`,
+    'before-start': `skipped, because the group began at a later message when it started consuming at ${time}`,
+    passed: `${prefix}consumed${wasDeadLetter ? ' after having been a dead letter' : ''}, as far as the broker knows`,
   };
   return texts[state] ?? state;
 }
@@ -120,10 +126,11 @@ export async function askForTrace(broker: Asked, key: string, topic?: string): P
     if (topic === undefined && first.code === ResponseCode.NO_PERMISSION) {
       return { brokerName, messages: [], notes: [`${first.remark}`] };
     }
-    if (topic === undefined) return { brokerName, messages: [], notes: [`${OFFSETS_ONLY} Name the topic.`] };
+    if (topic === undefined)
+      return { brokerName, messages: [], notes: [`${OFFSETS_ONLY} Name the topic to search this broker.`] };
     return { brokerName, messages: await fromOffsets(broker, key, topic), notes: [OFFSETS_ONLY] };
   } catch (error) {
-    return { brokerName, messages: [], notes: [`There is no answer: ${errorText(error)}`] };
+    return { brokerName, messages: [], notes: [`There is no answer from this broker: ${errorText(error)}`] };
   }
 }
 

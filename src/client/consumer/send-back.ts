@@ -50,7 +50,8 @@ export class SendBack {
       await this.#askBroker(message, levelOf(plan, delayLevel), plan);
     } catch (error) {
       this.#client.logger.warn(
-        `message ${message.msgId} of ${queueText(message.queue)} could not be sent back, a copy goes to the retry topic: ${errorText(error)}`,
+        `message ${message.msgId} of ${queueText(message.queue)} could not be sent back, so ` +
+          `the client sends it to the retry topic itself: ${errorText(error)}`,
       );
       await this.sendCopy(message, delayLevel, plan);
     }
@@ -126,7 +127,7 @@ export function expectDurable({ msgId, status }: SendResult): void {
   // The master may be partitioned, and lose the copy, while the offset is committed at its successor.
   // SLAVE_NOT_AVAILABLE is accepted: it comes from a fixed master, and each further attempt would store another copy.
   if (status === 'FLUSH_SLAVE_TIMEOUT' || status === 'FLUSH_DISK_TIMEOUT') {
-    throw new GantryError('RESPONSE', `the copy of message ${msgId} is not durable: ${status}`);
+    throw new GantryError('RESPONSE', `message ${msgId} was sent again, but is not durable: ${status}`);
   }
 }
 

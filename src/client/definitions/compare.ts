@@ -70,7 +70,7 @@ function fieldTexts(first: BrokerDefinitions, other: BrokerDefinitions, kind: Ki
   return Object.keys({ ...unmet(a, b), ...unmet(b, a) }).flatMap((field) => {
     if (PLACEMENT.includes(field)) return [];
     if (field === 'password') {
-      return a[field] && b[field] ? `${other.brokerName} has another password than ${first.brokerName}` : [];
+      return a[field] && b[field] ? `${other.brokerName} has a different password than ${first.brokerName}` : [];
     }
     return `${field} is ${valueText(field, a[field])} on ${first.brokerName} and ${valueText(field, b[field])} on ${other.brokerName}`;
   });

@@ -60,7 +60,10 @@ export async function listJobs(scope: JobScope, options: JobListOptions = {}): P
     throw new GantryError('CONFIG_VALUE', `a page has at most ${countText(MAX_JOB_PAGE)} jobs, not ${count}`);
   }
   if (after !== undefined && !/^\d{16},/.test(after)) {
-    throw new GantryError('CONFIG_VALUE', `${JSON.stringify(after)} does not name the end of a page of jobs`);
+    throw new GantryError(
+      'CONFIG_VALUE',
+      `${JSON.stringify(after)} is not a position that a previous page of jobs returned`,
+    );
   }
   const query = queryOf(options);
   const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', query, () => ({ after, count: count && count + 1 }));
@@ -169,7 +172,10 @@ async function partsOf(
       });
       if (code === SUBSCRIPTION_GROUP_NOT_EXIST) break;
       if (code === REQUEST_CODE_NOT_SUPPORTED) {
-        throw new GantryError('RESPONSE', `${address} runs RocketMQ or an older Gantry, which cannot find single jobs`);
+        throw new GantryError(
+          'RESPONSE',
+          `${address} runs RocketMQ or an older Gantry, which cannot list or change individual jobs`,
+        );
       }
       const part = parseJson(body) as unknown as BrokerJobs;
       if (query.needsV2 && part.matched === undefined) throw tooOld(address);
@@ -216,7 +222,8 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
   const hasUnmatched = unmatched.msgIds.length + unmatched.keys.length > 0;
   if (hasUnmatched && parts.some(({ matched }) => matched === undefined)) {
     notes.push(
-      'a broker runs Gantry 0.9.0, which finds no job by an offset id, and only by the key that its list shows',
+      'a broker runs Gantry 0.9.0, which cannot select jobs by offset id, and matches ' +
+        'a key only against the one key that the list of jobs shows',
     );
   }
   const rest = { errors: errors.list().slice(0, MAX_JOB_ERRORS), left: [...left.values()], notes };
@@ -235,9 +242,11 @@ function unmatchedOf(names: JobNames, parts: readonly BrokerJobs[]): JobNames {
 
 function whyNotForPulls(group: string, topics: readonly string[]): string {
   return (
-    `${group} pulls ${listText(topics)}, so the broker does not know its single jobs there, and their retries come at ` +
-    'their time. "gantry lag" counts those, "gantry trace" finds one, and "gantry dead-letters move" ends one that blocks ' +
-    'a queue. To control single jobs, consume with a Worker or another consumer that pops'
+    `${group} pulls ${listText(topics)} instead of popping, so the broker does not know its single jobs ` +
+    'there: it tracks only offsets, and failed messages are retried as scheduled. ' +
+    '"gantry lag" counts those retries, "gantry trace" finds a message, and "gantry dead-letters move" skips ' +
+    'a message that blocks a queue. To control individual jobs, consume with a Worker or another consumer ' +
+    'that pops'
   );
 }
 
@@ -253,13 +262,16 @@ export function jobRemarks(change: JobChange, heldOption: string | undefined): s
   if (running > 0) remarks.push(`Unchanged: ${countOf(running, 'running job')}.`);
   if (held > 0 && heldOption !== undefined) {
     remarks.push(
-      `Unchanged: ${countOf(held, 'job')} that a simple consumer has received. It can't report a failure, so they count as running. ${heldOption} changes them too.`,
+      `Unchanged: ${countOf(held, 'job')} that a simple consumer has received. ` +
+        "A simple consumer can't report a failure, so its jobs count as running. " +
+        `${heldOption} changes them too.`,
     );
   }
   if (ready > 0) remarks.push(readyRemark(ready));
   if (repeated > 0) {
     remarks.push(
-      `${countOf(repeated, 'job')} may still be delivered again, because an earlier kill of the broker or a reset has put the group's offset back before their messages.`,
+      `${countOf(repeated, 'job')} may still be delivered again, because an earlier broker crash or ` +
+        "offset reset has moved the group's offset back to before their messages.",
     );
   }
   if (unmatched !== undefined) remarks.push(unmatchedRemark(unmatched, ready));
@@ -268,7 +280,8 @@ export function jobRemarks(change: JobChange, heldOption: string | undefined): s
 
 export function unmatchedRemark({ keys, msgIds }: JobNames, ready: number): string {
   const names = [...msgIds.map((id) => `the id ${id}`), ...keys.map((key) => `the key ${JSON.stringify(key)}`)];
-  const mayBeDue = ready > 0 && keys.length > 0 ? ', unless it is among the retries that are due' : '';
+  const mayBeDue =
+    ready > 0 && keys.length > 0 ? ', unless it is among the retries that are already in the retry topic' : '';
   return (
     `No selected job has ${listText(names, MAX_NAMED_JOBS)}${mayBeDue}. "gantry trace" shows where a message is. ` +
     'A delayed message that was never delivered is not a job, and "gantry cancel" removes it.'
@@ -277,5 +290,8 @@ export function unmatchedRemark({ keys, msgIds }: JobNames, ready: number): stri
 
 export function readyRemark(ready: number): string {
   const count = ready === 1 ? '1 retry' : `${countText(ready)} retries`;
-  return `Not included: ${count} that the next consumer gets at once. "gantry reset --drop-retries" skips those too.`;
+  return (
+    `Not included: ${count} already in the retry topic, which the next consumer ` +
+    'gets at once. "gantry reset --drop-retries" skips those too.'
+  );
 }

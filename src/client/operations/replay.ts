@@ -69,7 +69,7 @@ export async function applyReplay<Sent extends { queue: { brokerName: string }; 
   // A broker that takes a copy for a repeated send answers with the original's position, before the dead letter.
   const isThere = sent.queue.brokerName === dead.queue.brokerName;
   if (!isThere || decodeOffsetMessageId(sent.offsetMsgId).offset > dead.physicalOffset) return sent;
-  throw new GantryError('RESPONSE', `send de-duplication dropped the copy of message ${dead.msgId}; try again later`);
+  throw new GantryError('RESPONSE', `send de-duplication dropped the replay of message ${dead.msgId}; try again later`);
 }
 
 /** Encodes a dead letter so that it can be sent again, to `topic`. */

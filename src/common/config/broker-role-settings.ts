@@ -58,7 +58,7 @@ export const ROLES = {
     unit: 'ms',
     min: 10,
     live: true,
-    text: 'Time between two copies of the tables of a Java master. The changes of a Gantry master are copied five times a second.',
+    text: 'How often a slave fetches the topics, groups and offsets of a Java master. The changes of a Gantry master are replicated five times a second.',
   },
   enableRemoteEscape: {
     type: 'bool',

@@ -65,7 +65,7 @@ export function weakenedSettings(replicas: number, given: SettingTexts): string[
   const warnings = Object.entries(given)
     .filter(([key, value]) => Object.hasOwn(safe, key) && safe[key] !== value)
     .map(([key, value]) => `${key}=${value} replaces ${safe[key]}, one of the settings with which nothing is lost`);
-  if (replicas === 1) warnings.push('each message has one copy, and is lost with its disk');
+  if (replicas === 1) warnings.push('there is only one replica, so messages are lost if its disk fails');
   if (replicas === 2 && given['minInSyncReplicas'] !== '1') {
     warnings.push('a group of two refuses sends while one of them is unavailable');
   }

@@ -92,7 +92,7 @@ export const PUTS_AND_READS = {
     default: 0,
     min: 0,
     live: true,
-    text: 'Discards corrupt bytes of the log that no copy can repair, so that replicas can copy what follows. Set it to the number that "gantry doctor" names together with the messages that are lost.',
+    text: 'Discards corrupt bytes of the CommitLog that no replica or backup can repair, so that replication can continue past them. Set it to the number that "gantry doctor" prints, along with the messages that would be lost.',
   },
   gantryMaxDispatchBehindBytes: {
     type: 'long',

@@ -111,7 +111,8 @@ export const QUEUES = {
     default: 3,
     unit: 'files',
     text: 'How many more CommitLog files a start searches to make consume queues equal that are stored twice.',
-    unneeded: 'A start need not search: what one copy lacks is filled in while the broker runs.',
+    unneeded:
+      'No search is needed at startup: entries that one of the two queue stores lacks are filled in while the broker runs.',
   },
   combineCQUseRocksdbForLmq: { type: 'bool', default: false, text: 'Whether light queues are stored in RocksDB only.' },
 } as const;

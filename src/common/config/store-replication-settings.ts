@@ -60,7 +60,7 @@ export const REPLICATION = {
     unit: 'ms',
     min: -1,
     live: true,
-    text: 'How long a restarted replica waits for absent members of its group before it takes part in an election without them, and how long a SYNC_MASTER waits for its slaves after a crash. A store that is empty or a copy waits without limit. With -1 every store does, which also covers a disk that was rolled back to a snapshot.',
+    text: 'How long a restarted replica waits for absent members of its group before it takes part in an election without them, and how long a SYNC_MASTER waits for its slaves after a crash. A replica whose store is empty, or was copied from elsewhere, waits indefinitely. With -1 every replica does, which also covers a disk that was rolled back to a snapshot.',
   },
   gantryDLedgerElectionTimeoutMillis: {
     type: 'int',
@@ -122,7 +122,7 @@ export const REPLICATION = {
     important: true,
     config: 'broker',
     live: true,
-    text: 'Number of brokers that keep a copy of each message, the master included.',
+    text: 'Number of replicas in the broker group, the master included.',
   },
   inSyncReplicas: {
     type: 'int',

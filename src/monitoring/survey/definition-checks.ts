@@ -19,8 +19,10 @@ export async function definitionFindings(requests: AdminRequests, masters: reado
         id: 'no-report',
         severity: 'note',
         figures: { reason },
-        text: `Whether ${master.brokerName} has the definitions of the other masters is unknown: ${reason}.`,
-        advice: 'Ask again as a super user, or with a longer --timeout.',
+        text:
+          `The topics, groups, users and quotas of ${master.brokerName} could not be ` +
+          `compared with those of the other masters: ${reason}.`,
+        advice: 'Run the command again as a super user, or with a longer --timeout.',
       });
       return [];
     });
@@ -37,7 +39,7 @@ export async function definitionFindings(requests: AdminRequests, masters: reado
           text,
           advice:
             kind === 'users'
-              ? `If ${address} is right, run "gantry users copy ${address}".`
+              ? `If ${address} has the correct users, run "gantry users copy ${address}".`
               : `Run "gantry ${kind} set ${name}" with the right values, or "gantry definitions apply".`,
         }),
       );
@@ -57,8 +59,12 @@ function* unfinishedMoves(brokers: readonly BrokerDefinitions[]): Iterable<Findi
         id: 'definitions-differ',
         severity: 'warning',
         figures: { kind: 'topics', name },
-        text: `${name} is write-only on ${target.brokerName}, as during a move, so nobody can read its messages there.`,
-        advice: `Unless that command still runs, finish it: "gantry topics move ${name} --to ${target.brokerName} --yes", or go --back.`,
+        text:
+          `${name} is write-only on ${target.brokerName}, as it is during "gantry ` +
+          'topics move", so nobody can read its messages there.',
+        advice:
+          `Unless the move is still running, finish it with "gantry topics move ${name} ` +
+          `--to ${target.brokerName} --yes", or undo it with --back.`,
       };
     }
   }

@@ -323,7 +323,9 @@ test('servers that cannot be asked from here are not taken for absent', async ()
       missing.map(({ figures }) => figures['state']),
       [state, state, state, state],
     );
-    assert.ok(findings.some(({ text }) => text.includes('Whether they could replace a master is unknown')));
+    assert.ok(
+      findings.some(({ text }) => text.includes('unknown whether the controllers could replace a failed master')),
+    );
     assert.deepEqual(
       findings.filter(({ advice, id }) => id === 'no-controller' || advice.includes('Start')),
       [],
@@ -378,7 +380,7 @@ test('a group without a master names the members that have every acknowledged me
   };
   assert.ok((await adviceWith(false)).includes(`must hear from ${A} or ${C} again`));
   assert.doesNotMatch(await adviceWith(true), /must hear from/);
-  assert.match(await adviceWith(true), /gives up the messages that only they had/);
+  assert.match(await adviceWith(true), /messages that only those replicas had are then lost/);
 });
 
 test("a Java member is named beside one of Gantry's, but not among its own kind", async () => {

@@ -99,7 +99,9 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       id: 'replica-behind',
       severity: 'warning',
       figures: { address, bytes },
-      text: `This slave still lacks ${bytesText(bytes)} of what its master had ${durationText(CATCH_UP_MS)} before.`,
+      text:
+        `This slave is lagging: it still lacks ${bytesText(bytes)} of the CommitLog ` +
+        `that its master had ${durationText(CATCH_UP_MS)} earlier.`,
       advice: 'If the gap does not shrink, check its disk, and the network to the master.',
     };
   }
@@ -109,9 +111,13 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       id: 'master-behind-slave',
       severity: 'error',
       figures: { address: slave, bytes: surplusBytes },
-      text: `The slave ${slave} has ${bytesText(surplusBytes)} more log than this master, and may have the only copy of those messages.`,
+      text:
+        `The slave ${slave} has ${bytesText(surplusBytes)} more CommitLog than this ` +
+        'master, and may be the only broker that has those messages.',
       advice:
-        "Keep the slave's store. If this master was started on an empty or restored store, stop it, export what it has stored since, and start it on an empty store while that slave runs: it then copies the log back.",
+        "Keep the slave's store. If this master was started on an empty or restored store, stop the " +
+        'master, export the messages that it has stored since, and start it on an empty store while that ' +
+        'slave runs. The master then copies the CommitLog back from the slave.',
     };
   }
   if (member.missingOld !== undefined) yield incompleteMember(member, member.missingOld);
@@ -120,7 +126,9 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       id: 'no-report',
       severity: 'note',
       figures: {},
-      text: 'Only the role and the log of this broker can be examined from here: it is RocketMQ, or an older Gantry.',
+      text:
+        'Only the role and the CommitLog offsets of this broker can be ' +
+        'examined from here: it is RocketMQ, or an older Gantry.',
       advice: 'Run "gantry doctor DIRECTORY" on its store.',
     };
   }
@@ -131,15 +139,24 @@ function incompleteMember(member: MemberState, { bytes, holder }: { bytes: numbe
   // DLedger replicates only its entries, and not the CommitLog from before an upgrade in place.
   const refill =
     settings.get('enableDLegerCommitLog') === 'true'
-      ? `stop this member and empty its store. If ${holder} has files in its folder commitlog, copy that folder into the empty store, since DLedger does not. Then start this member.`
+      ? `stop this member and empty its store. If ${holder} has files in its folder commitlog, copy that folder ` +
+        'into the empty store, because DLedger does not replicate those files. ' +
+        'Then start this member.'
       : "stop this member, and start it with an empty store and without syncFromLastFile; a Java slave needs a copy of the master's store.";
   return {
     id: 'replica-incomplete',
     severity: isMaster ? 'error' : 'warning',
     figures: { address, bytes, holder },
-    text: `This ${isMaster ? 'master' : 'slave'} lacks the oldest ${bytesText(bytes)} of the log that ${holder} has. While it is the master, consumers skip those messages, and timed ones are not delivered.`,
+    text:
+      `This ${isMaster ? 'master' : 'slave'} lacks the oldest ${bytesText(bytes)} of the ` +
+      `CommitLog that ${holder} has. Whenever this broker is the master, consumers skip those ` +
+      'messages, and the timed messages among them are not delivered.',
     advice: isMaster
-      ? `Keep the store of ${holder}, and make it the master: run "gantry cluster handover -b ${brokerName} --to ${holder} --yes", or promote it if roles are fixed. Then move groups that have skipped messages back with "gantry reset". Old timed messages that were due meanwhile must be sent again, except those from before an upgrade to DLedger.`
+      ? `Keep the store of ${holder}, and make it the master: run "gantry cluster handover -b ` +
+        `${brokerName} --to ${holder} --yes", or promote it if roles are fixed. ` +
+        'Then use "gantry reset" to rewind the groups that have skipped messages. ' +
+        'Old timed messages that were due meanwhile must be sent again, except those from before an ' +
+        'upgrade to DLedger.'
       : `While ${holder} is the master, ${refill} Or wait until the old files expire.`,
   };
 }
@@ -168,15 +185,20 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
       id: 'no-report',
       severity: 'error',
       figures: { reason, state: silenceOf(reason) },
-      text: `The broker gives no report: ${reason}.`,
-      advice: `If it takes connections but does not answer even with a longer --timeout, it hangs: run "gantry profile" on its machine. If it refuses you, set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. If it takes no connection, check the network from here, or set its ${SET_ADDRESS}`,
+      text: `The broker did not return its health report: ${reason}.`,
+      advice:
+        'If the broker accepts connections but does not answer even with a longer --timeout, it hangs: run ' +
+        '"gantry profile" on its machine. If it denies access, set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. ' +
+        `If it accepts no connection, check the network from here, or set its ${SET_ADDRESS}`,
     };
   }
   return {
     id: 'member-missing',
     severity: 'warning',
     figures: { reason, state: silenceOf(reason) },
-    text: `${isReplica ? 'The controller counts on this broker' : 'This broker left without a graceful shutdown'}, and it does not answer: ${reason}.`,
+    text:
+      `${isReplica ? 'The controller lists this broker as a replica' : 'This broker left without a graceful shutdown'}, ` +
+      `and it does not answer: ${reason}.`,
     advice: adviceFor(
       reason,
       isReplica
@@ -200,15 +222,17 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
       id: 'no-report',
       severity: 'error',
       figures: {},
-      text: 'No leader of the controllers answers here. Whether they could replace a master is unknown.',
-      advice: 'Ask again with a longer --timeout, or from one of their machines.',
+      text:
+        'No controller leader answers this command, so it is unknown whether ' +
+        'the controllers could replace a failed master.',
+      advice: "Run the command again with a longer --timeout, or on one of the controllers' machines.",
     };
   } else if (sets === undefined) {
     yield {
       id: 'no-controller',
       severity: 'error',
       figures: {},
-      text: 'No controller leads, so no master can be replaced, and sends stop if a slave fails.',
+      text: 'The controllers have no leader, so a failed master cannot be replaced, and sends stop if a slave fails.',
       advice: members.some(({ error }) => error !== undefined && silenceOf(error) === 'absent')
         ? 'Start the controllers that are down, until a quorum runs.'
         : 'Check the machines of the controllers, and the network between them.',
@@ -218,7 +242,7 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
   const voters = members.find(({ isLeader }) => isLeader)?.peers.length || size;
   const ifLeaderless =
     voters < size
-      ? 'If "gantry controllers" shows it as not a member, it waits for "gantry controllers add".'
+      ? 'If "gantry controllers" shows it as not a member, add it with "gantry controllers add".'
       : 'Check the network between it and the other controllers.';
   for (const { address, error } of absent) {
     // What a controller that can't be asked from here does for its group is unknown.
@@ -250,7 +274,7 @@ function* nameServerFindings({ members, nameServers }: Survey): Iterable<Finding
       severity: 'warning',
       figures: { address, reason, state: silenceOf(reason) },
       text: `The name server ${address} does not answer: ${reason}.`,
-      advice: adviceFor(reason, 'If it is gone for good, take it out of the lists of all brokers and clients.'),
+      advice: adviceFor(reason, 'If it is gone for good, remove it from the namesrvAddr of all brokers and clients.'),
     };
   }
 }
@@ -273,7 +297,7 @@ function* unsigned(
       id: 'unsigned-changes',
       severity: 'warning',
       figures: { address },
-      text: `The brokers check their users, but the ${kind} ${address} takes changes from anybody.`,
+      text: `The brokers require authentication, but the ${kind} ${address} accepts changes from anybody.`,
       advice: 'Set gantrySignatureRequired=true there, as docs/operate/security.md says.',
     };
   }

@@ -64,7 +64,9 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
       id: 'no-report',
       severity: 'error',
       figures: { address: hidden.address },
-      text: `The controller still hears the master ${hidden.address}, but it does not answer here.`,
+      text:
+        'The controller still gets heartbeats from the master ' +
+        `${hidden.address}, but that master does not answer this command.`,
       advice: 'Check the network from here to that broker, or ask again with a longer --timeout.',
     };
   } else if (addresses.length === 0 && isKnown && !members.some((member) => isRefusingMaster(survey, member))) {
@@ -72,7 +74,8 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
     const fixed =
       held === undefined
         ? 'Start the master, or promote a slave as the runbook says.'
-        : `Start the missing slaves. The master ${advertised(held)} serves once it knows that they have no messages that it lacks.`;
+        : `Start the missing slaves. The master ${advertised(held)} serves clients only after ` +
+          'it has checked that no slave has messages that the master lacks.';
     const waitsForEver = ({ report, settings }: MemberState): boolean =>
       settings.get('enableControllerMode') === 'true' &&
       Number(settings.get('gantryElectionWaitMillis')) < 0 &&
@@ -92,13 +95,17 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
           'Start any member that is down. An election needs a quorum of a DLedger group, or a controller and a replica in sync.');
     const elected =
       waiting !== undefined
-        ? `A new replica without all state may have the longest log, and ${advertised(waiting)} waits without limit (gantryElectionWaitMillis). Unless its disk was rolled back, elect the member in sync with "gantry replicas elect".`
-        : `${step} If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master, which gives up the messages that only they had.`;
+        ? "The election is blocked: a new replica that has not finished copying its master's state " +
+          `may have the longest CommitLog, and ${advertised(waiting)} is set to wait indefinitely ` +
+          '(gantryElectionWaitMillis). Elect the in-sync member with "gantry replicas elect", ' +
+          'unless its disk was rolled back to a snapshot.'
+        : `${step} If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller ` +
+          'until there is a master. The messages that only those replicas had are then lost.';
     yield {
       id: 'group-without-master',
       severity: 'error',
       figures: {},
-      text: 'No member that answers is the master, so this group takes no messages.',
+      text: 'None of the brokers that answer is the master, so this broker group accepts no sends.',
       advice: present.every(isElected) ? elected : fixed,
     };
   } else if (addresses.length > 1) {
@@ -106,9 +113,10 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
       id: 'two-masters',
       severity: 'error',
       figures: { addresses: addresses.join(', ') },
-      text: `Each of ${addresses.join(' and ')} takes itself for the master.`,
+      text: `Each of ${addresses.join(' and ')} claims to be the master.`,
       advice:
-        'Check the network between the members and to the controllers. Without elections, only one may have brokerId=0.',
+        'Check the network between the members and to the controllers. ' +
+        'With fixed roles, only one broker may have brokerId=0.',
     };
   }
 }
@@ -120,7 +128,11 @@ function awaitedMembers({ controllers }: Survey, brokerName: string): string | u
   const complete = [...(set?.inSyncReplicas ?? []), ...eligible];
   if (complete.length === 0 || complete.some(({ alive }) => alive !== false)) return undefined;
   const addresses = complete.map(({ brokerAddress }) => brokerAddress).join(' or ');
-  return `The controller must hear from ${addresses} again. No other member is known to have every acknowledged message, so none is elected.`;
+  return (
+    `The controller must hear from ${addresses} again, so check for a stopped broker or a broken network. ` +
+    'No other member is known to have every acknowledged message, so the controller elects none of ' +
+    'them.'
+  );
 }
 
 function* routes({ nameServers }: Survey, present: readonly MemberState[]): Iterable<Finding> {
@@ -158,7 +170,7 @@ function* ledgerMembers(members: readonly MemberState[], present: readonly Membe
       severity: 'warning',
       figures: { members: missing.join(', ') },
       text: `Of the ${peers.length} members in dLegerPeers, ${missing.join(' and ')} cannot be found. ${spareText(peers.length, missing.length)}`,
-      advice: 'Start what is missing. If it runs, check its namesrvAddr and read its log.',
+      advice: 'Start the missing members. If a missing member is running, check its namesrvAddr and read its log.',
     };
   } else if (peers.length === 2) {
     yield pairOfVoters('members in dLegerPeers');
@@ -168,8 +180,10 @@ function* ledgerMembers(members: readonly MemberState[], present: readonly Membe
 /** Says how many more failures a group can survive before it loses its majority. */
 export function spareText(size: number, missing: number): string {
   const spare = size - missing - ((size >> 1) + 1);
-  if (spare < 0) return 'The others have no quorum.';
-  return spare === 0 ? 'The next failure loses the quorum.' : `The others survive ${countOf(spare, 'more failure')}.`;
+  if (spare < 0) return 'The remaining members have no quorum.';
+  return spare === 0
+    ? 'If one more member fails, the quorum is lost.'
+    : `The remaining members can tolerate ${countOf(spare, 'more failure')}.`;
 }
 
 export function pairOfVoters(who: string): Finding {
@@ -177,8 +191,8 @@ export function pairOfVoters(who: string): Finding {
     id: 'no-spare',
     severity: 'warning',
     figures: {},
-    text: `There are two ${who}. A quorum needs both, so no failure is survived.`,
-    advice: 'Add a third.',
+    text: `There are only two ${who}. A quorum needs both, so the failure of either one stops the group.`,
+    advice: 'Add a third member.',
   };
 }
 
@@ -195,7 +209,7 @@ function* replicaCount(members: readonly MemberState[], present: readonly Member
     severity: 'warning',
     figures: { found: members.length, wanted },
     text: `totalReplicas is ${wanted}, but only ${countOf(members.length, 'member')} can be found.`,
-    advice: 'Start what is missing. If it runs, check its brokerName and namesrvAddr.',
+    advice: 'Start the missing members. If a missing member is running, check its brokerName and namesrvAddr.',
   };
 }
 
@@ -206,9 +220,16 @@ function* mixedVersions(present: readonly MemberState[]): Iterable<Finding> {
     id: 'member-copies-less',
     severity: 'note',
     figures: { addresses: older.join(', ') },
-    text: `${older.join(' and ')} run RocketMQ or an older Gantry. Such a member does not copy users, live settings, pending resets, deletions or the ends of queues whose messages have expired, and would lead without them. If a topic is deleted and created again, it may serve the old messages in place of new ones.`,
+    text:
+      `${older.join(' and ')} run RocketMQ or an older Gantry. ` +
+      'Such a member does not replicate users, settings that were changed at run time, pending offset resets, ' +
+      'deletions, or the max offsets of queues whose messages have expired. ' +
+      'It would lack them if it became master. If a topic is deleted and created again, that member may serve ' +
+      'the old messages in place of new ones.',
     advice:
-      'Change users and settings on every member. Delete a topic on every member too, before you create it again. Give such a member a copy of a store, not an empty disk.',
+      'Change users and settings on every member. Delete a topic on every member too, ' +
+      "before you create it again. When you add such a member, copy another member's store " +
+      'directory to it, rather than starting it on an empty disk.',
   };
 }
 
@@ -223,8 +244,16 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       id: 'unclean-election',
       severity: 'warning',
       figures: { atMs },
-      text: `At ${timeText(atMs)} a master was elected from outside the sync state set, or without the oldest part of the log. What only the former master had is lost. This version moves back the consumers that had read it.`,
-      advice: `If the new master is RocketMQ or an earlier version, move each group back with "gantry reset GROUP TOPIC -b ${name} --to ${timeText(atMs - CLOCK_SKEW_MS)}". If the preview skips messages, choose an earlier time. Then run "gantry replicas acknowledge -b ${name}".`,
+      text:
+        `At ${timeText(atMs)} a master was elected from outside the sync state set, or without the oldest part ` +
+        'of the CommitLog. Messages that only the former master had are lost. ' +
+        'A master of this Gantry version automatically rewinds the consumers that had read them, so that they ' +
+        'skip no new messages.',
+      advice:
+        'If the new master is RocketMQ or an earlier Gantry, rewind each consumer group with "gantry reset GROUP ' +
+        `TOPIC -b ${name} --to ${timeText(atMs - CLOCK_SKEW_MS)}". ` +
+        'If the preview shows that messages would be skipped, choose an earlier time. ' +
+        `Then run "gantry replicas acknowledge -b ${name}".`,
     };
   }
   for (const brokerId of sets[name]?.gantryAddressReused ?? []) {
@@ -232,7 +261,7 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       id: 'member-missing',
       severity: 'warning',
       figures: { brokerId },
-      text: `The controller counts on replica ${brokerId}, which is down. Another replica has its last address.`,
+      text: `The controller still lists replica ${brokerId}, which is down. Another replica now uses its last known address.`,
       advice: `Start it. If it is gone for good, run "gantry replicas delete -b ${name} ${brokerId}".`,
     };
   }
@@ -252,8 +281,14 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       advice,
     });
     if (replicas.length === 0) {
-      const text = `The controller does not know ${address}, so it cannot elect it. It may have lost its store.`;
-      yield problem('unknown-to-controller', text, 'Read the logs of both, and see docs/reference/controller.md.');
+      const text =
+        `The controller does not know the broker ${address}, so it cannot elect ` +
+        'that broker. The controller may have lost its store.';
+      yield problem(
+        'unknown-to-controller',
+        text,
+        'Read the logs of the broker and the controller, and see docs/reference/controller.md.',
+      );
     } else if (replicas.every(({ alive }) => alive === false)) {
       const text = `The controller gets no heartbeats from ${address}, so it cannot elect it.`;
       yield problem('unknown-to-controller', text, "Check that broker's controllerAddr, and the network between them.");
@@ -265,10 +300,12 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       yield problem(
         'not-in-sync',
         text,
-        "It joins when it has caught up. If it does not, check that it reaches the master's haListenPort. One with a slow disk or link is left out for a while, as the master's log says.",
+        'The replica joins the set when it has caught up. If it does not, check that it ' +
+          "can reach the master's haListenPort. A replica with a slow disk or network is " +
+          "kept out for a while, and the master's log says so.",
       );
     } else if (member.isMaster && masterAddress !== address) {
-      const text = `${address} takes itself for the master, but the controller names ${masterAddress ?? 'none'}.`;
+      const text = `${address} claims to be the master, but the controller names ${masterAddress ?? 'none'}.`;
       yield problem('two-masters', text, 'Check the network between that broker and the controllers.');
     }
   }

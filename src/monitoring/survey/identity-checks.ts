@@ -6,7 +6,7 @@ import { MASTER_ID } from '../../remoting/index.ts';
 import type { Survey } from './survey.ts';
 
 const ADVICE = {
-  address: 'Give each broker a brokerIP1 and a listenPort at which clients reach it, and no other.',
+  address: 'Give each broker its own combination of brokerIP1 and listenPort, at which clients can reach it.',
   brokerName:
     'A brokerName must be unique among all clusters and broker groups on these name servers. Rename the second group, or give its cluster name servers of its own.',
   brokerId:
@@ -18,7 +18,8 @@ export function identityFindings({ controllers, nameServers }: Survey): Finding[
   const rivals = controllers.flatMap(({ sets = {} }) =>
     Object.entries(sets).flatMap(([brokerName, { gantryRivals = [] }]) =>
       gantryRivals.map(({ address, brokerId, from = address, owner }): Finding => {
-        const second = address === owner ? `another at that address, which connects from ${hostOf(from)},` : address;
+        const second =
+          address === owner ? `another broker at that address, which connects from ${hostOf(from)},` : address;
         return {
           id: 'identity-taken',
           severity: 'warning',
@@ -46,8 +47,8 @@ function conflictFinding({ first, isRefused, kind, second }: Conflict): Finding 
     brokerId: isMaster ? `to be the master of ${first.brokerName}` : `the id ${first.brokerId} of ${first.brokerName}`,
   }[kind];
   const outcome = isRefused
-    ? 'The second is refused, and clients do not find it.'
-    : 'The route can change between them.';
+    ? "The second broker's registration is refused, so clients do not find it."
+    : 'Clients may be routed to either broker.';
   return {
     id: 'identity-taken',
     severity: isMaster && !isRefused ? 'error' : 'warning',

@@ -21,7 +21,7 @@ export async function moveFindings(
     const verdict = await judge(requests, masters, topic, record).catch(unknown);
     if (verdict === undefined) continue;
     const [severity, text] = verdict;
-    const advice = `Unless that command still runs, finish the move: "${moveCommand(topic, record)}".`;
+    const advice = `Unless the move is still running, finish the move: "${moveCommand(topic, record)}".`;
     findings.push({ id: 'definitions-differ', severity, figures: { kind: 'topics', name: topic }, text, advice });
   }
   return findings;
@@ -47,7 +47,8 @@ async function judge(
     if (late > 0) {
       return [
         'warning',
-        `${topic} has got ${countOf(late, 'message')} on ${brokerName} after it moved away, which nobody can read.`,
+        `${topic} received ${countOf(late, 'message')} on ${brokerName} after the topic was ` +
+          'moved off that broker. Consumers cannot read messages there.',
       ];
     }
   }
@@ -55,17 +56,18 @@ async function judge(
   if (perms.size === 0) return undefined;
   const to = listText(Object.keys(goal));
   if (stage === 'copy' || stage === 'wait') {
-    const holds = held.map(({ brokerName, group }) => ` It has suspended ${group} on ${brokerName}.`);
+    const holds = held.map(({ brokerName, group }) => ` The move has suspended group ${group} on ${brokerName}.`);
     return ['warning', `The move of ${topic} to ${to} is not finished.${holds.join('')}`];
   }
   // A source that the move has retired can only have been opened again on purpose.
   const writer = from.find((name) => !(stage === 'done' && name in ends) && (perms.get(name) ?? 0) & Perm.WRITE);
-  if (writer !== undefined) return ['warning', `${topic} has moved to ${to}, but ${writer} takes sends for it again.`];
+  if (writer !== undefined)
+    return ['warning', `${topic} has moved to ${to}, but ${writer} accepts sends for it again.`];
   if (stage === 'done') return undefined;
   const routed = from.filter((name) => perms.get(name));
   const rest =
     routed.length > 0
       ? `${listText(routed)} is still in its route, so the consumers that get those queues are idle`
-      : 'a broker of that move was away, and messages may be stranded there';
+      : 'a broker was unavailable during the move, and messages may be stranded there';
   return ['note', `${topic} has moved to ${to}, but ${rest}.`];
 }

@@ -40,8 +40,8 @@ export function* differingSettings(present: readonly MemberState[]): Iterable<Fi
       id: 'settings-differ',
       severity: 'warning',
       figures: { setting, values },
-      text: `${setting} is ${values}. A failover would change what clients get.`,
-      advice: 'Give all members the same value in their files, and restart those that you have changed.',
+      text: `${setting} is ${values}. A failover would change how the broker behaves for clients.`,
+      advice: 'Give all members the same value in their configuration files, and restart those that you have changed.',
     };
   }
   for (const row of BROKER_TABLES.flatMap(({ settings }) => settings)) {

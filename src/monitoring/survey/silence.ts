@@ -5,8 +5,11 @@ import { type Silence, silenceOf } from '../../remoting/index.ts';
 
 const ADVICE: Readonly<Record<Exclude<Silence, 'absent'>, string>> = {
   unreachable:
-    'It cannot be reached from here, and may well run. Check its machine and the network to it, or ask from another machine.',
-  slow: 'It takes connections, so it runs. Ask again with a longer --timeout. If it stays silent, it hangs: run "gantry profile" on its machine.',
+    'It cannot be reached from here, but it may be running. Check its machine ' +
+    'and the network to it, or ask from another machine.',
+  slow:
+    'It accepts connections, so it is running. Try again with a longer --timeout. ' +
+    'If it still does not answer, it hangs: run "gantry profile" on its machine.',
   refusing: 'It runs, but refuses this command. Check ROCKETMQ_ACCESS_KEY, ROCKETMQ_SECRET_KEY and GANTRY_TLS.',
 };
 

@@ -24,9 +24,14 @@ export function* splitKeys({ lag: brokers }: Survey): Iterable<Finding> {
       id: 'order-not-in-force',
       severity: 'warning',
       figures: { group, topic, key },
-      text: `Group ${group} is ordered by key, but the key ${JSON.stringify(key)} of ${topic} goes to ${listText(split.map(({ brokerName }) => brokerName))}, so its messages overtake each other.`,
+      text:
+        `Group ${group} is ordered by key, but the key ${JSON.stringify(key)} of ` +
+        `${topic} is sent to several brokers, ` +
+        `${listText(split.map(({ brokerName }) => brokerName))}, so its messages can ` +
+        'overtake each other.',
       advice:
-        "Let all producers use one hash, or keep the topic on one broker. Gantry's Producer uses that of gRPC clients with shardingHash: 'proxy'.",
+        'Make all producers use the same hash function to select queues, or keep the topic on one broker. ' +
+        "With shardingHash: 'proxy', Gantry's Producer uses the same hash function as gRPC clients.",
     };
   }
 }

@@ -21,7 +21,9 @@ export function reportNamespace(brokers: Brokers, namespace: string): void {
     id: 'namespace-ignored',
     subject: name,
     severity: 'warning',
-    text: `gRPC clients use the namespace ${JSON.stringify(name)}, which separates nothing: they share topics and groups with the clients of all other namespaces.`,
+    text:
+      `gRPC clients use the namespace ${JSON.stringify(name)}, but namespaces provide no isolation: ` +
+      'these clients share topics and groups with the clients of all other namespaces.',
     advice:
       'Leave the namespace empty, and put it into the names of topics and groups instead, as in NAMESPACE%orders.',
     forMs: NAMESPACE_MS,
@@ -33,7 +35,9 @@ export function reportLatePops(brokers: Brokers, brokerName: string): void {
     id: 'pops-too-late',
     subject: brokerName,
     severity: 'warning',
-    text: `gRPC consumers get no messages from ${brokerName}, which finds that their waits were over before they arrived.`,
+    text:
+      `gRPC consumers get no messages from ${brokerName}, because by that broker's clock their ` +
+      'long-polling requests have already timed out when it handles them.',
     advice: "Check whether that broker is overloaded, or whether its clock is ahead of the proxy's.",
     forMs: LATE_POPS_MS,
   });

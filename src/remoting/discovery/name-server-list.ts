@@ -196,13 +196,15 @@ export class NameServerList implements NameServerSource {
     entry.error = error;
     const isEmpty = this.#addresses.length === 0;
     if (isEmpty && this.#deps.isQuietWhileEmpty === true) return;
-    const outcome = isEmpty ? 'No name server is known.' : `The list stays ${this.#addresses.join(';')}.`;
+    const outcome = isEmpty
+      ? 'No name server is known.'
+      : `The last known list stays in use: ${this.#addresses.join(';')}.`;
     this.#deps.findings.raise({
       id: FINDING,
       subject: entry.text,
       severity: isEmpty ? 'error' : 'warning',
       text: `T${error.slice(1)}. ${outcome}`,
-      advice: 'It is asked again every few seconds. Repair it, or name the servers in namesrvAddr.',
+      advice: 'That source is asked again every few seconds. Repair it, or list the name servers in namesrvAddr.',
     });
   }
 

@@ -24,7 +24,8 @@ export class AddressWatch {
     if (isOwn() !== true) return;
     const text = `Clients are told to connect to ${ip}, but this machine no longer has that address.`;
     const advice =
-      'Restart the broker, so that it chooses again. If the address often changes, set brokerIP1 to a host name.';
+      'Restart the broker, so that it detects its current address. ' +
+      'If the address often changes, set brokerIP1 to a host name.';
     this.#timer = clock.every(POLL_INTERVAL_MS, () => {
       this.fault = isOwn() === false ? text : undefined;
       if (this.fault === undefined) this.#clear();

@@ -198,7 +198,7 @@ export class QueueDispatch {
       id: 'record-set-aside',
       subject: String(physicalOffset),
       severity: 'warning',
-      text: `${why}: it is in no queue and can be read by its offset only.`,
+      text: `${why}: the record is in no queue, so consumers do not get it. It can be read only by its CommitLog offset.`,
       advice: `"gantry store cat DIRECTORY --at ${physicalOffset}" shows it.`,
       forMs: SET_ASIDE_FINDING_MS,
     });

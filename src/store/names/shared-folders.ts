@@ -54,9 +54,12 @@ export function reportNames(fs: FileSystem, root: string, findings: Findings): v
       id,
       severity: 'note',
       text:
-        `The store's disk cannot hold these names, or tell them from others: ${listText(topics, MAX_NAMES_SHOWN)}. ` +
-        'Gantry keeps their queues in folders with other names, where a Java broker would not find them.',
-      advice: 'Before a Java broker starts on this store, move their messages to other topics and delete them.',
+        "The store's file system does not allow these topic names, or cannot tell them from other " +
+        `names: ${listText(topics, MAX_NAMES_SHOWN)}. Gantry keeps their queues in folders with ` +
+        'escaped names, where a Java broker would not find them.',
+      advice:
+        'Before a Java broker starts on this store, move the messages of these ' +
+        'topics to other topics, and delete these topics.',
     });
   });
 }

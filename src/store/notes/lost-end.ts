@@ -13,7 +13,7 @@ export const LOSS_CAUSES = {
   failover: 'in a failover to a replica that may have lagged',
   'unclean-election': 'in an unclean election',
   'copy-back': 'before the log was copied back from a slave',
-  copy: 'after this copy of the store was made',
+  copy: 'after this store was copied from another directory',
   restore: 'after the backup that was restored',
   'missed-master': 'under a master whose state this broker lacks',
 } as const;

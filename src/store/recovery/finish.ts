@@ -37,7 +37,7 @@ export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): P
     if (end < tornFrom) {
       const text = `the log was durable up to ${tornFrom} and ends at ${end} now: what was between is lost`;
       logger.error(text);
-      recordEvent({ kind: 'possibly-lost', text: `At a start, ${text} on this copy.` });
+      recordEvent({ kind: 'possibly-lost', text: `At a start, ${text} on this replica.` });
     }
     lowerMark(recovery, end);
     aside = keepAside(fs, clock, logger, files, end, `${root}/gantry/cut`);

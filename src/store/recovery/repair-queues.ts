@@ -67,7 +67,7 @@ function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[
       id: 'topics-shared-a-folder',
       subject: topic,
       severity: 'warning',
-      text: `Until this start, ${sharingText(shared)}. Their queues are built again from the log, each in its own folder.`,
+      text: `Until this start, ${sharingText(shared)}. Their queues are rebuilt from the CommitLog, each in its own folder.`,
       advice:
         'Their consumers may have missed messages, or got those of the other topic. "gantry reset" lets them read again.',
       forMs: FINDING_MS,

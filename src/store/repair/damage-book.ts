@@ -80,15 +80,17 @@ export class DamageBook {
     if (!(this.#findings instanceof StandingFindings)) return;
     const { log, queues, index } = this.mended;
     const counts = [
-      log > 0 && `${countOf(log, 'range')} of the log`,
-      queues > 0 && `${countOf(queues, 'unit')} of queues`,
+      log > 0 && `${countOf(log, 'range')} of the CommitLog`,
+      queues > 0 && `${countOf(queues, 'unit')} of ConsumeQueues`,
       index > 0 && `${countOf(index, 'key')} of the index`,
     ];
     this.#findings.raise({
       id: 'store-mended',
       severity: 'warning',
       text: `This broker has found corruption on its disk and repaired it: ${counts.filter(Boolean).join(', ')}.`,
-      advice: 'Nothing needs to be restored, but check the disk ("smartctl -a", "dmesg"). The log names each place.',
+      advice:
+        'Nothing needs to be restored, but check the disk ("smartctl -a", ' +
+        `"dmesg"). The broker's log names each repaired location.`,
       forMs: MENDED_FINDING_MS,
     });
   }
@@ -124,10 +126,14 @@ export class DamageBook {
     this.#findings.raise({
       id: 'log-damaged',
       severity: 'error',
-      text: `The log is corrupt in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,
+      text:
+        `The CommitLog is corrupt in ${countOf(places.length, 'place')} (${bytes}). ` +
+        `At the first of them, ${describe(first)}: ${first.why}.`,
       advice:
-        'It is repaired as soon as a Gantry replica or the bucket has these bytes. Until then, a replica that lacks them ' +
-        `copies nothing from there on. If no copy exists, see "If no copy has the bytes" in docs/reference/self-repair.md.${this.#offer}`,
+        'The broker repairs the CommitLog as soon as a Gantry replica or the backup bucket can supply these ' +
+        'bytes. Until then, a replica that lacks them cannot replicate past that offset. ' +
+        'If no replica or backup has them, see ' +
+        `docs/reference/self-repair.md#if-no-copy-has-the-bytes.${this.#offer}`,
     });
   }
 }

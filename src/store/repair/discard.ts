@@ -95,7 +95,7 @@ export class DamageDiscard {
     }
     const writes = Array.from(replacements, ([at, { bytes }]) => [at, bytes] as const);
     await repairer.overwrite(places, writes, cuts);
-    const text = `They were corrupt, and gantryDiscardDamage gave them up: ${listText(lost)}.`;
+    const text = `They were corrupt, and gantryDiscardDamage discarded them: ${listText(lost)}.`;
     if (lost.length > 0) recordEvent({ kind: 'discarded', count: lost.length, text });
     logger.error(
       `gantryDiscardDamage has discarded the corrupt bytes of the log. Lost: ${lost.join(', ') || 'no message'}`,
@@ -210,7 +210,7 @@ export class DamageDiscard {
 }
 
 function lostName(unit: Unit | undefined, start: number, end: number): string {
-  if (unit === undefined) return `whatever lay from ${start} to ${end}`;
+  if (unit === undefined) return `any messages between the offsets ${start} and ${end}`;
   return `${unit.topic} queue ${unit.queueId} offset ${unit.queueOffset}`;
 }
 

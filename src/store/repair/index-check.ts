@@ -56,7 +56,9 @@ export class IndexCheck {
     this.#findings.raise({
       id: 'index-damaged',
       severity: 'warning',
-      text: `The index has lost ${countOf(this.unmended, 'key')} more than fit into memory. Look-ups miss their messages.`,
+      text:
+        'The IndexFile is corrupt, and has lost more keys than the broker can hold in memory ' +
+        `instead. Look-ups miss the messages of ${countOf(this.unmended, 'key')}.`,
       advice: 'Stop the broker and run "gantry store rebuild DIRECTORY --yes".',
     });
   }

@@ -155,8 +155,9 @@ export class QueueCheck {
       id: 'queue-damaged',
       severity: 'error',
       text:
-        `The queues lack the right units of ${countOf(this.wrong.size, 'message')}, such as the one at ${position} in ` +
-        `${topic} queue ${queueId}. The log has these messages, but consumers do not get them.`,
+        `The ConsumeQueue entries of ${countOf(this.wrong.size, 'message')} are missing or corrupt, ` +
+        `such as that of the message at CommitLog offset ${position} in ${topic} queue ${queueId}. ` +
+        'The CommitLog has these messages, but consumers do not get them.',
       advice:
         'Stop the broker and run "gantry store rebuild DIRECTORY --yes". "gantry reset" then lets consumers read them.',
     });

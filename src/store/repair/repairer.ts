@@ -369,7 +369,7 @@ export class Repairer {
 
   /** Returns why `theirs`, the source's bytes of [start, end), may be of another history. A frame begins at `end`. */
   async #lacksProof(source: LogSource, start: number, end: number, theirs: Uint8Array): Promise<string | undefined> {
-    if (!(await this.#hasWitness(source, end))) return 'has records there that are not provably ours';
+    if (!(await this.#hasWitness(source, end))) return 'has records there that cannot be verified as the same messages';
     // The source may have truncated its log between the two answers.
     const again = await this.#fetch(source, start, end - start);
     return Buffer.compare(theirs, again) === 0 ? undefined : 'has changed its log';
@@ -432,7 +432,11 @@ export class Repairer {
       this.#found = { sources, at: clock.monotonic() };
     } catch (error) {
       if (error === OVERTAKEN) throw error;
-      this.#found = { sources: [], at: clock.monotonic(), failure: `no other copy is found (${errorText(error)})` };
+      this.#found = {
+        sources: [],
+        at: clock.monotonic(),
+        failure: `no replica or backup was found (${errorText(error)})`,
+      };
     }
     return this.#found;
   }

@@ -270,7 +270,10 @@ test('records without checksums are mended from a log with the same history, and
   for (const message of [3, 490]) world.flip(message, BODY);
   alter(world.fs, `${LOG}/${segmentName(0)}`, FILE - 9000, 9000, (bytes) => bytes.fill(0));
   world.copy = other.copy;
-  await assert.rejects(world.open(), /cannot be repaired: the copy has records there that are not provably ours/);
+  await assert.rejects(
+    world.open(),
+    /cannot be repaired: the copy has records there that cannot be verified as the same messages/,
+  );
 
   world.copy = copy;
   await world.open();

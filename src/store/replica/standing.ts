@@ -130,7 +130,10 @@ export class Standing {
       this.#file.write(origin);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#deps.logger.warn(`${errorText(error)}; after its next start, this store may count as a copy`);
+      this.#deps.logger.warn(
+        `${errorText(error)}; after its next start, the broker may treat this store as ` +
+          'copied from elsewhere, and wait for the other replicas',
+      );
     }
   }
 
@@ -149,14 +152,19 @@ export class Standing {
   sayWaiting(whom: string): void {
     if (this.#saidWaiting || this.#msSinceStart < QUIET_WAIT_MS) return;
     this.#saidWaiting = true;
-    const why = this.origin === undefined ? 'Its store is new or a copy' : 'It has restarted';
+    const why = this.origin === undefined ? 'Its store is new or was copied from elsewhere' : 'It has restarted';
     const limit = this.#deps.config.gantryElectionWaitMillis;
     const end = this.origin === undefined || limit < 0 ? '' : ` The wait lasts ${durationText(limit)}.`;
     this.#deps.findings.raise({
       id: 'election-waits',
       severity: 'warning',
-      text: `This replica waits for ${whom}. ${why}, so they may have acknowledged messages that it lacks.`,
-      advice: `Start those that are down.${end} If their stores are lost for good, set gantryUncleanElections=true here until there is a master, which gives up the messages that only they had.`,
+      text:
+        `This replica waits for ${whom} before it can become master. ` +
+        `${why}, so those brokers may have acknowledged messages that it lacks.`,
+      advice:
+        `Start the brokers that are down.${end} If their stores are lost for good, set ` +
+        'gantryUncleanElections=true on this broker until there is a master. ' +
+        'The messages that only those brokers had are then lost.',
     });
   }
 
@@ -169,7 +177,8 @@ export class Standing {
       severity: 'warning',
       text: `This replica waits for an election. The controller says: ${reason}.`,
       advice:
-        'Start the replicas that are down; "gantry replicas" lists their ids. A forced election gives up the acknowledged messages that only they have.',
+        'Start the replicas that are down; "gantry replicas" lists their ids. ' +
+        'A forced election loses the acknowledged messages that only those replicas have.',
     });
   }
 
@@ -188,9 +197,12 @@ export class Standing {
       id: 'election-waits',
       subject: 'snapshot',
       severity: 'warning',
-      text: "The group has no master. This replica does not stand for election, because it had not copied all of its master's state.",
+      text:
+        'The broker group has no master. This replica does not stand for election, ' +
+        "because it had not copied all of its master's state.",
       advice:
-        'Start the last master. If it is lost for good, set gantryUncleanElections=true here until there is a master.',
+        'Start the last master. If it is lost for good, set ' +
+        'gantryUncleanElections=true on this broker until there is a master.',
     });
   }
 
@@ -203,9 +215,10 @@ export class Standing {
       id: 'election-waits',
       subject: 'old log',
       severity: 'warning',
-      text: 'The group has no master. This replica has won the election, but lacks old messages of the last master.',
+      text: 'The broker group has no master. This replica has won the election, but lacks old messages of the last master.',
       advice:
-        'Start the last master. If it is lost for good, set gantryUncleanElections=true here until there is a master, which gives up those messages.',
+        'Start the last master. If it is lost for good, set gantryUncleanElections=true on this ' +
+        'broker until there is a master. Those old messages are then lost.',
     });
   }
 
@@ -235,10 +248,11 @@ export class Standing {
     findings.raise({
       id: 'disk-cannot-lead',
       severity: 'error',
-      text: `This replica stores nothing, and leaves the master's role to one that is in sync and can: ${fault}.`,
+      text: `This replica cannot write to its disk, so it leaves the master's role to an in-sync replica that can: ${fault}.`,
       advice:
         failure === undefined
-          ? 'Check the disk, or the server of its volume ("iostat -x 1", "dmesg"). The replica returns by itself when the disk does.'
+          ? 'Check the disk, or the storage server if it is a network volume ("iostat -x 1", ' +
+            '"dmesg"). The replica recovers by itself when the disk responds again.'
           : 'Make room on the disk, or repair it and start this broker again.',
     });
   }
@@ -250,9 +264,11 @@ export class Standing {
 
   /** Reports that `master` lacks confirmed messages of this log, and returns the error that ends the copying. */
   stop(master: string, lacks: string, advice: string): GantryError {
-    const text = `This replica has stopped copying and truncates nothing: the master ${master} lacks ${lacks}.`;
+    const text =
+      'This replica has stopped replicating, because following the master would ' +
+      `delete messages here: the master ${master} lacks ${lacks}.`;
     if (text !== this.#stopped) {
-      const giveUp = 'To give these messages up instead, set gantryUncleanElections=true here.';
+      const giveUp = 'To discard these messages instead, set gantryUncleanElections=true on this broker.';
       this.#deps.findings.raise({
         id: 'replica-stopped',
         severity: 'error',

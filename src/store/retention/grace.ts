@@ -67,8 +67,11 @@ export class DiskGrace {
       findings.raise({
         ...FINDING,
         severity: 'note',
-        text: `From ${timeText(sinceMs + graceMs)} on, gantryLocalReservedBytes=${value} deletes all but the newest ${bytesText(value)} of the log.`,
-        advice: 'To keep them, set the old value again. To free the space now, run "gantry maintain expire-log".',
+        text:
+          `From ${timeText(sinceMs + graceMs)} on, gantryLocalReservedBytes=${value} ` +
+          `deletes all but the newest ${bytesText(value)} of the CommitLog.`,
+        advice:
+          'To keep the older messages, set the old value again. To free the space now, run "gantry maintain expire-log".',
       });
     }
     // Version 0.4.0 takes a file without `hours` for corrupt.

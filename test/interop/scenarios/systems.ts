@@ -103,7 +103,10 @@ async function onNode24(env: Env): Promise<void> {
 async function killOnWindows(machine: Machine): Promise<void> {
   await killAndRecover(machine, 'store', true);
   const { namesrvAddr } = await machine.start('store');
-  assert.match(await machine.run(['doctor', '-n', namesrvAddr]), /cannot tell a kill from a power failure/);
+  assert.match(
+    await machine.run(['doctor', '-n', namesrvAddr]),
+    /cannot tell whether the process was killed or the machine lost power/,
+  );
 }
 
 async function failOverOnWindows(machine: Machine, kill: (pid: number) => void): Promise<void> {

@@ -135,7 +135,7 @@ const recreated = row('a topic is deleted and created again', ALL, async (groups
   await groups.create(kind);
   await eventually('the new topic is read', () => groups.isIn('gantryGroupTopics.json', kind));
   if (kind === 'java4-broadcast') {
-    await reported(groups, kind, 'consumers-may-skip', /keeps its old offsets/);
+    await reported(groups, kind, 'consumers-may-skip', /still has the old, higher offsets/);
     await groups.send(kind, range(10, 20));
     await gets(consumer, range(10, 20));
     await eventually('the finding ends', async () => (await groups.alarms(kind)).length === 0);

@@ -46,12 +46,12 @@ const STEPS: readonly Step[] = [
   },
   {
     name: 'end an unlimited wait for an election',
-    advice: /elect the member in sync with "gantry replicas elect"/,
+    advice: /Elect the in-sync member with "gantry replicas elect"/,
     takeForGroup: (operator) => operator.electAnyInSync(),
   },
   {
     name: 'give up messages that only a replica has',
-    advice: /To give these messages up instead, set gantryUncleanElections=true here/,
+    advice: /To discard these messages instead, set gantryUncleanElections=true on this broker/,
     losesMessages: true,
     take: async (broker, operator, _, time) => {
       await operator.set(broker, 'gantryUncleanElections', 'true');

@@ -52,7 +52,7 @@ export function newParcel(kind: Parcel['kind'], tag: string, sentAt: number, isB
 
 const PENDING: readonly string[] = ['scheduled', 'transaction-open', 'waiting', 'in-flight', 'retrying'];
 /** The reasons of a master that has not seen a delivery. It gives the second if it has lost the group's first offset too. */
-const UNSEEN = /before a restart or a failover|when this broker first saw its offsets/;
+const UNSEEN = /before a restart or failover|when this broker began to track the group/;
 
 export function isFinal(fate: MessageFate | undefined): boolean {
   return fate === undefined || [fate, ...fate.groups].every(({ state }) => !PENDING.includes(state));

@@ -133,7 +133,7 @@ scenario('a queue that ends elsewhere on a slave is named', PAIR, async (s) => {
   const [slave] = await s.slaves();
   await s.cluster.storeOf(slave)!.replication.queues.continueQueues([{ topic: TOPIC, queueId: 0, maxOffset: 7 }]);
   await s.restart(slave);
-  assert.match(await s.sees('queues-differ'), /queues of orders end at other offsets/);
+  assert.match(await s.sees('queues-differ'), /queues of orders have different max offsets/);
 });
 
 scenario(
@@ -197,7 +197,7 @@ scenario(
     master.disk.reportedUsedFraction = 0.88;
     await s.until(() => s.cluster.storeOf(master)!.watermarks.minimum > 0);
     s.cluster.bucketAwayUntil = 0;
-    assert.match(await s.sees('backup-gap'), /left the disk before it was uploaded/);
+    assert.match(await s.sees('backup-gap'), /deleted from the disk before it was uploaded/);
   },
 );
 

@@ -263,7 +263,7 @@ test('the readers of a new slave wait while the bucket is empty, since the maste
   master.setOutage('away');
   const reader = new Reader(group.model, group.start(master, 1), 'A');
   await assert.rejects(group.run(reader.pull(reader.old[0]!, 3, 1 << 20)), /has no backup of this store yet/);
-  assert.match(group.said.join('\n'), /This slave could neither read old messages nor continue the backup/);
+  assert.match(group.said.join('\n'), /it could neither read old messages from the bucket nor continue the backup/);
   master.setOutage(undefined);
   await group.index(master, 1);
   assert.equal(await group.run(reader.pull(reader.old[0]!, 3, 1 << 20)), 3);

@@ -225,10 +225,7 @@ describe('a slave', () => {
         pair.master.end('kill');
       }
       assert.equal(pair.slave.store!.maxOffsetInQueue('T', 0), 5);
-      assert.match(
-        pair.slave.warnings.join(),
-        /has stopped copying and truncates nothing.*make this broker the master/,
-      );
+      assert.match(pair.slave.warnings.join(), /has stopped replicating.*make this broker the master/);
     });
   }
 

@@ -44,7 +44,7 @@ test('a member cuts committed entries only with unclean elections, and then lowe
   const push = (type: 'COMPARE' | 'TRUNCATE') => ask(group, leader, follower, LedgerRequest.PUSH, { type, entries });
   await push('COMPARE');
   assert.equal((await push('TRUNCATE')).code, LedgerCode.DISK_ERROR);
-  assert.match(follower.warnings.join(), /has stopped copying .* lacks the committed entries from 3 to 5/);
+  assert.match(follower.warnings.join(), /has stopped replicating, .* lacks the committed entries from 3 to 5/);
   assert.equal(follower.ledger.endIndex, 5);
   follower.store.config.gantryUncleanElections = true;
   await push('TRUNCATE');

@@ -39,7 +39,7 @@ export function findNameServers(
       id: FINDING,
       severity: 'error',
       text: 'The setting namesrvAddr has been emptied, so clients cannot find this broker.',
-      advice: 'Set it again with gantry config set namesrvAddr HOST:PORT -b BROKER.',
+      advice: 'Set it again with "gantry config set namesrvAddr HOST:PORT -b BROKER".',
     });
   });
   return list;

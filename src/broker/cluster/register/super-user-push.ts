@@ -120,19 +120,28 @@ export class SuperUserPush {
     }
     if (response.code !== ResponseCode.SUCCESS) {
       this.#pauseMs = Math.min(this.#pauseMs, SLOW_RETRY_MS);
-      const text = `${server} does not take the super users of this broker: ${response.remark}.`;
-      return this.#report(address, text, 'Remove that cause; until then it takes the passwords that it has');
-    }
-    const { disputed = [], stale = [] } = answerIn(response.body);
-    if (stale.length > 0) {
-      const text = `${server} takes another password for ${listText(stale)} than this broker, from its own settings.`;
+      const text = `${server} does not accept the super users of this broker: ${response.remark}.`;
       return this.#report(
         address,
         text,
-        'Correct its settings and restart it. For the administrator, it is enough to set the password with "gantry users set"',
+        'Fix that cause. Until then, that server goes on accepting the passwords that it already has',
       );
     }
-    const text = `${server} knows ${listText(disputed)} from another broker, with another password or state than here.`;
+    const { disputed = [], stale = [] } = answerIn(response.body);
+    if (stale.length > 0) {
+      const text =
+        `${server} expects a different password for ${listText(stale)} than this broker ` +
+        "does. That password comes from the server's own settings.";
+      return this.#report(
+        address,
+        text,
+        "Correct that server's settings and restart it. For the administrator, it " +
+          'is enough to set the password with "gantry users set"',
+      );
+    }
+    const text =
+      `${server} has received the super users ${listText(disputed)} from another broker, ` +
+      'and their password or status differs from what this broker has.';
     this.#report(
       address,
       disputed.length > 0 ? text : undefined,
@@ -148,7 +157,11 @@ export class SuperUserPush {
     const settings = changed.length === 0 ? undefined : (await invoke(address, code, {}, null, TIMEOUT_MS)).body;
     const isGuarded = settings !== undefined && /^gantrySignatureRequired=true/m.test(Buffer.from(settings).toString());
     const text = `The ${kind} ${address} is an older Gantry, which does not learn of changes to ${listText(changed)}.`;
-    this.#report(address, isGuarded ? text : undefined, 'Upgrade it, and until then keep its settings up to date');
+    this.#report(
+      address,
+      isGuarded ? text : undefined,
+      'Upgrade that server. Until then, repeat each change of a super user in its settings',
+    );
   }
 
   /** Returns undefined for a user that this broker has never had. */

@@ -49,8 +49,11 @@ export class OldBroadcasters {
       subject,
       group,
       topic,
-      text: `Client ${client.clientId} of group ${group} is moved back in ${topic}, but keeps its old offsets in its file, as Java's broadcasting consumers before 5.2 do. If it restarts before it has passed them, it skips messages.`,
-      advice: 'Keep it running, or correct offsets.json under .rocketmq_offsets while it is stopped.',
+      text:
+        `Client ${client.clientId} of group ${group} was rewound in ${topic}, but its local offset file still ` +
+        "has the old, higher offsets, as is usual for Java's broadcasting consumers before 5.2. " +
+        'If the client restarts before it has consumed past those offsets, it skips messages.',
+      advice: 'Keep the client running, or correct offsets.json under .rocketmq_offsets while it is stopped.',
       forMs: NAMED_MS,
     });
     return true;

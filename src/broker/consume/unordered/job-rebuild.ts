@@ -98,7 +98,11 @@ export class JobRebuild {
       subject: group,
       group,
       severity: 'warning',
-      text: `Group ${group} has more than ${countText(MAX_TRACKED)} unfinished jobs in one queue, which is more than the broker keeps track of. They are still retried. But the group's lag is unknown, "gantry jobs" is refused for it, and retention keeps the messages of its topics.`,
+      text:
+        `Group ${group} has more than ${countText(MAX_TRACKED)} unfinished jobs (popped messages ` +
+        'that are not acknowledged) in one queue, which is more than the broker keeps track of. ' +
+        `They are still retried. But the group's lag is unknown, "gantry jobs" is refused for it, ` +
+        'and expired messages of its topics are not deleted.',
       advice: `Repair what makes the jobs fail, or stop the group's consumers so that no more jobs fail. The broker counts the jobs again every minute.`,
     });
     this.#recountLater();

@@ -19,7 +19,7 @@ export function* backupBehind({ bucket }: BrokerSnapshot): Iterable<Finding> {
   // A quiet broker is never late, so there the silence alone must raise the finding.
   if (problem === undefined && unansweredMs > (isLate ? MIN_SILENCE_MS : graceMs)) {
     const silence = `a request to the bucket has had no answer for ${durationText(unansweredMs)}`;
-    const lag = bytes > 0 ? `is ${bytesText(bytes)} and ${durationText(ms)} behind` : 'stands still';
+    const lag = bytes > 0 ? `is ${bytesText(bytes)} and ${durationText(ms)} behind` : 'is making no progress';
     yield {
       id: 'backup-behind',
       severity: 'warning',
@@ -30,17 +30,15 @@ export function* backupBehind({ bucket }: BrokerSnapshot): Iterable<Finding> {
     return;
   }
   if (!isLate) return;
-  const slow = state === 'starting' ? 'its first upload has not ended' : 'the upload does not keep up';
+  const slow = state === 'starting' ? 'its first upload has not finished' : 'the upload does not keep up';
   yield {
     id: 'backup-behind',
     severity: 'warning',
     figures: { ms, bytes, reason: problem },
     text: `The backup in ${url} is ${bytesText(bytes)} and ${durationText(ms)} behind: ${problem ?? slow}.`,
-    advice: `A lost disk would take that much with it. ${
-      problem === undefined
-        ? 'A first upload takes as long as the log is large. Otherwise, check the bandwidth to the bucket.'
-        : 'The backup catches up by itself when the cause is gone.'
-    }`,
+    advice:
+      "If the broker's disk failed now, that much data would be missing from the backup. " +
+      `${problem === undefined ? 'The first upload includes the whole CommitLog, so it can take long. Otherwise, check the bandwidth to the bucket.' : 'The backup catches up by itself when the cause is gone.'}`,
   };
 }
 
@@ -53,7 +51,8 @@ export function withOneBucketFinding(findings: readonly Finding[]): Finding[] {
   const causes = findings.filter(({ id }) => id === 'backup-failing' || id === 'backup-refused');
   const cause = causes.find(({ figures }) => figures['subject'] === undefined);
   const { ms, bytes } = findings.find(({ id }) => id === 'backup-behind')?.figures ?? {};
-  const lag = ms === undefined ? '' : ` It is ${bytesText(Number(bytes))} and ${durationText(Number(ms))} behind.`;
+  const lag =
+    ms === undefined ? '' : ` The backup is ${bytesText(Number(bytes))} and ${durationText(Number(ms))} behind.`;
   return findings.flatMap((finding) => {
     if (finding === cause) return { ...finding, text: finding.text + lag };
     if (finding.id === 'backup-behind' && cause !== undefined) return [];

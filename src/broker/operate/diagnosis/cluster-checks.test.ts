@@ -11,7 +11,7 @@ function adviceForSlave(unwritableReason: string | undefined): string {
 
 test('a slave whose own log has failed is told to restart, and any other to look at its master', () => {
   assert.match(adviceForSlave('a sync of the CommitLog failed'), /a sync of the CommitLog failed.*restart the broker/);
-  assert.match(adviceForSlave(undefined), /^If the master runs/);
+  assert.match(adviceForSlave(undefined), /^If the master is down/);
 });
 
 test('a master that copies its log back is reported here only if its own log has failed', () => {

@@ -32,7 +32,8 @@ export function* notRegistered({ network: { nameServers } }: BrokerSnapshot): It
       advice:
         silenceOf(reason) === 'absent'
           ? 'Start that name server, or correct namesrvAddr.'
-          : 'That name server may well run. Check its log, the network from this broker to it, and namesrvAddr.',
+          : 'That name server may be running, although this broker cannot register with it. ' +
+            'Check its log, the network from this broker to it, and namesrvAddr.',
     };
   }
 }
@@ -56,15 +57,18 @@ export function* replicas({ log, replication: { needed, replicas } }: BrokerSnap
       id: 'replicas-missing',
       severity: 'error',
       figures: { inSync, needed },
-      text: `Sends fail: each needs ${countOf(needed, 'slave')} in sync, and the broker has ${inSync}.`,
+      text: `Sends fail: each send needs ${countOf(needed, 'slave')} in sync, and the broker has ${inSync}.`,
       advice:
-        'Start the slaves, and check that they reach haListenPort. A lower inSyncReplicas or minInSyncReplicas accepts fewer copies.',
+        "Start the slaves, and check that they can reach the master's haListenPort. " +
+        'To accept sends with fewer replicas, lower inSyncReplicas or minInSyncReplicas.',
     };
   }
   const isHeldBack = log.waitMs.confirmed >= STALL_MS;
   for (const { address, behindBytes: bytes, inSync: counts, isCurrentLearner } of replicas) {
     if (isCurrentLearner || (counts && !(isHeldBack && bytes > 0))) continue;
-    const effect = counts ? '"confirmed" waits for it' : 'does not count as in sync';
+    const effect = counts
+      ? 'the master cannot confirm new messages until that slave has them'
+      : 'does not count as in sync';
     yield {
       id: 'replica-behind',
       severity: 'warning',
@@ -82,9 +86,13 @@ export function* noSnapshot({ replication }: BrokerSnapshot): Iterable<Finding> 
     id: 'snapshot-not-copied',
     severity: 'warning',
     figures: {},
-    text: "This new replica has not copied all of its master's state yet, such as the ends of queues and compacted topics. Until then it is not in sync, and cannot lead.",
+    text:
+      "This new replica has not copied all of its master's state yet, such as the max " +
+      'offsets of queues and the contents of compacted topics. ' +
+      'Until it has, it does not count as in sync, and cannot become master.',
     advice:
-      'Keep the master running. If this lasts after the log has caught up, the finding table-not-copied gives the reason.',
+      "Keep the master running. If this persists after the replica's CommitLog has " +
+      'caught up, the finding table-not-copied gives the reason.',
   };
 }
 
@@ -98,18 +106,21 @@ export function* noMaster({ replication, standing, unwritableReason }: BrokerSna
   const isHeldBack = standing.some(({ id }) => id === 'election-waits' || id === 'master-behind-slave');
   if (brokerId === MASTER_ID && isHeldBack && unwritableReason === undefined) return;
   const { address, error } = master;
-  const reason = error ?? (address === undefined ? 'it knows no master' : `it is not connected to ${address}`);
+  const reason =
+    error ?? (address === undefined ? "it does not know its master's address" : `it is not connected to ${address}`);
   yield {
     id: 'no-master',
     severity: 'error',
     watermark: 'wrote',
     figures: { address, reason },
-    text: `This slave copies no log: ${reason}.`,
+    text: `This slave is not replicating the CommitLog: ${reason}.`,
     // The protocol has no frame for a refusal, so a slave can't tell a master that waits from one that is gone.
     advice:
       unwritableReason === undefined
-        ? 'If the master runs, check brokerName, brokerIP2 and haListenPort, and read its log; one with a bucket may be waiting ' +
-          "for that. Otherwise start it. An election also needs a quorum of the controllers, or of a DLedger group's members."
-        : `Its own log takes no messages: ${unwritableReason}. After a failed sync, check the disk and restart the broker.`,
+        ? 'If the master is down, start it. If it is running, check brokerName, brokerIP2 and haListenPort, and ' +
+          'read its log: a master that has a backup bucket may be waiting for the bucket. ' +
+          "To elect a master, a quorum of the controllers, or of a DLedger group's members, must be running."
+        : `The slave cannot write to its own CommitLog: ${unwritableReason}. ` +
+          'If an fsync has failed, check the disk and restart the broker.',
   };
 }

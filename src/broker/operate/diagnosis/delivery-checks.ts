@@ -18,8 +18,8 @@ export function* delayLevelStuck(broker: BrokerSnapshot): Iterable<Finding> {
     const isGone = delayMs === undefined;
     if (waiting === 0 || (!isGone && (ms ?? 0) < LATE_MS)) continue;
     const why = isGone
-      ? 'messageDelayLevel no longer has it'
-      : `it is ${durationText(ms)} late, since ${whyLate(broker)}`;
+      ? 'messageDelayLevel no longer has that level'
+      : `delivery is ${durationText(ms)} late, because ${whyLate(broker)}`;
     yield {
       id: 'delay-level-stuck',
       severity: 'error',
@@ -27,7 +27,7 @@ export function* delayLevelStuck(broker: BrokerSnapshot): Iterable<Finding> {
       text: `Delay level ${level} holds back ${countOf(waiting, 'message')}: ${why}.`,
       advice: isGone
         ? `Give messageDelayLevel at least ${level} levels, and restart the broker.`
-        : `Search the broker's log for "delay level ${level}". With a slow disk, set enableScheduleAsyncDeliver=true.`,
+        : `Search the broker's log for "delay level ${level}". If the disk is slow, set enableScheduleAsyncDeliver=true.`,
     };
   }
 }
@@ -42,27 +42,38 @@ export function* timerBehind(broker: BrokerSnapshot): Iterable<Finding> {
     id: 'timer-behind',
     severity: 'warning',
     figures: { ms, waiting },
-    text: `The timer is ${durationText(ms)} behind with ${countOf(waiting, 'message')}, since ${whyLate(broker)}.`,
-    advice: 'Check that timerStopEnqueue and timerStopDequeue are false. Spread due times over more seconds.',
+    text:
+      `Delivery of timed messages is ${durationText(ms)} behind, with ` +
+      `${countOf(waiting, 'message')} in the timer, because ${whyLate(broker)}.`,
+    advice:
+      'Check that timerStopEnqueue and timerStopDequeue are false. ' +
+      'If many messages are due in the same second, spread their delivery times.',
   };
 }
 
 function whyLate({ unwritableReason, log }: BrokerSnapshot): string {
   return (
-    unwritableReason ?? (log.waitMs.confirmed >= LATE_MS ? 'the log confirms no writes' : 'delivery does not keep up')
+    unwritableReason ??
+    (log.waitMs.confirmed >= LATE_MS
+      ? 'writes to the CommitLog are waiting for the disk or for replicas'
+      : 'the broker does not keep up with the messages that are due')
   );
 }
 
 export function* hangingTransactions({ transactions: { oldest, open } }: BrokerSnapshot): Iterable<Finding> {
   if (oldest?.isOverdue !== true) return;
   const { ageMs: ms, group, hasProducer, topic } = oldest;
-  const why = hasProducer ? `the producers of ${group} do not decide it` : `no producer of ${group} is connected`;
+  const why = hasProducer
+    ? `the producers of ${group} neither commit it nor roll it back`
+    : `no producer of ${group} is connected`;
   yield {
     id: 'hanging-transactions',
     severity: 'warning',
     figures: { open, ms, group, topic },
     text: `A transaction on ${topic} has been open for ${durationText(ms)}: ${why} (${open} open in all).`,
-    advice: 'Start or fix the producer. To decide yourself, use "gantry transactions list", then commit or rollback.',
+    advice:
+      'Start or fix the producer. To resolve the transaction yourself, find it with ' +
+      '"gantry transactions list", and then commit it or roll it back.',
   };
 }
 
@@ -77,9 +88,12 @@ export function queuesNotRead(_: BrokerSnapshot, groups: readonly GroupSnapshot[
       id: 'queues-not-read',
       severity: 'warning',
       figures: { group: group.group, topic: topic.topic, lag, ms },
-      text: `No consumer of ${group.group} asks for ${which} of ${topic.topic}, where ${countOf(lag, 'message')} waited for up to ${durationText(ms)}.`,
+      text:
+        `No consumer of ${group.group} asks for messages from ${which} of ${topic.topic}, where ` +
+        `${countOf(lag, 'message')} waited for up to ${durationText(ms)}.`,
       advice:
-        'Check that none of its consumers is paused or hangs in an ordered listener, and that all subscribe to the same topics, have different client ids, and may read the topic.',
+        "Check that none of the group's consumers is paused or hangs in an ordered listener, and that all " +
+        'subscribe to the same topics, have different client ids, and have permission to read the topic.',
     };
   });
 }
@@ -93,8 +107,12 @@ export function queuesNotReadable(_: BrokerSnapshot, groups: readonly GroupSnaps
         id: 'queues-not-readable',
         severity: 'warning',
         figures: { group: group.group, topic: topic.topic, lag: topic.unreadable },
-        text: `${group.group} cannot get ${countOf(topic.unreadable!, 'message')} of ${topic.topic}, in queues beyond its readQueueNums.`,
-        advice: `Raise it with "gantry topics set --read-queues" until it covers all queues that "gantry lag ${group.group}" lists. Lower it only when the lag is 0.`,
+        text:
+          `${group.group} cannot consume ${countOf(topic.unreadable!, 'message')} of ` +
+          `${topic.topic}, in queues beyond the topic's readQueueNums.`,
+        advice:
+          'Raise readQueueNums with "gantry topics set --read-queues" until it covers all queues that ' +
+          `"gantry lag ${group.group}" lists. Lower it only when the lag is 0.`,
       };
     },
   );
@@ -167,8 +185,12 @@ export function* abandonedGroups(_: BrokerSnapshot, groups: readonly GroupSnapsh
     id: 'groups-abandoned',
     severity: 'note',
     figures: { count: names.length },
-    text: `Messages wait for ${countOf(names.length, 'group')} that nobody has used for longer than fileReservedTime: ${listText(names, MAX_GROUPS)}.`,
-    advice: 'Start their consumers, or run "gantry groups delete GROUP" or "gantry groups silence GROUP".',
+    text:
+      `There is a backlog for ${countOf(names.length, 'group')} that no consumer has used ` +
+      `for longer than fileReservedTime: ${listText(names, MAX_GROUPS)}.`,
+    advice:
+      'Start their consumers. If a group is no longer needed, run "gantry groups delete GROUP", or ' +
+      '"gantry groups silence GROUP" to keep the group and stop these reports.',
   };
 }
 
@@ -189,16 +211,20 @@ export function consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapsho
 }
 
 function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy: string] {
-  if (!group.consumeEnable) return ['the group is suspended', 'Run "gantry groups set GROUP --consume true".'];
+  if (!group.consumeEnable)
+    return ['the group is suspended (consumeEnable=false)', 'Run "gantry groups set GROUP --consume true".'];
   if (topic.difference?.protectedMs) {
     const left = durationText(topic.difference.protectedMs);
-    const remedy = `Finish the deployment. Messages wait for a member that wants them, for up to ${left} more.`;
+    const remedy =
+      'Finish the rollout, so that all consumers have the same subscription. ' +
+      `For up to ${left} more, the broker keeps messages for a consumer whose subscription matches ` +
+      'them.';
     return ['its members differ in their subscriptions', remedy];
   }
   if (topic.quota !== undefined) {
     return [
-      `the quota ${topic.quota} holds it back`,
-      'Raise it with "gantry quotas set", or wait. More consumers do not help.',
+      `the quota ${topic.quota} is throttling the group`,
+      'Raise the quota with "gantry quotas set", or wait. More consumers do not help.',
     ];
   }
   if (group.clients.length === 0) {
@@ -208,12 +234,16 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
     ];
   }
   if (topic.isUnattended && topic.isRetry && topic.retryOf === undefined) {
-    return ['its present consumers read no retries', 'Run a push consumer of the group until they are handled.'];
+    return [
+      'none of its connected consumers reads the retry topic',
+      'Run a push consumer of the group until the retries are consumed.',
+    ];
   }
   if (topic.isUnattended) {
     return [
       'none of its connected consumers subscribes to that topic',
-      `Start one that does, or run "gantry groups unsubscribe ${group.group} ${topic.retryOf ?? topic.topic}".`,
+      'Start a consumer that subscribes to the topic, or run "gantry groups ' +
+        `unsubscribe ${group.group} ${topic.retryOf ?? topic.topic}".`,
     ];
   }
   if (group.silentMs !== undefined) {
@@ -223,13 +253,20 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
   if (topic.limit !== undefined) return whyLimited(topic.limit, topic);
   const standing = topic.queues.filter(({ lagMs = 0, stuck }) => lagMs >= BEHIND_MS && stuck === undefined);
   if (standing.length > 0 && standing.every(({ standsMs = 0 }) => standsMs >= MOVING_MS)) {
-    const why = `queue ${standing[0]!.queueId} has not moved for ${durationText(standing[0]!.standsMs)}`;
-    return [why, 'Its listener is slow, or hangs. After a minute, "gantry doctor" names the message.'];
+    const why = `its offset in queue ${standing[0]!.queueId} has not moved for ${durationText(standing[0]!.standsMs)}`;
+    return [
+      why,
+      "The consumer's listener is slow, or hangs. Once a message has been " +
+        'stuck for a minute, "gantry doctor" names it.',
+    ];
   }
   const faster = 'Add consumers, or make them faster.';
   if (topic.rateOut > 0) return [`its consumers are too slow, and take only ${rateText(topic.rateOut)}`, faster];
   if (topic.inFlight > 0) return ['its consumers are too slow for the messages that they have fetched', faster];
-  return ['its consumers ask for nothing', 'Check that all of them subscribe to the same topics.'];
+  return [
+    'its consumers are connected, but do not ask for messages',
+    'Check that all of them subscribe to the same topics.',
+  ];
 }
 
 function whyLimited(limit: PopLimit, { rateOut }: TopicLag): [why: string, remedy: string] {
@@ -237,22 +274,27 @@ function whyLimited(limit: PopLimit, { rateOut }: TopicLag): [why: string, remed
   switch (limit.by) {
     case 'key':
       return [
-        `${countOf(limit.messages, 'message')} have the key ${JSON.stringify(limit.key)}, and run one after the other`,
-        `${faster} choose a finer key.`,
+        `${countOf(limit.messages, 'message')} have the key ` +
+          `${JSON.stringify(limit.key)}, and must be consumed one after the other`,
+        `${faster} choose a sharding key that fewer messages share.`,
       ];
     case 'order':
       return [
-        'its handlers are too slow, and its order lets no more messages run at once',
-        `${faster} order by key, with more keys.`,
+        'its handlers are too slow, and ordered consumption allows no more messages to be handled in parallel',
+        `${faster} order the group by key and use more distinct sharding keys.`,
       ];
     case 'failures':
-      return ['failing messages hold it back', "Read the consumer's log."];
+      return ['failing messages are blocking the messages behind them', "Read the consumer's log."];
     case 'slots':
       return [
-        `its consumers are too slow: all their slots are busy${rateOut > 0 ? `, and they take only ${rateText(rateOut)}` : ''}`,
+        'its consumers are too slow: all their handlers are ' +
+          `busy${rateOut > 0 ? `, and they take only ${rateText(rateOut)}` : ''}`,
         'Add consumers, raise their concurrency, or make them faster.',
       ];
     default:
-      return ['its consumers ask for nothing', 'Check that none is paused, and that all subscribe to the same topics.'];
+      return [
+        'its consumers are connected, but do not ask for messages',
+        'Check that no consumer is paused, and that all subscribe to the same topics.',
+      ];
   }
 }

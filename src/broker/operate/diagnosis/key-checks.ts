@@ -21,8 +21,12 @@ export function keysBlocked(_: BrokerSnapshot, groups: readonly GroupSnapshot[])
       id: 'keys-blocked',
       severity: isKeyStuck(first) ? 'warning' : 'note',
       figures: { group, topic, key, msgId, failures, waiting, keys: count },
-      text: `${group} holds back ${countOf(waiting, 'message')} of the key ${JSON.stringify(key)} in ${topic}, because ${message} ${whyBlocked(first)}.${more}`,
-      advice: `Read the consumer's log. To let the key go on without that message, run "gantry dead-letters move ${group} ${word(msgId)}".`,
+      text:
+        `${group} consumes in order, and holds back ${countOf(waiting, 'message')} of the key ` +
+        `${JSON.stringify(key)} in ${topic}, because ${message} ${whyBlocked(first)}.${more}`,
+      advice:
+        "Read the consumer's log. To skip that message and unblock the key, run " +
+        `"gantry dead-letters move ${group} ${word(msgId)}".`,
     };
   });
 }
@@ -45,8 +49,10 @@ export function tooManyOpenKeys(_: BrokerSnapshot, groups: readonly GroupSnapsho
       // Consumers that merely hold this many messages free a key with each acknowledgement.
       severity: 2 * blocked >= open ? 'warning' : 'note',
       figures: { group, topic, queueId, open, blocked },
-      text: `${group} has reached the limit of ${countOf(open, 'open key')} in queue ${queueId} of ${topic}, with ${countOf(blocked, 'key')} blocked, so later messages wait.`,
-      advice: 'Fix what makes its handlers fail, or give the group fewer retries.',
+      text:
+        `${group} has unfinished messages for ${countOf(open, 'sharding key')} in queue ${queueId} of ${topic}, ` +
+        `which is the limit, so later messages wait. This includes ${countOf(blocked, 'blocked key')}.`,
+      advice: "Fix what makes the group's handlers fail, or give the group fewer retries.",
     };
   });
 }
@@ -59,8 +65,11 @@ export function successorsExpire(_: BrokerSnapshot, groups: readonly GroupSnapsh
       id: 'successors-expire',
       severity: 'warning',
       figures: { group, topic, queueId, expiresAtMs },
-      text: `${group} waits for an ordered retry in queue ${queueId} of ${topic}. That message is kept, but those behind it may expire from ${timeText(expiresAtMs)} on.`,
-      advice: `Raise the retention time, or end the message with "gantry dead-letters move ${group} ID".`,
+      text:
+        `${group} consumes in order, and queue ${queueId} of ${topic} has a failed message that ` +
+        'is waiting for its retry. The broker keeps that message, but the messages behind it ' +
+        `may expire unconsumed from ${timeText(expiresAtMs)} on.`,
+      advice: `Raise the retention time, or skip the failed message with "gantry dead-letters move ${group} ID".`,
     };
   });
 }

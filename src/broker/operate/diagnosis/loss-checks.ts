@@ -8,15 +8,17 @@ import type { BrokerSnapshot, Finding, LossState } from './types.ts';
 /** A snapshot has the largest losses of each kind. */
 const MAX_OF_A_KIND = 10;
 
-const SEND_AGAIN = 'Send them again from their source, if they matter.';
+const SEND_AGAIN = 'If you still need the messages, send them again from the system that produced them.';
 const ADVICE: Readonly<Record<LossKind, string>> = {
   'expired-unread': `${SEND_AGAIN} Raise fileReservedTime, or run "gantry groups silence GROUP" if the group is abandoned.`,
   'deleted-for-space': `${SEND_AGAIN} Add disk space, or set cleanFileForciblyEnable=false.`,
-  skipped: 'Give all members the same subscription. "gantry reset" delivers the messages again.',
+  skipped: 'Give all consumers of the group the same subscription. "gantry reset" delivers the messages again.',
   parked:
-    'See "gantry transactions list --parked". Fix the producer, and run "gantry transactions recheck ID", or commit each one.',
-  discarded: `The broker's log names them, in lines with "set aside" or "revive:". ${SEND_AGAIN}`,
-  'possibly-lost': `Compare with the producers' records of that time. ${SEND_AGAIN}`,
+    '"gantry transactions list --parked" lists the transactions that the broker ' +
+    'has stopped checking. Fix the producer, and then run "gantry transactions ' +
+    'recheck ID" or commit each transaction yourself.',
+  discarded: `The broker's log names the messages, in lines with "set aside" or "revive:". ${SEND_AGAIN}`,
+  'possibly-lost': `To find out which messages are missing, check the producers' records of that time. ${SEND_AGAIN}`,
 };
 
 export function lossStates(history: EventHistory): LossState[] {
@@ -43,7 +45,9 @@ export function* unacknowledgedLosses({ losses = [] }: BrokerSnapshot): Iterable
         isPast: true,
         figures: { kind, event: eventId, group, topic, count, atMs: event.atMs },
         text: `${eventText(event)} That was ${eventTimeText(event)}.${more > 0 ? ` (${more} more not shown)` : ''}`,
-        advice: `${ADVICE[kind].replace('GROUP', () => group ?? 'GROUP')} "gantry events ack ${eventId}" ends this finding.`,
+        advice:
+          `${ADVICE[kind].replace('GROUP', () => group ?? 'GROUP')} To dismiss ` +
+          `this finding, run "gantry events ack ${eventId}".`,
       } as const;
       yield kind === 'parked' ? { id: 'transactions-parked', ...finding } : { id: 'messages-lost', ...finding };
     }

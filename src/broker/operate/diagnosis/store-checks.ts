@@ -48,10 +48,10 @@ export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
       severity: 'error',
       watermark: 'wrote',
       figures: { reason, refused },
-      text: `The log takes no messages: ${reason}.`,
+      text: `The broker refuses all sends: ${reason}.`,
       advice: isReadOnly
         ? 'Run "gantry config set brokerPermission 6".'
-        : 'Sends resume when the cause is gone. After a failed sync, check the disk and restart the broker.',
+        : 'Sends resume when the cause is gone. If an fsync has failed, check the disk and restart the broker.',
     };
   } else if (refused > 0) {
     const causes = Object.keys(broker.refusals);
@@ -62,7 +62,8 @@ export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
       figures: { reason: causes.join(', '), refused },
       text: `${countOf(refused, 'send')} did not get SEND_OK in the last minute. The causes since the broker started: ${explained}.`,
       advice:
-        'A send that timed out is stored, but not acknowledged. Look for a stall in the log, and watch "gantry top" to see which watermark falls behind under load.',
+        "A send that timed out is stored, but not acknowledged. Look for a stall in the broker's log. " +
+        'Watch "gantry top" to see whether flushing, replication or dispatch falls behind under load.',
     };
   }
 }
@@ -83,17 +84,21 @@ export function* slowSync({ lastMinute, log, replication }: BrokerSnapshot): Ite
     watermark: 'flushed',
     figures: { ms, bytes },
     text: hangs
-      ? `"flushed" stands ${bytesText(bytes)} behind: the disk has not finished a write or sync for ${durationText(ms)}.`
-      : `"flushed" moves slowly: lately the disk has taken ${durationText(ms)} for each sync.`,
+      ? `Flushing of the CommitLog is stalled, with ${bytesText(bytes)} not yet on disk: the ` +
+        `disk has not finished a write or sync for ${durationText(ms)}.`
+      : `Flushing of the CommitLog is slow: lately the disk has taken ${durationText(ms)} for each sync.`,
     advice: hangs
-      ? 'Check the disk, or the server of its volume ("iostat -x 1", "dmesg"). A restart on the same disk does not help.'
-      : `Look for other users of the disk ("iostat -x 1"), or put storePathCommitLog on a faster one.${orAsync}`,
+      ? 'Check the disk, or the storage server if it is a network volume ("iostat -x ' +
+        '1", "dmesg"). A restart on the same disk does not help.'
+      : 'Look for other processes that use the disk ("iostat -x 1"), or put ' +
+        `storePathCommitLog on a faster disk.${orAsync}`,
   };
 }
 
 export function* dispatchBehind({ log: { troubles, waitMs, watermarks } }: BrokerSnapshot): Iterable<Finding> {
   for (const watermark of ['dispatched', 'indexed'] as const) {
     const part = watermark === 'dispatched' ? 'queues' : 'index';
+    const work = watermark === 'dispatched' ? 'Dispatch to the ConsumeQueues' : 'Dispatch to the IndexFile';
     const ms = waitMs[watermark];
     const reason = troubles[part];
     if (ms < STALL_MS && reason === undefined) continue;
@@ -101,15 +106,16 @@ export function* dispatchBehind({ log: { troubles, waitMs, watermarks } }: Broke
     const [text, advice] =
       reason === undefined
         ? [
-            `is ${bytesText(bytes)} and ${durationText(ms)} behind: the ${part} cannot keep up with sends`,
-            'Give the broker a core of its own, or spread the load over more brokers.',
+            `is ${bytesText(bytes)} and ${durationText(ms)} behind the CommitLog: the ${part} cannot keep up with sends`,
+            'Give the broker a CPU core of its own, or spread the load over more brokers.',
           ]
         : [
-            `stands still on disk, because the ${part} cannot be written: ${reason}`,
-            'Check space and permissions there, and "ulimit -n". A restart adds what is missing from the log.',
+            `is not reaching the disk, because the ${part} cannot be written: ${reason}`,
+            'Check the free space and permissions of that folder, and "ulimit -n". ' +
+              'A restart rebuilds the missing entries from the CommitLog.',
           ];
     const figures = { ms, bytes, reason };
-    yield { id: 'dispatch-behind', severity: 'warning', watermark, figures, text: `"${watermark}" ${text}.`, advice };
+    yield { id: 'dispatch-behind', severity: 'warning', watermark, figures, text: `${work} ${text}.`, advice };
   }
 }
 
@@ -120,13 +126,17 @@ export function* diskNearlyFull({ disk, retention }: BrokerSnapshot): Iterable<F
   // A limit that follows the free bytes is so high that the usual margin would be many times those bytes.
   if (used < limit - Math.min(DISK_MARGIN, 2 * (1 - (forcedAt ?? 0)))) return;
   const forced =
-    forcedAt === undefined ? '' : ` Above ${percentText(forcedAt)} messages are removed before their time.`;
+    forcedAt === undefined
+      ? ''
+      : ` Above ${percentText(forcedAt)} the oldest messages are deleted before their retention time is over.`;
   yield {
     id: 'disk-nearly-full',
     severity: used > fullAt ? 'error' : 'warning',
     figures: { used, forcedAt, fullAt },
     text: `The disk is ${percentText(used)} full.${forced} Above ${percentText(fullAt)} sends are refused.`,
-    advice: `Add space, or lower fileReservedTime (now ${retention.hours} hours). "gantry capacity" shows what fits.`,
+    advice:
+      `Add space, or lower fileReservedTime (now ${retention.hours} hours). ` +
+      '"gantry capacity" shows how much retention the disk has room for.',
   };
 }
 
@@ -139,11 +149,12 @@ export function* logFolders({ disk, log: { folders = [] } }: BrokerSnapshot): It
       severity: !exists && files > 0 ? 'error' : 'warning',
       figures: { folder, files, used },
       text: exists
-        ? `The disk of ${folder} is ${percentText(used)} full. It gets no new files while another has room.`
-        : `${folder}, a folder of the log with ${countOf(files, 'file')}, is missing.`,
+        ? `The disk of ${folder} is ${percentText(used)} full. New CommitLog files go ` +
+          'to the other folders, as long as one of them has room.'
+        : `${folder}, a CommitLog folder with ${countOf(files, 'file')}, is missing.`,
       advice: exists
         ? 'Add space, or wait until its files expire.'
-        : 'Mount its disk. If it had no files, you can take it out of the settings.',
+        : "Mount the folder's disk. If the folder had no files, you can remove it from the settings instead.",
     };
   }
 }
@@ -155,9 +166,9 @@ export function* filesNotDeleted({ retention: { obstacle } }: BrokerSnapshot): I
     severity: 'warning',
     watermark: 'minimum',
     figures: { reason: obstacle },
-    text: `"minimum" stands still, because an expired file cannot be deleted: ${obstacle}.`,
+    text: `Disk space is not being freed, because an expired CommitLog file cannot be deleted: ${obstacle}.`,
     advice: obstacle.includes('needed by')
-      ? 'The file goes by itself once it is not needed any more. If that takes long, see the other findings.'
+      ? 'The broker deletes the file once it is no longer needed. If that takes long, see the other findings.'
       : 'Check the permissions of the folder.',
   };
 }
@@ -184,8 +195,8 @@ export function* slowKeyLookups({ lastMinute }: BrokerSnapshot): Iterable<Findin
     severity: 'warning',
     figures: { reads, strangers: others },
     text:
-      `Look-ups by key are slow: ${countText(others)} of the ${countText(reads)} records that they read ` +
-      'in the last minute had another key with the same hash.',
+      `Look-ups by key are slow: ${countText(others)} of the ${countText(reads)} records that ` +
+      'they read in the last minute had a different key with the same hash.',
     advice:
       'Give look-ups a time range, and avoid keys that many messages share. "gantry store verify" checks the index.',
   };
@@ -198,9 +209,10 @@ export function* longRestart({ start }: BrokerSnapshot): Iterable<Finding> {
     id: 'long-restart',
     severity: 'note',
     figures: { ms, bytes, reason },
-    text: `The last start took ${durationText(ms)}. It scanned ${bytesText(bytes)} of the log, since ${reason}.`,
+    text: `The last start took ${durationText(ms)}. It scanned ${bytesText(bytes)} of the CommitLog, because ${reason}.`,
     advice: clean
-      ? 'Keep the folders consumequeue, index and gantry with the log, and delete topics that nobody uses.'
+      ? 'When you move or restore a store, keep the folders consumequeue, index and gantry together with the ' +
+        'CommitLog, so that they need not be rebuilt. Delete topics that nobody uses.'
       : 'Stop the broker with SIGTERM and let it finish ("docker stop -t", terminationGracePeriodSeconds).',
   };
 }

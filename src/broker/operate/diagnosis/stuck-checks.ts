@@ -7,7 +7,7 @@ import type { BrokerSnapshot, Finding, GroupSnapshot, QueueLag, Standstill, Topi
 
 const MAX_GROUPS = 10;
 
-const NEEDS_RESTART = 'A listener that never returns may also need a restart of its consumer.';
+const NEEDS_RESTART = 'If the listener never returns, you may also have to restart the consumer.';
 const CAUSES: Readonly<Record<Standstill['cause'], (stuck: Standstill) => [why: string, remedy: string]>> = {
   hangs: () => ['its listener has not returned', `Take a thread dump of the consumer. ${NEEDS_RESTART}`],
   fails: () => ['its ordered listener fails each time', "Look for the listener's errors in the consumer's log."],
@@ -17,11 +17,12 @@ const CAUSES: Readonly<Record<Standstill['cause'], (stuck: Standstill) => [why: 
   ],
   'crash-loop': ({ times = 0 }) => [
     `${countOf(times, 'consumer')} in turn have fetched it and not committed it, as in a crash loop`,
-    "Look in the consumer's log for why it ends. The cause may be a later message of the same fetch.",
+    "Look in the consumer's log for why the process exits. The cause may be a " +
+      'later message that was fetched in the same batch.',
   ],
   'not-committed': () => [
-    'the consumer has taken its messages, but does not commit',
-    'Make it commit its offsets, or it gets all of them again after a restart.',
+    'the consumer has fetched the messages, but does not commit its offset',
+    'Make the consumer commit its offsets. Otherwise it gets all of these messages again after a restart.',
   ],
   'not-polled': () => [
     'the application no longer polls, because it hangs or has paused the queue',
@@ -32,11 +33,11 @@ const CAUSES: Readonly<Record<Standstill['cause'], (stuck: Standstill) => [why: 
     'Check whether its process is frozen or its network is down, and restart it.',
   ],
   unacknowledged: () => [
-    'it is not acknowledged, so its handler hangs or leaves that out',
+    'the message is not acknowledged, so the handler either hangs or omits the acknowledgement',
     'Take a thread dump of the consumer. The message is delivered again when its invisible time ends.',
   ],
   unfinished: () => [
-    'the broker cannot tell whether its handler hangs, fails, or leaves out the commit',
+    'the broker cannot tell whether its handler hangs, fails, or does not commit the offset',
     `Read the consumer's log, and take a thread dump. ${NEEDS_RESTART}`,
   ],
 };
@@ -76,7 +77,7 @@ export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot
         canMove && later > 0 && cause !== 'crash-loop'
           ? ` If the listener takes batches, the cause may be among the ${countOf(later, 'later message')} that it holds.`
           : '';
-      const move = ` To let the queue go on without it, run "gantry dead-letters move ${group} ${word(msgId)}".`;
+      const move = ` To skip the message and unblock the queue, run "gantry dead-letters move ${group} ${word(msgId)}".`;
       return [
         {
           id: 'consumer-stuck',
@@ -116,13 +117,13 @@ export function messagesKeepFailing(_: BrokerSnapshot, groups: readonly GroupSna
     topics.flatMap(({ failures, topic }): Finding[] => {
       if (failures?.repeated === undefined || failures.isFailing) return [];
       const { atMs, msgId, times } = failures.repeated;
-      const how = failures.how === 'expired' ? 'has not acknowledged in time' : 'has failed';
+      const how = failures.how === 'expired' ? 'has run out of invisible time on' : 'has failed to consume';
       return [
         {
           id: 'message-keeps-failing',
           severity: failures.successes > 0 ? 'note' : 'warning',
           figures: { group, topic, msgId, times },
-          text: `${group} ${how} message ${msgId} of ${topic} ${countOf(times, 'time')}, last at ${timeText(atMs)}.`,
+          text: `${group} ${how} message ${msgId} of ${topic} ${countOf(times, 'time')}, most recently at ${timeText(atMs)}.`,
           advice: `"gantry trace ${word(msgId)}" shows whether it is still being retried. Look for its id in the consumer's log.`,
         },
       ];
@@ -145,7 +146,9 @@ export function deadLettersGrowing(_: BrokerSnapshot, groups: readonly GroupSnap
         id: 'dead-letters-growing',
         severity: 'warning',
         figures: { group, count, ms: FLOW_MS },
-        text: `${group} keeps giving up on messages: it has got ${countOf(count, 'dead letter')} in the last ${durationText(FLOW_MS)}.`,
+        text:
+          `${group} keeps giving up on messages: its dead-letter queue has received ` +
+          `${countOf(count, 'dead letter')} in the last ${durationText(FLOW_MS)}.`,
         advice: `"gantry dead-letters read ${group}" shows them. Fix the handler or the sender, and run "gantry dead-letters replay ${group}".`,
       }),
     );
@@ -161,7 +164,7 @@ export function deadLettersWaiting(_: BrokerSnapshot, groups: readonly GroupSnap
         id: 'dead-letters-waiting',
         severity: 'note',
         figures: { group, waiting },
-        text: `${group} has failed for good at ${countOf(waiting, 'message')}, which nobody has replayed from its dead letters.`,
+        text: `${group} has ${countOf(waiting, 'dead letter')} in its dead-letter queue that nobody has replayed.`,
         advice: `"gantry dead-letters read ${group}" shows them, and "gantry dead-letters replay ${group}" sends them again.`,
       }),
     );

@@ -99,7 +99,9 @@ export async function skipDueRetries(
   // For an ordered group, a skipped retry may have been blocking any queue of the topic, so the pops of all queues are
   // woken.
   for (const { queueId } of queuesOf(context, { group, topic })) pop.wakeIfAny(topic, group, queueId);
-  const text = `Group ${group} is reset in the retries of ${topic}. It skips ${countOf(skipped, 'message')}.`;
+  const text =
+    `The offsets of group ${group} in the retry topic for ${topic} were ` +
+    `reset. It skips ${countOf(skipped, 'message')}.`;
   recordEvent({ kind: 'reset', text, topic, group, by, count: skipped });
   return skipped;
 }

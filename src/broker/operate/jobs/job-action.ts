@@ -132,7 +132,7 @@ export class JobActionRun {
     const { kind, verb } = EVENTS[action];
     const text = `An operator has ${verb} ${countOf(count, 'waiting job')} of ${group}.`;
     const topic = this.#topics.size === 1 ? [...this.#topics][0] : undefined;
-    logger.warn(`${text} ${by} has asked for it`);
+    logger.warn(`${text} Requested by ${by}`);
     recordEvent({ kind, text, topic, group, by, count, msgIds: this.#firstIds });
   }
 
@@ -236,7 +236,9 @@ export class JobActionRun {
       if (isDone) this.#count(queue, msgId);
       else
         this.#tally.leave(
-          action === 'dead-letter' ? `${Left.TAKEN}, so their dead letters are duplicates` : Left.TAKEN,
+          action === 'dead-letter'
+            ? `${Left.TAKEN}, so they were both delivered and stored as dead letters`
+            : Left.TAKEN,
           msgId,
         );
     }
@@ -292,7 +294,7 @@ export class JobActionRun {
    */
   #expectKnownJobs(): void {
     if (this.#context.pop.pending.queries.knows(this.#scan.group)) return;
-    refuse(ResponseCode.SYSTEM_BUSY, 'this broker has to count its jobs again; try again');
+    refuse(ResponseCode.SYSTEM_BUSY, 'this broker has to reload its list of unfinished jobs; try again');
   }
 
   #append(message: InternalMessage, tolerated: readonly PutMessageStatus[] = []): PutResult {
@@ -302,7 +304,10 @@ export class JobActionRun {
       if (status !== PutMessageStatus.PUT_OK && !tolerated.includes(status)) this.#fail(reason);
     });
     if (result.status === PutMessageStatus.PUT_OK || tolerated.includes(result.status)) return result;
-    return refuse(ResponseCode.SYSTEM_ERROR, `${message.topic} does not take the job, so it stays: ${result.reason}`);
+    return refuse(
+      ResponseCode.SYSTEM_ERROR,
+      `the job could not be written to ${message.topic}, so it is unchanged: ${result.reason}`,
+    );
   }
 
   /**

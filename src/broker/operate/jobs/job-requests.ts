@@ -77,7 +77,11 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
   const selector = new JobSelector(context, request, true);
   const { group, resetMs, topic } = selector;
   if (resetMs !== undefined && resetMs > context.clock.now()) {
-    refuse(ResponseCode.SYSTEM_ERROR, 'the clock has gone back since the reset, so new failures would be dropped too');
+    refuse(
+      ResponseCode.SYSTEM_ERROR,
+      "the broker's clock has gone back since the offset reset, so dropping the old " +
+        'retries would also drop messages that failed after the reset',
+    );
   }
   const skipDue = async (): Promise<number> =>
     await skipDueRetries(context, { group, topic: topic! }, resetMs!, asked.by);

@@ -94,7 +94,11 @@ export class JobScan {
     if (
       !(await endsWithin(peerClock, MAX_DISPATCH_MS, store.whenDispatched(Math.min(at.logEnd, store.watermarks.wrote))))
     ) {
-      refuse(ResponseCode.SYSTEM_BUSY, 'the newest records are not confirmed or dispatched yet; try again');
+      refuse(
+        ResponseCode.SYSTEM_BUSY,
+        'the newest messages in the CommitLog are not confirmed (flushed or ' +
+          'replicated) or not dispatched to their queues yet; try again',
+      );
     }
     const endMs = peerClock.monotonic() + MAX_REQUEST_MS;
     let seen = 0;
@@ -187,6 +191,7 @@ function compareQueues(a: Omit<GroupQueue, 'group'>, b: Omit<GroupQueue, 'group'
 function positionIn(text: string): Position {
   const { kind, logEnd, offset, queueId, startMs, topic } = attempt(() => JSON.parse(text)) ?? {};
   const isValid = [kind, logEnd, offset, queueId, startMs].every((one) => Number.isSafeInteger(one) && one >= 0);
-  if (!isValid || typeof topic !== 'string') refuse(ResponseCode.INVALID_PARAMETER, 'resume is not from an answer');
+  if (!isValid || typeof topic !== 'string')
+    refuse(ResponseCode.INVALID_PARAMETER, 'resume must be a value that an earlier response returned');
   return { logEnd, startMs, topic, queueId, kind, offset };
 }

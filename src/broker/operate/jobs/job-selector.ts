@@ -208,7 +208,7 @@ function namesIn(request: Request): JobNames {
     if (!Array.isArray(list) || list.length > MAX_SELECTED_NAMES || list.some((one) => typeof one !== 'string')) {
       refuse(
         ResponseCode.INVALID_PARAMETER,
-        `${name} in the body must be a list of at most ${MAX_SELECTED_NAMES} texts`,
+        `${name} in the body must be a list of at most ${MAX_SELECTED_NAMES} strings`,
       );
     }
     return [...list, request.header.get(single) ?? []].flat();

@@ -11,19 +11,22 @@ import type { JobSelector } from './job-selector.ts';
  * because".
  */
 export const Left = {
-  DUE: 'they are due, and their retries are being stored',
-  IN_LEVEL: 'they wait at a delay level, from which nothing can be recalled',
-  READY: 'they are due, and wait in the retry topic for the next consumer',
-  NO_ID: 'an earlier version has put them into the timer without an id, so they run at their time',
+  DUE: 'they are already due, and the broker is moving them to the retry topic',
+  IN_LEVEL: 'they wait at a fixed delay level, where a retry cannot be cancelled',
+  READY: 'they are already due, and wait in the retry topic for the next consumer',
+  NO_ID:
+    'an earlier Gantry version scheduled their retries without an id; such retries cannot be cancelled, and will run as scheduled',
   SHARED_ID:
-    'an earlier version has put them into the timer with the same id and second as another waiting message, which would be deleted too, so they run at their time',
+    'an earlier Gantry version scheduled their retries with the same id and second as another waiting message, which would be cancelled too; they will run as scheduled',
   NO_INDEX:
-    'an earlier version has put them into the timer, where they cannot be checked without the index (messageIndexEnable), so they run at their time',
-  UNREADABLE: 'their messages are gone, corrupt or in a light queue',
-  NOT_FAILED: 'they are due, and their consumers have reported no failure; select such a job by its id or key',
-  IN_BUFFER: 'their pops are still in the merge buffer; repeat this in a few seconds',
-  TOO_LARGE: 'their messages would exceed a limit of the store with the properties of a retry',
-  TAKEN: 'a consumer has got them meanwhile',
+    'an earlier Gantry version scheduled their retries, which cannot be cancelled safely without the index (messageIndexEnable); they will run as scheduled',
+  UNREADABLE: 'their messages have been deleted, are corrupt, or are in a light message queue (LMQ)',
+  NOT_FAILED:
+    'they timed out without a reported failure, so their consumer may have crashed for an unrelated reason; to change it anyway, select such a job by its id or key',
+  IN_BUFFER:
+    "they were popped moments ago, and are still in the broker's in-memory merge buffer; repeat this in a few seconds",
+  TOO_LARGE: "their messages would exceed the store's size limits once the retry properties are added",
+  TAKEN: 'a consumer received them while this action was running',
 } as const;
 
 export class JobTally {

@@ -57,7 +57,7 @@ export function cancelDelayed(context: CancelContext, request: Request): void {
     if (!isPreview) await cancelAll(context, waiting);
     if (!isPreview && open.length > 0) {
       const text = `Message ${msgId} of ${topic}, which was due at ${timeText(dueMs)}, is cancelled.`;
-      context.logger.warn(`${text} ${by} has asked for it`);
+      context.logger.warn(`${text} Requested by ${by}`);
       context.recordEvent({ kind: 'cancelled', text, topic, by, count: 1, msgIds: [msgId] });
     }
     const offsetMsgIds = waiting.map((copy) => copy.offsetMessageId);

@@ -138,7 +138,7 @@ async function move(
   const more = messages.length > 1 ? ` So is each unfinished message before it (${messages.length - 1}).` : '';
   const text = `Message ${messageId} of ${topic} is moved to the dead letters of ${group}.${more}`;
   const ranges = [{ queueId, from: messages[0]!.queueOffset, to: queueOffset + 1 }];
-  logger.warn(`${text} ${by} has asked for it`);
+  logger.warn(`${text} Requested by ${by}`);
   recordEvent({ kind: 'dead-lettered', text, topic, group, by, count: msgIds.length, ranges, msgIds });
   if (blocksKey) return (await unblock(context, group, message)) ? 'fetched' : 'finished-meanwhile';
   if (headOf(context, group, topic, queueId) > queueOffset) return 'finished-meanwhile';

@@ -96,7 +96,7 @@ export class Search {
   async attempt<T>(read: () => Promise<T>): Promise<T | undefined> {
     const { peerClock } = this.#context;
     const leftMs = this.#endMs - peerClock.monotonic();
-    let note = 'The search took too long, and is incomplete. It is quicker with the topic and the id.';
+    let note = 'The search took too long, and is incomplete. For a faster search, give the topic and the message id.';
     const failed = (error: unknown): undefined => {
       note = `The store could not be searched completely: ${errorText(error)}`;
     };
@@ -116,11 +116,16 @@ export class Search {
       .whenDispatched(store.watermarks.wrote)
       .then(() => !store.rows?.answersQueries || store.rows.caughtUp());
     if (!(await within(peerClock, MAX_DISPATCH_MS, indexed, false))) {
-      this.#lack('The newest records are not confirmed or indexed yet, and are left out.');
+      this.#lack(
+        'The newest messages were not searched, because they are not ' +
+          'confirmed (flushed or replicated) or not indexed yet.',
+      );
     }
     const { indexFileReadEnable, messageIndexEnable } = store.config;
     if (!store.rows?.answersQueries && !(messageIndexEnable && indexFileReadEnable)) {
-      this.#lack('This broker keeps no index of keys, so only an offset id finds a message.');
+      this.#lack(
+        "This broker's message index is turned off, so a message can be found only by its offset id (offsetMsgId).",
+      );
     }
     const names = [...topics.keys()].filter((name) => !isInternalTopic(name) && name !== TRACE_TOPIC);
     const further = names.filter(
@@ -161,7 +166,9 @@ export class Search {
     ) {
       const isUnread = (event: RecordedEvent): boolean =>
         ['expired-unread', 'deleted-for-space'].includes(event.kind) && (topic ?? event.topic) === event.topic;
-      const more = this.#context.history.all().some(isUnread) ? ' Some were unread; see "gantry events".' : '';
+      const more = this.#context.history.all().some(isUnread)
+        ? ' Some of them had not been consumed; see "gantry events".'
+        : '';
       this.notes.add(`The message may have expired: this broker has removed old messages.${more}`);
     }
     return [...found.values()].sort((a, b) => a.physicalOffset - b.physicalOffset);

@@ -35,9 +35,12 @@ export type GroupContext = SearchContext &
 type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
 
 const NOT_SEEN =
-  'The group is past it, but may not have got it. A client has either skipped it, or fetched it from a slave or before a restart or a failover.';
+  "The group's offset is past the message, but this broker has no record of delivering it. " +
+  'A client either skipped the message, or fetched it from a slave or before a restart or failover.';
 
-const NO_ID = 'The message has no id, so it is uncertain whether this overdue retry has been stored already.';
+const NO_ID =
+  'The retry is overdue. The message has no id, so the broker cannot ' +
+  'check whether it is already in the retry topic.';
 
 export const unknown = (reason: string): { state: 'unknown'; reason: string } => ({ state: 'unknown', reason });
 
@@ -73,7 +76,8 @@ function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Verdic
   if (members?.isBroadcasting ?? (mode === undefined ? hasOnlyBroadcast : mode === 'broadcast')) {
     return unknown('The members of a broadcasting group keep their offsets themselves.');
   }
-  if (config !== undefined && bindTopicOf(config) !== undefined) return unknown('The group reads lite topics.');
+  if (config !== undefined && bindTopicOf(config) !== undefined)
+    return unknown('The group consumes lite topics, whose progress a trace does not cover.');
 
   const committed = offsets.query(group, topic, queueId);
   const pulled = lastPull(context, group, topic, queueId);
@@ -95,11 +99,15 @@ function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Verdic
     const why =
       mode === 'ended'
         ? 'The group is unsubscribed from the topic.'
-        : 'No member that subscribes to the topic is connected.';
+        : 'No member of the group that subscribes to the topic is connected.';
     const absent = reads ? undefined : why;
     const quota = context.quotas.slowing(group, sentTo);
-    const reason = quota === undefined ? absent : `The quota ${quota} holds the group back.`;
-    return { state: 'waiting', ahead, reason: config?.consumeEnable === false ? 'The group is suspended.' : reason };
+    const reason = quota === undefined ? absent : `The quota ${quota} is throttling the group.`;
+    return {
+      state: 'waiting',
+      ahead,
+      reason: config?.consumeEnable === false ? 'The group is suspended (consumeEnable=false).' : reason,
+    };
   }
   if (queueOffset >= committed && pulled !== undefined) {
     return skip ?? { state: 'in-flight', client: clientAt(pulled.address) };
@@ -111,9 +119,9 @@ function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Verdic
   const mayHaveJobs = pop.pending.queries.isCounting(group) || (mode ?? 'pop') === 'pop';
   if (!pop.pending.queries.knows(group) && pulled === undefined && mayHaveJobs) {
     const why = pop.pending.queries.isCounting(group)
-      ? 'This master is still counting them.'
-      : 'Only a master knows them.';
-    return unknown(`The message may be among the unfinished jobs of the group. ${why}`);
+      ? 'This master is still counting its unacknowledged messages, so try again shortly.'
+      : 'Only the master tracks unacknowledged messages.';
+    return unknown(`The group may have popped the message without acknowledging it yet. ${why}`);
   }
   return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
 }
@@ -149,10 +157,16 @@ function doubtOf({ offsets }: GroupContext, copy: Copy, group: string): Verdict 
   const history = offsets.history.of(entry);
   if (jumpOver(history, queue, copy.queueOffset) !== undefined) return unknown(NOT_SEEN);
   if (isBeforeBeginning(history, queue, copy.queueOffset)) {
-    return unknown('The group was past it already when this broker first saw its offsets.');
+    return unknown(
+      "The group's offset was already past the message when this broker began to track the " +
+        'group, so the broker cannot tell whether the message was delivered.',
+    );
   }
   if (copy.storeTimestamp > (history.jumpsDroppedMs ?? 0)) return undefined;
-  return unknown('Clients have moved the offsets too often since then.');
+  return unknown(
+    "Clients have moved the group's offsets so often since the message was stored " +
+      'that the broker no longer knows whether it was skipped.',
+  );
 }
 
 /** Returns why the group did not, or will not, get the copy. The result is undefined if no reason is known. */
@@ -178,18 +192,28 @@ function skipOf(
   if (!isUnread) {
     if (step?.from !== undefined && !isAtOrAfter(step.offsets[queue])) {
       if (isAtOrAfter(step.from[queue])) return { state: 'skipped-by-reset', atMs: step.atMs };
-      const when = `when a reset moved the group past it at ${timeText(step.atMs)}`;
-      return unknown(`A consumer had fetched it and not committed it ${when}, so it may never have been handled.`);
+      const when = `when an offset reset moved the group past it at ${timeText(step.atMs)}`;
+      return unknown(
+        `A consumer had fetched the message and not yet committed it ${when}, so it may never have been handled.`,
+      );
     }
     const jump = jumpOver(history, queue, queueOffset);
     if (jump !== undefined && !jump.isUncertain) {
-      return { state: 'skipped-by-reset', atMs: jump.atMs, reason: 'A client moved the offset without fetching it.' };
+      return {
+        state: 'skipped-by-reset',
+        atMs: jump.atMs,
+        reason: 'A client committed an offset beyond the message without fetching the message.',
+      };
     }
     const startMs = offsets.starts.sinceMs(group, topic) ?? 0;
     if (isBeforeBeginning(history, queue, queueOffset) && copy.storeTimestamp <= startMs) {
       return { state: 'before-start', atMs: startMs };
     }
-    if (step === undefined && steps.length === MAX_STEPS) return unknown('The group has changed too often since then.');
+    if (step === undefined && steps.length === MAX_STEPS)
+      return unknown(
+        "The group's subscription or offsets have been changed so often that the " +
+          "broker's history no longer reaches back to this message.",
+      );
   }
   const live = consumers.subscription(group, normalTopicOf(topic, group))?.data;
   const filters: HistoryStep['filters'] = step?.filters.length ? step.filters : live ? [live] : [];
@@ -205,10 +229,14 @@ function skipOf(
     copy.storeTimestamp <= step.atMs &&
     steps[steps.indexOf(step) - 1]?.filters.every(rejects)
   ) {
-    return unknown('An earlier filter rejected the message, and a member may have read it from another replica then.');
+    return unknown(
+      "The group's previous filter did not match the message. A consumer may have read this part of the " +
+        'queue from another replica while that filter applied, and so skipped the message.',
+    );
   }
   if (!step.isUnprotected || !filters.some(rejects)) return undefined;
   return unknown(
-    'Only some members wanted the message, and it did not wait for them (gantrySubscriptionGracePeriodMs).',
+    'Only some members of the group had a filter that matches the message, and the broker did not keep it ' +
+      'for them (see gantrySubscriptionGracePeriodMs). Another member may have skipped it.',
   );
 }

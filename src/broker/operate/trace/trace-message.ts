@@ -34,9 +34,17 @@ type Context = GroupContext & Pick<BrokerContext, 'access' | 'role' | 'transacti
 type State = Pick<MessageFinding, 'atMs' | 'checks' | 'reason' | 'state'>;
 type Allows = (need: Need) => boolean;
 
-const NOT_ALL_COPIES = unknown('Not all copies of the message could be looked up.');
-const NO_ID = unknown('The message has no id, so a retry that was due cannot be found, and is uncertain.');
-const IN_BATCH = unknown('Only its retries were found, because the index does not have the messages inside a batch.');
+const NOT_ALL_COPIES = unknown(
+  'The broker could not look up all records of the message, such as its retries and dead letters.',
+);
+const NO_ID = unknown(
+  'The message has no id, so the broker cannot search for its retries, and it is ' +
+    'uncertain whether the message was consumed or is being retried.',
+);
+const IN_BATCH = unknown(
+  'Only retries of the message were found. The original was sent to a batch topic, ' +
+    'and the index does not cover the messages inside a batch.',
+);
 const READ = ['Sub', 'Get'] as const;
 /** A broker works on at most this many traces at a time. */
 const MAX_RUNNING = 8;
@@ -51,7 +59,8 @@ export function registerTraceMessage(registry: HandlerRegistry, context: Context
   registry.register(code, (request) => {
     const key = request.header.required('key');
     const topic = request.header.get('topic');
-    if (running >= MAX_RUNNING) return request.respond(ResponseCode.SYSTEM_BUSY, 'too many traces are under way');
+    if (running >= MAX_RUNNING)
+      return request.respond(ResponseCode.SYSTEM_BUSY, 'the broker is already running too many traces; try again');
     // The signature of a request on the whitelist is not checked, so its user could be anybody.
     const user = access?.config.authentication.whitelist.has(String(code)) ? '' : request.header.get('AccessKey');
     const { host } = splitAddress(request.channel.remoteAddress);
@@ -77,7 +86,7 @@ export async function traceOnBroker(
   }
   await context.pop.pending.queries.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const search = new Search(context);
-  if (context.role.isSlave) search.notes.add('A slave has answered, which may lack the latest changes.');
+  if (context.role.isSlave) search.notes.add('This answer comes from a slave, which may lack the latest changes.');
   const find = async (): Promise<MessageFinding[]> => {
     const byMessage = new Map<string, Copy[]>();
     for (const copy of await search.copies(key, topic)) {
@@ -95,7 +104,7 @@ export async function traceOnBroker(
   }
   // The note doesn't depend on whether such a topic has the key, which the user must not learn.
   if (messages.length === 0 && topic === undefined && !allows(topicNeed('*', READ))) {
-    search.notes.add('Topics on which the user has neither Sub nor Get are left out.');
+    search.notes.add('Topics for which your user has neither the Sub nor the Get permission are not shown.');
   }
   return { brokerName, messages, notes: [...search.notes] };
 }
@@ -144,7 +153,7 @@ async function findingOf(
     const judged = [(reads && visible) || [], retries.findLast((copy) => copy.group === group) ?? []].flat();
     for (const copy of BUILT_IN_GROUP.test(group) ? [] : judged) {
       if (!allows(groupNeed(group, READ))) {
-        search.notes.add('Groups on which the user has neither Sub nor Get are left out.');
+        search.notes.add('Groups for which your user has neither the Sub nor the Get permission are not shown.');
         continue;
       }
       let verdict = await search.attempt(async () => groupVerdict(context, copy, group));
@@ -226,7 +235,10 @@ function stateOf(context: Context, copy: Copy, all: readonly Copy[], hasEnded = 
     atMs = Number(properties.get(PropertyName.TIMER_DELIVER_MS)) || Number(slot) + timer.precisionMs;
     if (awaitsItsTime(context, copy)) return { state: 'scheduled', atMs };
   } else {
-    if (role.isSlave) return unknown('Only a master knows whether a transaction has ended.');
+    if (role.isSlave)
+      return unknown(
+        'A slave has answered, and only the master knows whether the transaction was committed or rolled back.',
+      );
     const isOpen =
       topic === TRANS_HALF_TOPIC
         ? transactions.queue(queueId).isOpen(queueOffset)
@@ -237,5 +249,8 @@ function stateOf(context: Context, copy: Copy, all: readonly Copy[], hasEnded = 
   const keep = keepOf(topics.select(copy.sentTo)?.attributes ?? new Map());
   if (keep?.appliesToLog && clock.now() - atMs > keep.ms) return { state: 'expired' };
   if (isHalfTopic(topic)) return { state: 'rolled-back', checks };
-  return unknown('The message was due, but is not in its topic. The log of the broker says if it was set aside.');
+  return unknown(
+    "The message's delivery time has passed, but it has not arrived in its topic. " +
+      `If the broker could not deliver it, the broker's log has a line with "set aside".`,
+  );
 }

@@ -20,7 +20,10 @@ const STOP_MS = 1500;
 /** An acting master postpones a message in steps of this length, so that it soon rolls the message after a promotion. */
 const ACTING_POSTPONE_MS = 300_000;
 const { UNIQ_KEY, REAL_QID, TIMER_OUT_MS, TIMER_ROLL_TIMES } = PropertyBytes;
-const MAY_BE_RECALLED: Missing = { isLater: true, reason: 'an order to recall it may be unreadable' };
+const MAY_BE_RECALLED: Missing = {
+  isLater: true,
+  reason: 'the timer may have a cancellation for it that cannot be read',
+};
 
 export interface SlotDependencies {
   readonly state: TimerState;

@@ -81,9 +81,12 @@ export class Outcomes {
     this.#findings.raise({
       id: 'transaction-contradicted',
       severity: 'warning',
-      text: `${countOf(++this.contradictions, 'transaction')} got both a commit and a rollback. The log names each.`,
+      text:
+        `${countOf(++this.contradictions, 'transaction')} got both a commit and ` +
+        "a rollback. The broker's log names each of them.",
       advice:
-        'Let the checker answer UNKNOW while the local transaction may still run, or raise transactionTimeOut above its duration.',
+        "Make the producer's transaction checker answer UNKNOW while the local transaction may still be " +
+        'running, or raise transactionTimeOut above the duration of that transaction.',
       forMs: FINDING_MS,
     });
   }

@@ -310,7 +310,12 @@ export class TransactionCheck {
   #check(queue: HalfQueue, half: StoredMessage, group: string): void {
     const times = checkTimesOf(half) + 1;
     const copy = this.#renew(queue, half, { [PropertyName.TRANSACTION_CHECK_TIMES]: String(times) });
-    if (copy === undefined) return this.#giveUp(queue, half, 'the copy that a check needs is too long to be stored');
+    if (copy === undefined)
+      return this.#giveUp(
+        queue,
+        half,
+        'the half message must be stored again for each check, and is too long for that',
+      );
     const { result, message } = copy;
     const { store } = this.#deps;
     const { wroteOffset, wroteBytes } = result;

@@ -24,8 +24,10 @@ function reportNamespace(findings: Findings, namespace: string): void {
     id: 'namespace-ignored',
     subject: `namespaceV2 ${namespace}`,
     severity: 'warning',
-    text: `Clients set namespaceV2 to "${namespace}", which separates nothing: they share topics and groups with all other clients.`,
-    advice: 'Put it into the names of topics and groups instead, as in NAMESPACE%orders.',
+    text:
+      `Clients set namespaceV2 to "${namespace}", but namespaces provide no isolation: ` +
+      'these clients share topics and groups with all other clients.',
+    advice: 'Put the namespace into the names of topics and groups instead, as in NAMESPACE%orders.',
     forMs: KEPT_MS,
   });
 }

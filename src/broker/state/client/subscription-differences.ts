@@ -162,8 +162,8 @@ export class SubscriptionDifferences {
     if (difference.isBroadcasting) return;
     const period = `${durationText(this.#config.gantrySubscriptionGracePeriodMs)} (gantrySubscriptionGracePeriodMs)`;
     const effect = isProtecting
-      ? `For up to ${period}, messages wait for a member that wants them.`
-      : `After ${period}, messages no longer wait for a member that wants them.`;
+      ? `For up to ${period}, the broker keeps each message for a member whose subscription matches it.`
+      : `The grace period of ${period} is over, so one member can now skip messages that another member subscribes to.`;
     const subject = `${topic}@${group}`;
     // A finding that is merely updated is not logged again.
     this.#findings.withdraw('subscriptions-differ', subject);
@@ -172,7 +172,9 @@ export class SubscriptionDifferences {
       subject,
       severity: 'note',
       text: `The members of group ${group} differ in their subscriptions to ${topic}: ${variantsText(difference)}. ${effect}`,
-      advice: `Finish the deployment, or give each subscription a group of its own. "gantry groups show ${group}" lists the members.`,
+      advice:
+        'Finish the rollout so that all members subscribe alike, or give each subscription a ' +
+        `group of its own. "gantry groups show ${group}" lists the members.`,
     });
   }
 
@@ -184,7 +186,9 @@ export class SubscriptionDifferences {
       id: 'messages-skipped',
       subject: `${topic}@${group}`,
       severity: 'warning',
-      text: `Group ${group} has skipped ${countOf(skippedCount, 'message')} of ${topic} that one of its members wants, because their subscriptions differ: ${variantsText(difference)}.`,
+      text:
+        `Group ${group} has skipped ${countOf(skippedCount, 'message')} of ${topic} that one of its members ` +
+        `subscribes to, because the members' subscriptions differ: ${variantsText(difference)}.`,
       advice: `Give all members the same subscription, or each subscription a group of its own. "gantry reset" delivers the messages again.`,
       forMs: SKIPPED_MS,
     });

@@ -146,9 +146,12 @@ export class OffsetLimits {
         id: 'stop-cause-unknown',
         severity: 'note',
         forMs: UNKNOWN_STOP_MS,
-        text: 'The broker did not shut down gracefully. On this operating system, Gantry cannot tell a kill from a power failure.',
+        text:
+          'The broker did not shut down gracefully. On this operating system, Gantry cannot ' +
+          'tell whether the process was killed or the machine lost power.',
         advice:
-          "A kill loses no message. If the machine crashed or lost power, the last messages may be lost under ASYNC_FLUSH: compare with the producers' records.",
+          'If only the process was killed, no message was lost. If the machine crashed or lost power, the last ' +
+          "messages may be lost under ASYNC_FLUSH: compare with the producers' records.",
       });
     }
   }

@@ -38,8 +38,11 @@ export class SkippingGroups {
       ({ offset, queueId }) =>
         `"gantry reset ${group} ${topic} -b ${this.#brokerName()} --queue ${queueId} --offset ${offset} --yes"`,
     );
-    const text = `Group ${group} may have skipped messages of topic ${topic}. They have the offsets of lost ones, and ${reason}.`;
-    const advice = `Run ${listText(commands, NAMED_QUEUES)}. A consumer that keeps its own offsets must also seek there.`;
+    const text =
+      `Group ${group} may have skipped messages of topic ${topic}. ` +
+      'The last messages of a queue were lost, so new messages reuse offsets that the group may already have ' +
+      `passed, and ${reason}.`;
+    const advice = `Run ${listText(commands, NAMED_QUEUES)}. A consumer that keeps its own offsets must also seek to those offsets.`;
     const finding = { id: FINDING, severity: 'warning', forMs } as const;
     const shown = this.#shown();
     const hasRoom = shown.includes(subject) || shown.length < MAX_SUBJECTS - 1;
@@ -49,7 +52,7 @@ export class SkippingGroups {
       ...finding,
       subject: OTHERS,
       text: 'More groups may have skipped messages than can be listed here.',
-      advice: 'The log of the broker names each with its command. Search it for "may have skipped".',
+      advice: `The broker's log names each group, with the command that rewinds it. Search the log for "may have skipped".`,
     });
   }
 

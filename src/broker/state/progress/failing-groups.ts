@@ -335,12 +335,12 @@ const CAUSES: Readonly<Record<Failure, readonly [cause: string, advice: string]>
   'sent-back': ['its listener fails, and sends them back for a retry or as dead letters', LISTENER_ADVICE],
   reported: ['its listener reports failures', `${LISTENER_ADVICE} "gantry jobs list" shows the jobs that wait.`],
   expired: [
-    'their invisible time runs out',
+    "the messages' invisible time runs out before they are acknowledged",
     'Acknowledge each message when it is handled, or receive it with a longer invisible time.',
   ],
   left: [
     'one consumer after the other receives them and disconnects, as in a crash loop',
-    "Look in the consumer's log for why it ends.",
+    "Look in the consumer's log for why the process exits.",
   ],
 };
 

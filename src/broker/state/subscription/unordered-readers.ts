@@ -26,19 +26,19 @@ const KEY_ORDER_PULLED = 'key-order-pulled';
 const CAUSES = {
   pops: {
     severity: 'warning',
-    text: (topic: string) => `a member pops ${topic} without order, so its messages overtake each other`,
+    text: (topic: string) => `a member pops ${topic} without order, so messages can overtake each other`,
     advice:
       'Use a Worker with the option order, a SimpleConsumer with fifo, or a gRPC client. A remoting push consumer keeps an order only if it pulls and has an orderly listener.',
   },
   pulls: {
     severity: 'note',
-    text: (topic: string) => `a member pulls ${topic}, and so gets at most order by queue`,
-    advice: 'Use consumers that pop, such as Workers or gRPC clients, for all its members.',
+    text: (topic: string) => `a member pulls ${topic} instead of popping it, and so gets at most order by queue`,
+    advice: 'Use consumers that pop, such as Workers or gRPC clients, for all members of the group.',
   },
   keyless: {
     severity: 'warning',
     text: (topic: string) =>
-      `${topic} has messages without a key. They are ordered by queue, so one failure stops all of them in its queue`,
+      `${topic} has messages without a sharding key. Those messages are ordered by queue, so one failure blocks all of them in that queue`,
     advice:
       'Let the producers set the property __SHARDINGKEY, which gRPC calls the message group. A queue selector alone sets no key.',
   },
@@ -114,7 +114,7 @@ export class UnorderedReaders {
     const finding = { id: NOT_IN_FORCE, subject, severity, text, advice, forMs: FINDING_MS };
     this.#deps.findings.raise(finding);
     if (cause !== 'pulls') return;
-    const deprecation = `This repeats ${NOT_IN_FORCE} under its deprecated id.`;
+    const deprecation = `This is the same finding as ${NOT_IN_FORCE}, repeated under its deprecated id for existing scripts.`;
     this.#deps.findings.raise({ ...finding, id: KEY_ORDER_PULLED, subject: group, advice: deprecation });
   }
 
@@ -128,8 +128,11 @@ export class UnorderedReaders {
       id: NOT_IN_FORCE,
       subject: group,
       severity: 'warning',
-      text: `Group ${group} is no longer ordered by key, because an update did not say that it is orderly.`,
-      advice: `Run "gantry groups set ${group} --orderly key", or with "false" to confirm it. Other tools must repeat consumeMessageOrderly (-o true) in each update.`,
+      text: `Group ${group} is no longer ordered by key, because an update of the group did not set consumeMessageOrderly.`,
+      advice:
+        `To restore the order, run "gantry groups set ${group} --orderly key". ` +
+        'If the change was intended, run that command with "false" in place of "key". ' +
+        'Other tools must repeat consumeMessageOrderly (-o true) in each update.',
     });
   }
 

@@ -73,8 +73,8 @@ export class DrainMark {
     findings.raise({
       id: FINDING,
       severity: 'note',
-      text: `This broker is being drained, and takes no sends from ${timeText(closesAtMs)} on.`,
-      advice: '"gantry cluster drain -b BROKER" shows what is left, and --undo ends the drain.',
+      text: `This broker is being drained so that it can be retired, and refuses sends from ${timeText(closesAtMs)} on.`,
+      advice: '"gantry cluster drain -b BROKER" shows what is still unconsumed, and --undo cancels the drain.',
     });
   }
 }

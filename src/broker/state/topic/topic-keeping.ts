@@ -182,7 +182,9 @@ export class TopicKeeping {
     findings.raise({
       id: 'topic-not-kept',
       severity: 'warning',
-      text: `Messages of the topic ${first.topicName}${others} are removed too early: ${keepFault(this.#deps, first.attributes.get(KEEP_ATTRIBUTE))}.`,
+      text:
+        `Messages of the topic ${first.topicName}${others} are deleted before the topic's own retention ` +
+        `time is over: ${keepFault(this.#deps, first.attributes.get(KEEP_ATTRIBUTE))}.`,
       advice: 'Set gantryBucket, raise fileReservedTime, or run "gantry topics set TOPIC --keep default".',
     });
   }

@@ -149,7 +149,8 @@ export class Follower {
     throw replication.standing.stop(
       leaderId,
       `the committed entries from ${lastKept + 1} to ${committedIndex}`,
-      'To keep them, stop the group and start the other members with empty stores; what they stored since is lost then.',
+      'To keep those entries, stop the broker group, and start the other members with empty stores. ' +
+        'Any newer messages that only those members have are then lost.',
     );
   }
 

@@ -130,7 +130,8 @@ export class AutoSwitchHAService extends HAService {
     return {
       lacks: `the confirmed messages from offset ${offset} to ${confirmed}`,
       advice:
-        'To keep them, stop the group and start the other replicas with empty stores; what they stored since is lost then.',
+        'To keep those messages, stop the broker group, and start the other replicas with empty ' +
+        'stores. Any newer messages that only those replicas have are then lost.',
     };
   }
 

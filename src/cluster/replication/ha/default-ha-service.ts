@@ -90,7 +90,8 @@ export class DefaultHAService extends HAService {
     return {
       lacks: `the messages from offset ${offset} to ${watermarks.wrote}`,
       advice:
-        'To keep them, make this broker the master and the other an empty slave; what that one stored since is lost then.',
+        'To keep those messages, make this broker the master, and restart the current master as a slave with an ' +
+        'empty store. Any newer messages that only the current master has are then lost.',
     };
   }
 

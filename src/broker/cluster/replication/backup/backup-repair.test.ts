@@ -62,7 +62,7 @@ test('a file stays on the disk while its lost piece cannot be uploaded again', a
   world.bucket.outage = 'full';
   await world.group.until(() => {
     store.retention.request();
-    return world.logged(/of its bytes are still needed by the bucket, whose copy has not passed/);
+    return world.logged(/of its bytes are still needed by the backup, which has not verified their upload/);
   });
   assert.equal(store.watermarks.minimum, 0);
 });
@@ -157,7 +157,11 @@ test('a message that was corrupt before its upload is skipped by every kind of c
   await world.freeze();
   assert.deepEqual(await world.numbers('T'), range(0, 10).toSpliced(4, 1));
   assert.deepEqual([await world.byKey('T', 'k4'), await store.recordAt(physicalOffset)], [[], undefined]);
-  assert.ok(world.logged(new RegExp(`record at offset ${physicalOffset} of the log was corrupt before its upload`)));
+  assert.ok(
+    world.logged(
+      new RegExp(`record at offset ${physicalOffset} of the CommitLog was already corrupt when it was uploaded`),
+    ),
+  );
 });
 
 test('a section that expires while it is being read is not reported as damage', async (t) => {

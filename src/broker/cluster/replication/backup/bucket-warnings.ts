@@ -13,8 +13,10 @@ export function warnOfBucket({ backup, fs, logger, findings, store }: Dependenci
   if (backup === undefined) {
     if (store.watermarks.minimum === 0 || fs.stat(`${root}/gantry/bucket.json`) === undefined) return;
     logger.warn(
-      'gantryBucket is not set, but this store has had a bucket. Consumers skip the messages that lie only ' +
-        'there. Set it again, or remove gantry/bucket.json and its .bak from the store to end this warning',
+      'gantryBucket is not set, but this store used a bucket before. ' +
+        'Consumers skip the messages that exist only in that bucket. ' +
+        'Set gantryBucket again, or remove gantry/bucket.json and its .bak from the store to ' +
+        'end this warning',
     );
     return;
   }
@@ -24,7 +26,7 @@ export function warnOfBucket({ backup, fs, logger, findings, store }: Dependenci
   findings.raise({
     id: 'backup-in-store',
     severity: 'warning',
-    text: `The backup in ${url} lies inside the store, so whatever removes the store takes the backup too.`,
-    advice: 'Let gantryBucket name a directory outside the store, on another disk.',
+    text: `The backup in ${url} is inside the store directory, so if the store is lost or deleted, the backup is lost too.`,
+    advice: 'Set gantryBucket to a directory outside the store, on another disk.',
   });
 }

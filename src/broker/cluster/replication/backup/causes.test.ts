@@ -35,7 +35,7 @@ for (const right of ['get', 'delete'] as const) {
       await world.fill('T', 3, { bytes: 22_000 });
       await world.settle();
     }
-    assert.ok(!world.logged(/Resolved: The (cold tier|bucket)/));
+    assert.ok(!world.logged(/Resolved: (Indexing or expiry|The bucket)/));
 
     world.bucket.before = undefined;
     await world.settle();

@@ -29,7 +29,7 @@ test('a slave that was away catches up from the bucket, also from a master that 
   const again = await world.add({ ...wishes, fs: slave.internals.fs });
   await world.group.until(() => world.logged(/must wait for the log from .*the bucket is away/));
   const waiting = () => world.broker.internals.findings.list().find(({ subject }) => subject === 'slave');
-  assert.match(waiting()!.text, /^A slave waits for the log from \d+ on, .*the bucket is away/);
+  assert.match(waiting()!.text, /^A slave needs the CommitLog from offset \d+ on\. .*the bucket is away/);
   world.bucket.outage = undefined;
   await world.settle();
   await world.group.copied(world.broker, again);

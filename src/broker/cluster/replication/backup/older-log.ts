@@ -44,8 +44,10 @@ export function olderLog(deps: OlderLogDependencies): ReadOlder {
       deps.findings.raise({
         ...FINDING,
         severity: 'error',
-        text: `A slave waits for the log from ${offset} on, which only the bucket has: ${errorText(error)}.`,
-        advice: 'It catches up by itself once the bucket can be read. "gantry backup verify" checks the bucket.',
+        text:
+          `A slave needs the CommitLog from offset ${offset} on. That part exists only in ` +
+          `the backup bucket, and cannot be read: ${errorText(error)}.`,
+        advice: 'The slave catches up by itself once the bucket can be read. "gantry backup verify" checks the bucket.',
         forMs: FINDING_MS,
       });
       throw error;

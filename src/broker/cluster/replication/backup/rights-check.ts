@@ -21,12 +21,12 @@ interface Right {
 const RIGHTS: readonly Right[] = [
   {
     name: 'get',
-    loss: 'these credentials can restore nothing, and old files cannot leave the disk',
+    loss: 'these credentials cannot restore the backup, and old files cannot be deleted from the local disk',
     use: (bucket, writer) => bucket.get(EPOCHS + writer),
   },
   {
     name: 'delete',
-    loss: 'nothing expires from the bucket',
+    loss: 'expired data is never deleted from the bucket',
     // S3 checks the right whether or not the object exists, so no PUT is needed.
     use: (bucket) => bucket.delete('no-such-object'),
   },
@@ -80,7 +80,7 @@ export class RightsCheck {
           subject: name,
           severity: 'warning',
           text: `The bucket does not let this broker ${name} objects, so ${loss}: ${errorText(error)}.`,
-          advice: `Give the credentials the right to ${name} objects below ${bucket.url}.`,
+          advice: `Grant the broker's credentials the permission to ${name} objects under ${bucket.url}.`,
         });
       }
     }

@@ -171,9 +171,13 @@ export class Escape implements MessageSink {
       id: FINDING,
       subject: name,
       severity: 'warning',
-      text: `Some ${name} wait for the master, because this slave cannot hand them to another broker: ${failure}.`,
+      text:
+        `Some ${name} are due, but must wait for the master. This slave is acting as ` +
+        `master, and cannot forward them to another broker: ${failure}.`,
       advice:
-        'Start the master again, or create the topic on another master. The master repeats the messages that were due later.',
+        'Start the master again, or create the topic on another master. ' +
+        'When the master returns, it delivers the messages that were due after these a second ' +
+        'time.',
     });
   }
 

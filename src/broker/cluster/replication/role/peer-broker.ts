@@ -31,7 +31,7 @@ export class PeerBroker {
 
   /** Makes all further requests fail, which ends a long transfer. */
   cancel(): void {
-    this.#invoke = () => Promise.reject(new GantryError('REMOTING_CLOSED', 'the copy was stopped'));
+    this.#invoke = () => Promise.reject(new GantryError('REMOTING_CLOSED', 'the transfer was stopped'));
   }
 
   /** An answer with one of the `allowed` codes is no error. */

@@ -162,7 +162,7 @@ test('the wait for absent members begins only when the controller has admitted a
   const { internals } = await group.start({ controllerAddr: controller.address }, store, master);
   group.skippedMs += HOUR_MS;
   await heartbeat(0);
-  await group.until(() => group.logger.lines.some(({ text }) => text.startsWith('Resolved: This broker stays out')));
+  await group.until(() => group.logger.lines.some(({ text }) => text.startsWith('Resolved: This broker cannot join')));
   assert.equal(internals.store.replication.standing.trust, 'waiting');
   group.skippedMs += HOUR_MS;
   await group.until(() => internals.role.isOnline && !internals.role.isSlave);

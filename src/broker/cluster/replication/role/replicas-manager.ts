@@ -73,8 +73,12 @@ const SET_REFUSALS: readonly number[] = [
 const CONTROLLER_FORGOT = {
   id: 'controller-forgot',
   severity: 'warning',
-  text: 'The controller does not know the last election of this group, and could not replace its master now.',
-  advice: "A Gantry controller learns it from the brokers within seconds. RocketMQ's needs its store back.",
+  text:
+    "The controller has no record of this broker group's last election. " +
+    'If the master failed now, the controller could not replace it.',
+  advice:
+    'A Gantry controller recovers this information from the brokers within seconds. ' +
+    "For a RocketMQ controller, restore the controller's store directory.",
 } as const;
 const IDENTITY_TAKEN = 'identity-taken';
 
@@ -283,9 +287,11 @@ export class ReplicasManager implements Elector {
     findings.raise({
       id: IDENTITY_TAKEN,
       severity: 'warning',
-      text: `This broker stays out of its group: ${reason}.`,
+      text: `This broker cannot join its broker group: ${reason}.`,
       advice:
-        'After a restart or a move, this ends by itself. If this store is a clone, stop the broker, and remove its file brokerIdentity to join as a new replica.',
+        'If the broker was just restarted or moved to another address, this resolves ' +
+        'itself. If its store was cloned from another broker, stop the broker and remove ' +
+        'the file brokerIdentity, so that it joins as a new replica.',
     });
     if (brokerId >= 0 && !this.#polls.stopped) {
       this.#id = -1;

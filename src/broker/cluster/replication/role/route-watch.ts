@@ -36,7 +36,7 @@ export function watchRoute(deps: RouteWatchDependencies, registration: Registrat
       subject: nameServer,
       severity: 'warning',
       text: `The name server ${nameServer} names ${named ?? 'nobody'} as the master of ${config.brokerName}, and not this broker.`,
-      advice: 'Make sure that no other group, and no second master, has this brokerName.',
+      advice: 'Make sure that no other broker group, and no second master, has this brokerName.',
     });
     return count;
   };

@@ -22,8 +22,12 @@ const POLL_INTERVAL_MS = 250;
 const WITHDRAWN = {
   id: 'master-withdrawn',
   severity: 'error',
-  text: 'This master reaches neither its slaves nor a leading controller. It can acknowledge no send, and has left the routes.',
-  advice: 'Check the network from this machine to the others, and that they run. It registers again by itself.',
+  text:
+    'This master can reach neither its slaves nor the controller leader. ' +
+    "It cannot acknowledge sends, so it has removed itself from the name servers' routes.",
+  advice:
+    'Check that the slaves and controllers are running, and that this machine can ' +
+    'reach them. The master then registers again by itself.',
 } as const;
 
 /** Returns the function that ends the watch. */

@@ -156,7 +156,9 @@ export class AccountKind implements StateKind {
       id: USERS_DIFFER,
       severity: 'warning',
       text: `The users ${listText(names)} differ between this slave and its master, or exist on only one of them. Neither version is overwritten, so a failover would change who has access.`,
-      advice: 'Create, update or delete each of them with "gantry users" and "gantry acl", while all members run.',
+      advice:
+        'Create, update or delete each of these users with "gantry users" and "gantry ' +
+        'acl", while the master and all its slaves are running.',
     });
   }
 }

@@ -353,7 +353,10 @@ test('a copy that stays behind is a finding until it is current again', () => {
   };
   status.failed(['groups'], new Error('no permission'));
   assert.equal(after(10), '');
-  assert.match(after(10), /For 20 s .* the groups, timer of its master m:1: no permission; its log has not caught up/);
+  assert.match(
+    after(10),
+    /For 20 s .* the groups, timer of its master m:1: no permission; its CommitLog has not caught up/,
+  );
   assert.match(after(1, 'timer'), /the groups of its master m:1: no permission\./);
   assert.equal(after(1, 'groups', 'timer'), '');
   assert.notEqual(after(20), '');

@@ -240,8 +240,13 @@ export class CopyBack {
       findings.raise({
         id: FINDING,
         severity: 'error',
-        text: `The log of this master ends at ${wrote}, and that of its slave ${address} at ${logEnd}. It copies the rest back, and serves nobody until then.`,
-        advice: 'Keep that slave running. To give its messages up instead, set gantryUncleanElections=true on both.',
+        text:
+          `This master's CommitLog ends at offset ${wrote}, but the CommitLog of its slave ` +
+          `${address} ends at ${logEnd}. The master is copying the missing messages from the ` +
+          'slave, and serves no clients until it has finished.',
+        advice:
+          'Keep that slave running. To discard the messages that only the slave has ' +
+          'instead, set gantryUncleanElections=true on both brokers.',
       });
       state.awaitsSlaves = true;
       // Topics come first, since their settings decide which kind of queue is built from the log.

@@ -89,9 +89,13 @@ export class CopyStatus {
     this.#deps.findings.raise({
       id: CANNOT_COPY,
       severity: 'note',
-      text: `The master ${this.#masterAddr} does not send its ${tables.join(', ')}. After a failover this slave would have only its own.`,
+      text:
+        `The master ${this.#masterAddr} does not send its ${tables.join(', ')} to this slave. ` +
+        'After a failover, this slave would have only its own version of that data.',
       advice:
-        "RocketMQ's broker and older versions of Gantry can't send them. Users are sent only to an inner user that is a super user.",
+        'A master that runs RocketMQ or an older Gantry cannot send this data. ' +
+        "Users are replicated only if the slave's innerClientAuthenticationCredentials name a super " +
+        'user.',
     });
   }
 
@@ -110,14 +114,16 @@ export class CopyStatus {
     if (late.length === 0) return findings.clear(FINDING);
     const seconds = Math.round((now - Math.min(...late.map(([, { currentAtMs }]) => currentAtMs))) / 1000);
     const reasons = new Set(
-      late.map(([, { failure }]) => failure?.text ?? "its log has not caught up with the master's"),
+      late.map(([, { failure }]) => failure?.text ?? "its CommitLog has not caught up with the master's"),
     );
     findings.raise({
       id: FINDING,
       severity: 'warning',
       text:
-        `For ${seconds} s this slave has not copied the ${late.map(([table]) => table).join(', ')} of its master ` +
-        `${this.#masterAddr}: ${[...reasons].join('; ')}. After a failover it would continue from its older copy.`,
+        `For ${seconds} s this slave has not copied the ` +
+        `${late.map(([table]) => table).join(', ')} of its master ${this.#masterAddr}: ` +
+        `${[...reasons].join('; ')}. After a failover the slave would continue with ` +
+        'outdated data.',
       advice: 'Check that the master runs, and that both have the same innerClientAuthenticationCredentials.',
     });
   }

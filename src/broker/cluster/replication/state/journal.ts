@@ -310,9 +310,12 @@ export class Journal {
       id: 'journal-record-set-aside',
       subject: String(queueOffset),
       severity: 'warning',
-      text: `The change that an earlier master has written as record ${queueOffset} of ${JOURNAL_TOPIC} is not in force here: ${why}.`,
+      text:
+        'An administrative change that was made on a previous master could not be applied on ' +
+        `this broker (record ${queueOffset} of ${JOURNAL_TOPIC}): ${why}.`,
       advice:
-        'Check the topics, groups, users, settings and resets that were changed last, and repeat what is missing.',
+        'Check the most recent changes to topics, groups, users and settings, and the ' +
+        'most recent offset resets. Repeat any that is missing.',
       forMs: SET_ASIDE_FINDING_MS,
     });
   }

@@ -146,9 +146,13 @@ function reportDiffering(findings: Findings, topics: readonly string[]): void {
   findings.raise({
     id,
     severity: 'warning',
-    text: `The queues of ${topics.slice(0, MAX_NAMED).join(', ')}${more} end at other offsets here than on the master. One of the two was a new replica of an earlier version, and lacks the ends of queues whose messages had expired.`,
+    text:
+      `The queues of ${topics.slice(0, MAX_NAMED).join(', ')}${more} have different max offsets on this slave ` +
+      'than on the master. One of the two brokers joined as a new replica under an earlier Gantry version, ' +
+      'which did not replicate the offsets of queues whose messages had all expired.',
     advice:
-      'Hand over to the member with the higher offsets before these topics get new messages; the other one then takes its ends.',
+      'Before these topics get new messages, make the broker with the higher offsets ' +
+      'the master. The other broker then adopts those offsets.',
   });
 }
 

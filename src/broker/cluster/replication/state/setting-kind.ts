@@ -147,7 +147,11 @@ export class SettingKind implements StateKind {
     findings.raise({
       id: SETTINGS_DIFFER,
       severity: 'note',
-      text: `This slave has the live settings ${onlyHere.map((key) => `${key}=${this.#valueOf(key)}`).join(', ')}, of which its master has no record. A failover may change their values.`,
+      text:
+        'These settings were changed at run time on this slave, but its master has no ' +
+        'record of the change: ' +
+        `${onlyHere.map((key) => `${key}=${this.#valueOf(key)}`).join(', ')}. ` +
+        'A failover may change their values.',
       advice: 'Set each of them again with "gantry config set".',
     });
   }
@@ -198,9 +202,10 @@ export class SettingKind implements StateKind {
         id: FINDING,
         subject: key,
         severity: 'warning',
-        text: `The group's setting ${key}=${value} could not be taken over here: ${errorText(error)}.`,
+        text: `This slave could not apply its master's setting ${key}=${value}: ${errorText(error)}.`,
         advice:
-          "Set it in this broker's configuration file, with the settings that it needs, and start the broker again.",
+          "Set it in this broker's configuration file, together with any " +
+          'settings that it depends on, and restart the broker.',
       });
       return false;
     }

@@ -143,7 +143,7 @@ export class StateReader {
         }
         throw error;
       });
-      if (seen !== this.#seen) throw new GantryError('RESPONSE', 'the copy has begun again');
+      if (seen !== this.#seen) throw new GantryError('RESPONSE', 'the transfer has restarted');
       const page = fields && required(fields, readInteger, 'page');
       this.#page = page === undefined ? undefined : page + 1;
       this.#id = fields && readText(fields, 'reader');
