@@ -108,7 +108,7 @@ for (const way of ['--to b', '--back']) {
     await Promise.all([connect(a, 'shop'), addGroup(a, 'quick', 1)]);
     await move('--to b --timeout 0', 1);
     assert.deepEqual([...perms(a, b), ...reading()], [4, 6, false, true]);
-    assert.match(await doctor(), /suspended shop on b/);
+    assert.match(await doctor(), /suspended group shop on b/);
     if (way === '--back') assert.match(await move(way), /can change places.*shop has older messages/);
     else await commit(a, 'shop', 1).then(() => move(way));
     assert.deepEqual([...perms(a, b), ...reading()], [...(way === '--back' ? [6, 0] : [0, 6]), true, true]);
@@ -146,7 +146,7 @@ test('a source stays in the route for its own delays, timers and transactions, a
   );
   await move('--finish --ignore transactions --ignore delayed --ignore timers');
   await send(a);
-  assert.match(await doctor(), /1 message on a after it moved away/);
+  assert.match(await doctor(), /1 message on a after the topic was moved off/);
   await move('--to b --from a');
   assert.deepEqual(perms(a, b), [4, 6]);
   await gantry.run('topics delete orders');

@@ -34,7 +34,10 @@ test('a full bucket shows in doctor and metrics with its cause, until it has roo
     full.findings.map(({ id }) => id),
     ['backup-failing'],
   );
-  assert.match(full.findings[0]!.text, /^The backup to file:\/\/\/bucket fails: cannot write.* It is \d+ B and 1 min/);
+  assert.match(
+    full.findings[0]!.text,
+    /^The backup to file:\/\/\/bucket fails: cannot write.* The backup is \d+ B and 1 min/,
+  );
   context.findings.clear('cold-tier-failing');
   assert.deepEqual(full.metrics.get('gantry_bucket_state'), [{ state: 'failing' }, 1]);
   assert.deepEqual(full.metrics.get('gantry_bucket_behind'), [{}, wrote]);
@@ -75,7 +78,7 @@ test('a request that hangs is named long before it times out, also on a quiet br
   assert.deepEqual(said(), []);
   assert.match(said(late)[0]!, /is 100 B and 21\S* s behind: a request to the bucket has had no answer for 6/);
   clock.advance(5000);
-  assert.match(said()[0]!, /stands still: a request to the bucket has had no answer for 11/);
+  assert.match(said()[0]!, /is making no progress: a request to the bucket has had no answer for 11/);
 });
 
 test('backup status bears with a request of a few seconds, however short the allowed lag is', () => {

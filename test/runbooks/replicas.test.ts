@@ -89,7 +89,7 @@ follow('Slow broker', 'a master whose disk is slow, and one whose disk hangs', a
   const slow = await holdSyncs(60_000);
   slow.hold.end();
   await book.sees('slow-sync');
-  assert.match(await book.run('gantry top', { exitCode: ANY }), /flushed/);
+  assert.match(await book.run('gantry top', { exitCode: ANY }), /Flushing of the CommitLog/);
   await book.run('gantry cluster handover -b BROKER --yes', { more: '--linger 1s --hold 10s' });
   assert.notEqual(cluster.master(), slow.master);
   // The finding is about the last minute, unless the former master is restarted.

@@ -76,7 +76,7 @@ test('jobs are counted by error, filtered, and listed in pages', async (t) => {
   assert.deepEqual(await keysOf({ msgId: second.jobs[0]!.msgId }), [second.jobs[0]!.key]);
   assert.deepEqual(await keysOf({ state: 'running' }), []);
   await assert.rejects(keysOf({ state: 'asleep' }), /400 state must be/);
-  await assert.rejects(keysOf({ after: 'x' }), /400 .*does not name the end of a page/);
+  await assert.rejects(keysOf({ after: 'x' }), /400 .*is not a position that a previous page/);
 });
 
 for (const [kind, retryDelayMs] of [

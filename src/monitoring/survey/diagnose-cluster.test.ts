@@ -306,7 +306,10 @@ test('two brokers with one address are both named, once for all name servers', a
   const found = diagnoseCluster({ ...survey, nameServers }).flatMap(({ findings }) => findings);
   const texts = found.flatMap(({ id, text }) => (id === 'identity-taken' ? text : []));
   assert.equal(texts.length, 1);
-  assert.match(texts[0]!, /broker-a .* and broker-b .* claim the address a:10911\. The second is refused/);
+  assert.match(
+    texts[0]!,
+    /broker-a .* and broker-b .* claim the address a:10911\. The second broker's registration is refused/,
+  );
 });
 
 test('servers that cannot be asked from here are not taken for absent', async () => {

@@ -54,7 +54,10 @@ test('the log names a group whose pops are never acknowledged', async () => {
   await w.send(['m0', 'm1', 'm2']);
   await w.pop({ invisibleTime: 10_000 });
   await w.pass(20_000, 200);
-  assert.match(w.broker.logger.texts('warn').join(), /^Group G acknowledges no messages of T: their invisible time/);
+  assert.match(
+    w.broker.logger.texts('warn').join(),
+    /^Group G acknowledges no messages of T: the messages' invisible time/,
+  );
 });
 
 test('the finding needs several failures over some time, and ends when the group has recovered', async () => {

@@ -22,7 +22,7 @@ export const Left = {
     'an earlier Gantry version scheduled their retries, which cannot be cancelled safely without the index (messageIndexEnable); they will run as scheduled',
   UNREADABLE: 'their messages have been deleted, are corrupt, or are in a light message queue (LMQ)',
   NOT_FAILED:
-    'they timed out without a reported failure, so their consumer may have crashed for an unrelated reason; to change it anyway, select such a job by its id or key',
+    'they timed out without a reported failure, so their consumer may have crashed for an unrelated reason; to override this, select such a job by its id or key',
   IN_BUFFER:
     "they were popped moments ago, and are still in the broker's in-memory merge buffer; repeat this in a few seconds",
   TOO_LARGE: "their messages would exceed the store's size limits once the retry properties are added",

@@ -17,11 +17,16 @@ export const CHINESE_CAUSES: Readonly<Record<string, string>> = {
   'One member wanted them, but the subscriptions of the members differed.': '有成员订阅了它们，但各成员的订阅不一致。',
   'The first was given up, because {0}.': '第一条的放弃原因：{0}。',
   'The log says of the first: {0}.': '日志对第一条的记录：{0}。',
-  'They were corrupt, and {0} gave them up: {1}.': '它们已损坏，{0} 将其放弃：{1}。',
+  'They were corrupt, and {0} discarded them: {1}.': '它们已损坏，{0} 将其放弃：{1}。',
   'The machine may have lost its power, and under ASYNC_FLUSH the last messages were not synced yet.':
     '机器可能曾经断电，而在 ASYNC_FLUSH 下最后的消息尚未刷盘。',
+  'At a start, the log was durable up to {0} and ends at {1} now: what was between is lost on this replica.':
+    '启动时发现日志曾持久化到 {0}，现在却止于 {1}，此副本上其间的内容已丢失。',
+  // The history keeps the events that earlier versions recorded, in their wording.
+  'They were corrupt, and {0} gave them up: {1}.': '它们已损坏，{0} 将其放弃：{1}。',
   'At a start, the log was durable up to {0} and ends at {1} now: what was between is lost on this copy.':
     '启动时发现日志曾持久化到 {0}，现在却止于 {1}，此副本上其间的内容已丢失。',
+
   'They are of more topics and groups than the history lists one by one.': '涉及的主题和消费组过多，无法逐一列出。',
   'Group {0} is reset in {1}. It skips {2} message{3}, and gets {4} again.':
     '消费组 {0} 在 {1} 上的位点已重置：跳过 {2} 条消息，重新消费 {4} 条。',

@@ -221,14 +221,27 @@ export const CHINESE = {
   'No selected job has this id or key: {0}. The page Messages shows where a message is.':
     '所选任务中没有此 ID 或 Key：{0}。可在“消息”页面查看消息的去向。',
   'Jobs that stay because {1}: {0}.': '{0} 个任务保持不变：{1}。',
-  'they are due, and their retries are being stored': '它们已到期，其重试消息正在写入',
-  'they wait at a delay level, from which nothing can be recalled': '它们在延迟级别中等待，无法撤回',
-  'the timer recalls a message by its id, and they have none or share it with too many others':
-    '定时消息按 ID 撤回，而它们没有 ID，或与过多消息共用 ID',
-  'their copies in the timer cannot be looked up without the index (messageIndexEnable)':
-    '未启用索引（messageIndexEnable），无法查找它们的定时副本',
-  'their messages are gone, corrupt or in a light queue': '其消息已删除、已损坏或位于轻量队列中',
-  'a consumer has got them meanwhile': '它们在此期间已被消费者取走',
+  'they are already due, and the broker is moving them to the retry topic': '它们已到期，Broker 正在将其转入重试主题',
+  'they wait at a fixed delay level, where a retry cannot be cancelled': '它们在固定延迟级别中等待，这类重试无法取消',
+  'they are already due, and wait in the retry topic for the next consumer':
+    '它们已到期，正在重试主题中等待下一个消费者',
+  'an earlier Gantry version scheduled their retries without an id; such retries cannot be cancelled, and will run as scheduled':
+    '较早版本的 Gantry 安排其重试时没有设置 ID；这类重试无法取消，将按原定时间执行',
+  'an earlier Gantry version scheduled their retries with the same id and second as another waiting message, which would be cancelled too; they will run as scheduled':
+    '较早版本的 Gantry 安排的重试与另一条等待中的消息 ID 相同且在同一秒到期，取消会连带取消那条消息；它们将按原定时间执行',
+  'an earlier Gantry version scheduled their retries, which cannot be cancelled safely without the index (messageIndexEnable); they will run as scheduled':
+    '其重试由较早版本的 Gantry 安排，未启用索引（messageIndexEnable）时无法安全取消；它们将按原定时间执行',
+  'their messages have been deleted, are corrupt, or are in a light message queue (LMQ)':
+    '其消息已删除、已损坏或位于轻量队列（LMQ）中',
+  'they timed out without a reported failure, so their consumer may have crashed for an unrelated reason; to override this, select such a job by its id or key':
+    '它们已超时但未报告失败，消费者可能因无关的原因崩溃；如仍要更改，请按 ID 或 Key 选择任务',
+  "they were popped moments ago, and are still in the broker's in-memory merge buffer; repeat this in a few seconds":
+    '它们刚被 Pop，仍在 Broker 内存中的合并缓冲区内；请几秒后重试',
+  "their messages would exceed the store's size limits once the retry properties are added":
+    '加上重试属性后，其消息会超出存储的大小限制',
+  'a consumer received them while this action was running': '操作执行期间，它们已被消费者取走',
+  'a consumer received them while this action was running, so they were both delivered and stored as dead letters':
+    '操作执行期间，它们已被消费者取走，因此既被投递，也被存为死信',
   'The answer has broken off. A change may still go on, so check the figures before you repeat it.':
     '响应已中断。更改可能仍在进行，请先核对数字再重试。',
   'Working…': '正在执行…',
@@ -400,13 +413,13 @@ export const CHINESE = {
   'the group began at a later message, at {0}': '该组于 {0} 从更晚的消息开始消费',
   'retry {0}': '第 {0} 次重试',
   'at client {0}': '客户端 {0}',
-  'A client moved the offset without fetching it.': '客户端未拉取该消息就移动了位点。',
-  'The group is past it, but may not have got it. A client has either skipped it, or fetched it from a slave or before a restart or a failover.':
-    '位点已越过该消息，但消费组未必收到了它：客户端可能跳过了它，也可能是从从节点、或在重启或主从切换之前拉取的。',
-  'The group was past it already when this broker first saw its offsets.':
-    '此 Broker 首次看到该消费组的位点时，位点已越过该消息。',
-  'The group is suspended.': '该消费组已暂停。',
-  'No member that subscribes to the topic is connected.': '没有订阅此主题的成员在线。',
+  'A client committed an offset beyond the message without fetching the message.': '客户端未拉取该消息就移动了位点。',
+  "The group's offset is past the message, but this broker has no record of delivering it. A client either skipped the message, or fetched it from a slave or before a restart or failover.":
+    '位点已越过该消息，但此 Broker 没有投递它的记录：客户端可能跳过了它，也可能是从从节点、或在重启或主从切换之前拉取的。',
+  "The group's offset was already past the message when this broker began to track the group, so the broker cannot tell whether the message was delivered.":
+    '此 Broker 首次看到该消费组的位点时，位点已越过该消息，因此无法判断该消息是否投递过。',
+  'The group is suspended (consumeEnable=false).': '该消费组已暂停（consumeEnable=false）。',
+  'No member of the group that subscribes to the topic is connected.': '没有订阅此主题的成员在线。',
   'The members of a broadcasting group keep their offsets themselves.': '广播消费组的成员各自保存位点。',
   'The record, byte by byte': '记录的字段与字节',
   'stored compressed': '压缩存储',
