@@ -1,8 +1,8 @@
-// Keeps each key in order after a crash or a failover. The saved offsets and keys of a topic's queues then date from
-// different moments. A message may count as finished, although an earlier message with the same key in another queue
-// does not. If only the earlier message were delivered again, the consumer would process the older message last. So
-// before the first pop, the later messages are marked as unfinished again ("reopened"), and their old receipt handles
-// are not adopted.
+// Keeps the messages of each sharding key in order after a crash or a failover. The saved offsets and keys of a topic's
+// queues then date from different moments. A message may count as finished, although an earlier message with the same
+// key in another queue does not. If only the earlier message were delivered again, the consumer would process the older
+// message last. So before the first pop, the later messages are marked as unfinished again ("reopened"), and their old
+// receipt handles are no longer honoured.
 //
 //   queue 0   paid               is repeated, because its acknowledgement was not saved
 //   queue 1         shipped ✓    is reopened, and follows it
@@ -29,11 +29,15 @@ import type { KeyQueue, KeyTail, TopicKeys } from './key-queue.ts';
 import type { KeyTracker } from './key-tracker.ts';
 
 /**
- * The search reads at most this many messages of a topic before the saved positions of its queues, and as many after
- * them. The limit is divided equally among the queues.
+ * After a crash or a failover, a topic is searched for messages that must be redelivered to keep their sharding keys in
+ * order. The search reads at most this many messages before the saved positions of the topic's queues, and as many
+ * after them. The limit is divided equally among the queues.
  */
 const MAX_READ = 200_000;
-/** Pops wait at most this long for the search for messages that must be reopened. */
+/**
+ * After a crash or a failover, pops wait at most this long while the broker searches for the messages that must be
+ * redelivered to keep their sharding keys in order.
+ */
 const MAX_SEARCH_MS = 5000;
 
 interface Dependencies extends BaseDependencies, ConsumptionTables {
@@ -47,7 +51,7 @@ type GroupTopic = Omit<GroupQueue, 'queueId'>;
 
 /** The messages that were unfinished in one queue when this broker became master. */
 interface Inheritance extends GroupQueue {
-  /** The offset of each key's first unfinished message, as far as the queue has been read. */
+  /** The offset of each sharding key's first unfinished message, as far as the queue has been read. */
   readonly firsts: Map<string, number>;
   readTo: number;
   readonly readLimit: number;
@@ -57,8 +61,8 @@ export class InheritedKeys {
   readonly #deps: Dependencies;
   #searched = new WeakSet<TopicKeys>();
   /**
-   * The inherited state of each topic's queues. It is dropped once receipt handles of the former master are no longer
-   * adopted.
+   * For each topic and group, the messages that were unfinished in each queue when this broker became master. The map
+   * is cleared after ADOPTION_MS, when the former master's receipt handles are no longer honoured.
    */
   readonly #tables = new Map<TopicKeys, Inheritance[]>();
   #timer: Timer | undefined;
@@ -73,8 +77,8 @@ export class InheritedKeys {
   }
 
   /**
-   * Returns whether another queue may redeliver an earlier message that has the same key as `message`. The caller must
-   * have locked the key table.
+   * Returns whether another queue may redeliver an earlier message that has the same sharding key as `message`. The
+   * caller must have locked the queue's KeyTable.
    */
   async hasPredecessor(queue: KeyQueue, message: StoredMessage): Promise<boolean> {
     if (queue.isRetry || !this.#isMerged(queue) || shardingKeyOf(message.properties) === '') return false;
@@ -84,8 +88,9 @@ export class InheritedKeys {
   }
 
   /**
-   * Starts the search for messages that must be reopened, unless this table has had its search already. Every pop must
-   * call this before it takes messages from the table. The search locks the table until it ends.
+   * After a crash or a failover, starts the search for messages that must be redelivered because an earlier message
+   * with the same sharding key is unfinished in another queue. Each table is searched only once, and is locked during
+   * the search. Every pop must call this before it takes messages from the table.
    */
   reopenOnce(table: TopicKeys, { group, topic }: GroupTopic): void {
     const { leases, logger, peerClock } = this.#deps;
@@ -130,7 +135,7 @@ export class InheritedKeys {
 
   /**
    * Finds the messages of a queue that must be delivered again: they are finished or delivered, but an earlier message
-   * with the same key is unfinished in another queue. The search begins at the physical offset `oldest`.
+   * with the same sharding key is unfinished in another queue. The search begins at the physical offset `oldest`.
    */
   async #tailsIn(
     queue: KeyQueue,
@@ -161,8 +166,8 @@ export class InheritedKeys {
         tail.last = offset;
         tail.count += Number(isFinished);
         tail.hasNewName ||= !properties.has(PropertyName.SHARDING_KEY);
-        // A queue with unfinished keys gets saved. Its saved state needs a marked message, against which it is verified
-        // after a restart.
+        // This queue's state is going to be saved, so it needs a mark: the offset and store time of one message. After
+        // a restart, the mark shows whether the saved state still matches the stored queue.
         if (queue.markOffset < 0) queue.setMark(message);
       }
     }
@@ -178,8 +183,8 @@ export class InheritedKeys {
   }
 
   /**
-   * Reads a queue up to a physical offset, and notes where each key first occurs. Returns false if the read limit was
-   * reached before that offset.
+   * Reads a queue up to a physical offset, and notes where each sharding key first occurs. Returns false if the read
+   * limit was reached before that offset.
    */
   async #readUpTo(queue: Inheritance, physicalOffset: number): Promise<boolean> {
     const { clock, store } = this.#deps;

@@ -1,5 +1,5 @@
-// Encodes and decodes the saved form of a KeyQueue (docs/formats/config-files.md). All keys of the queue are packed
-// into one base64 string.
+// Encodes and decodes the saved form of a KeyQueue (docs/formats/config-files.md). All sharding keys of the queue are
+// packed into one base64 string.
 
 import { GantryError, type JsonObject, type PrettyBean } from '../../../common/index.ts';
 import { readInteger, readList } from '../../base/json-fields.ts';
@@ -12,17 +12,17 @@ import { OpenKey } from './open-key.ts';
 import { PackedRows } from './packed-rows.ts';
 
 /**
- * The distinct error texts of a queue's keys are saved up to this many characters in total. Further texts stay in
- * memory only.
+ * The distinct error texts of a queue's sharding keys are saved up to this many characters in total. Further texts stay
+ * in memory only.
  */
 const MAX_ERROR_CHARS = 256 * 1024;
 const MAX_COUNT = 0xffff_ffff;
 const ID = /^(.+)@([^@]+)@(\d+)$/s;
 
-/** The numeric fields that are saved for each key, in their order. The key's name follows them. */
+/** The numeric fields that are saved for each sharding key, in their order. The key's name follows them. */
 const Field = { OFFSET: 0, SPAN: 1, POP_TIME: 2, DUE_MS: 3, NAME_BYTES: 4, COUNT: 5, STATE: 6, ATTEMPTS: 7, ERROR: 8 };
 const FIELDS = Object.keys(Field).length;
-/** All entries are encoded with this one writer, so that its buffer is reused. */
+/** The saved states of all queues are encoded with this one writer, so that its buffer is reused. */
 const writer = new PackedRows(FIELDS, Buffer.alloc(0));
 
 export function entryOf({ namesMembers, newNamesFrom, markOffset, markStoreMs, open, scanned }: KeyQueue): PrettyBean {
@@ -47,8 +47,9 @@ export function entryOf({ namesMembers, newNamesFrom, markOffset, markStoreMs, o
     writer.write(MAX_NAME_BYTES);
     writer.at += writer.bytes.write(key.name, writer.at);
   }
-  // Release 0.6 does not know the newer properties that can hold a key. After a rollback it would not find the messages
-  // of such keys, and would skip them. A negative store time makes that release discard the entry instead.
+  // Release 0.6 does not know the newer properties that can hold a sharding key. After a rollback it would not find the
+  // messages of such keys, and would skip them. A negative store time makes that release discard the queue's saved
+  // state instead.
   const signedMs = newNamesFrom === undefined ? markStoreMs : -markStoreMs;
   return {
     errors: Array.from(errors.keys(), String),
@@ -57,14 +58,17 @@ export function entryOf({ namesMembers, newNamesFrom, markOffset, markStoreMs, o
     markOffset,
     markStoreMs: namesMembers ? undefined : signedMs,
     // After a rollback, release 0.9 would skip the messages inside batch records. Saving the time under another name
-    // than `markStoreMs` makes that release discard the entry instead.
+    // than `markStoreMs` makes that release discard the queue's saved state instead.
     memberStoreMs: namesMembers ? signedMs : undefined,
     open: open.size,
     scanned,
   };
 }
 
-/** Parses the id of a saved entry. @throws GantryError CONFIG_FILE if the id is invalid */
+/**
+ * Parses the id, TOPIC@GROUP@QUEUE, under which a queue's state is saved.
+ * @throws GantryError CONFIG_FILE if the id is invalid
+ */
 export function queueOfEntry(id: string): GroupQueue {
   const names = ID.exec(id);
   if (names === null) throw invalid(id, 'a name that is not TOPIC@GROUP@QUEUE');
@@ -72,7 +76,7 @@ export function queueOfEntry(id: string): GroupQueue {
 }
 
 /**
- * Loads a saved entry into an empty queue.
+ * Loads the saved state of a queue's sharding keys into an empty KeyQueue.
  * @throws GantryError CONFIG_FILE, after which the caller must remove the queue
  */
 export function readEntry(queue: KeyQueue, json: JsonObject): void {
@@ -93,7 +97,7 @@ export function readEntry(queue: KeyQueue, json: JsonObject): void {
     if (key === undefined) throw invalid(queue.id, `an invalid key at index ${queue.open.size}`);
     queue.restore(key);
   }
-  // An incomplete list of keys is rejected, because the messages of a missing key would count as finished.
+  // An incomplete list of sharding keys is rejected, because the messages of a missing key would count as finished.
   if (queue.open.size !== readInteger(json, 'open')) throw invalid(queue.id, 'another number of keys than it states');
 }
 

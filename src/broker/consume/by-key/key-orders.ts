@@ -1,6 +1,6 @@
-// Holds and saves the keys with unfinished messages, for all groups that are ordered by key
-// (config/gantryKeyOrders.json). An entry is the whole state of one queue at one moment. An outdated or missing entry
-// can cause duplicates but no loss, because the group's offset never passes an unfinished message.
+// Holds and saves the sharding keys with unfinished messages, for all groups that are ordered by key
+// (config/gantryKeyOrders.json). Each entry of that file is the whole state of one queue at one moment. An outdated or
+// missing entry can cause duplicates but no loss, because the group's offset never passes an unfinished message.
 
 import {
   getOrCreate,
@@ -54,7 +54,10 @@ export class KeyOrders extends KeyedManager {
     for (const { timer } of this.#tables.values()) timer?.cancel();
   }
 
-  /** Returns the state of a queue without checking it against the group's offset, so the state may be outdated. */
+  /**
+   * Returns the state of a queue's sharding keys without checking it against the group's offset, so the state may be
+   * outdated.
+   */
   peek({ group, queueId, topic }: GroupQueue): KeyQueue | undefined {
     return this.queuesOf(topic, group)?.[queueId];
   }
@@ -64,8 +67,9 @@ export class KeyOrders extends KeyedManager {
   }
 
   /**
-   * Returns the state of a queue, after adjusting it to the group's offset `committed`. A pulling consumer, a tool or
-   * another release may have moved that offset. If the offset has moved back, the state is discarded.
+   * Returns the state of a queue's sharding keys, after adjusting it to the group's offset `committed`. A pulling
+   * consumer, a tool or another release may have moved that offset. If the offset has moved back, the state is
+   * discarded.
    */
   find(place: GroupQueue, committed: number): KeyQueue | undefined {
     const queue = this.peek(place);
@@ -78,8 +82,9 @@ export class KeyOrders extends KeyedManager {
   }
 
   /**
-   * Works like `find`, but creates the state if it is missing. For a batch queue, it also replaces a state that does
-   * not track the single messages inside batch records, because that state would skip them.
+   * Returns the state of a queue's sharding keys as `find` does, but creates the state if it is missing. For a batch
+   * queue, it also replaces a state that does not track the single messages inside batch records, because that state
+   * would skip them.
    */
   of(place: GroupQueue, committed: number, isBatchQueue = false): KeyQueue {
     const found = this.find(place, committed);
@@ -95,8 +100,8 @@ export class KeyOrders extends KeyedManager {
   }
 
   /**
-   * Wakes the pops that wait for the table's `queuesToWake`, and sets a timer to do so again when the next invisible
-   * key is due. If a timer is already set for an earlier time, that timer stays.
+   * Wakes the long-polling pops of the queues in `table.queuesToWake`, and sets a timer to do so again when the next
+   * invisible message becomes visible. A timer that is already set for an earlier time is left in place.
    */
   watch(table: TopicKeys): void {
     const { clock } = this.deps;
@@ -139,7 +144,7 @@ export class KeyOrders extends KeyedManager {
   }
 
   /**
-   * Returns the saved form of a queue. A queue without unfinished keys needs no entry, because the group's offset
+   * Returns the saved form of a queue. A queue without unfinished messages is not saved, because the group's offset
    * describes it fully.
    */
   entry(id: string): PrettyBean | undefined {
@@ -148,7 +153,7 @@ export class KeyOrders extends KeyedManager {
   }
 
   /**
-   * Applies an entry that was replicated from the master, or removes the entry if `json` is undefined.
+   * Applies a queue's saved state as replicated from the master, or removes the state if `json` is undefined.
    * @throws on invalid content.
    */
   adoptEntry(id: string, json: JsonObject | undefined): void {

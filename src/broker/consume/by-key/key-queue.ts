@@ -1,5 +1,5 @@
-// One queue's part of a KeyTable. A key is "open" while it has unfinished messages. This class does not read the store:
-// pops scan the queue, and report what they find.
+// One queue's part of a KeyTable. A sharding key is "open" while it has unfinished messages. This class does not read
+// the store: pops scan the queue, and report what they find.
 //
 //   offset   10  11  12  13  14  15 │ 16 ...
 //   key       a   b   a   c   b   a │ not scanned
@@ -24,11 +24,11 @@ import { type Line, OpenKey, UNKNOWN_RANK } from './open-key.ts';
 
 export interface KeyLimits {
   /**
-   * The scan of a queue pauses while this many keys have unfinished messages. The limit is needed because the state of
-   * a queue is saved and replicated as a whole.
+   * Pops read no further in a queue while this many sharding keys have unfinished messages. The limit is needed because
+   * the state of a queue is saved and replicated as a whole.
    */
   readonly openKeys: number;
-  /** The maximum number of cached message offsets for one key, and for all keys of a queue together. */
+  /** The maximum number of cached message offsets for one sharding key, and for all keys of a queue together. */
   readonly cachedOfKey: number;
   readonly cached: number;
 }
@@ -36,21 +36,22 @@ export interface KeyLimits {
 export const MAX_OPEN_KEYS = 10_000;
 export const KEY_LIMITS: KeyLimits = { openKeys: MAX_OPEN_KEYS, cachedOfKey: 1024, cached: 65_536 };
 /**
- * Properties of a retry that replaces an ordered message whose log file is about to expire. The first says when the
- * retry is due. If the retry blocks a whole queue and not just a key, the second names that queue.
+ * When retention is about to delete an unfinished ordered message, the message is stored again in the retry topic, with
+ * these properties. The first says when the retry is due. If the retry blocks a whole queue and not just a sharding
+ * key, the second names that queue.
  */
 export const DUE_PROPERTY = 'GANTRY_DUE_MS';
 export const HELD_QUEUE_PROPERTY = 'GANTRY_HELD_QUEUE';
 /**
- * This is subtracted from the log position of a retry, so that retries rank before all other messages. No log grows
- * this long.
+ * This is subtracted from the log position of a retry, so that retries are sorted before all other messages. No log
+ * grows this long.
  */
 const RETRY_HEAD_START = 2 ** 52;
 
 export type QueueKey = OpenKey<KeyQueue>;
 export type TopicKeys = KeyTable<KeyQueue>;
 
-/** A message that a scan or a search has read. */
+/** The position and store time of a message that was read from the queue to learn its sharding key. */
 export interface KeyedMessage {
   readonly queueOffset: number;
   readonly physicalOffset: number;
@@ -58,14 +59,14 @@ export interface KeyedMessage {
 }
 
 /**
- * The range of offsets in which the messages of one key must be delivered again. `count` of these messages had counted
- * as finished.
+ * The range of offsets in which the messages of one sharding key must be delivered again. `count` of these messages had
+ * counted as finished.
  */
 export interface KeyTail {
   readonly first: number;
   last: number;
   count: number;
-  /** Whether any of these messages has its key in a property that release 0.6 does not know. */
+  /** Whether any of these messages has its sharding key in a property that release 0.6 does not know. */
   hasNewName: boolean;
 }
 
@@ -77,49 +78,55 @@ export class KeyQueue {
   /** The name of this queue's entry in the saved file. */
   readonly id: string;
   readonly isRetry: boolean;
-  /** The placeholder key under which the table tracks this queue's messages that have no key. */
+  /** The placeholder sharding key under which the table tracks this queue's messages that have no key. */
   readonly keyless: string;
   scanned: number;
-  /** The end offset of the queue at the last call of `KeyTable.horizon`. */
+  /** The offset at which the queue ended when a pop last checked (in `KeyTable.horizon`). */
   end = 0;
   /**
-   * Every message of this queue whose rank (its position in the log, see `rankOf`) is below this value has been
-   * scanned.
+   * The rank (position in the log, see `rankOf`) below which the sharding key of every message in this queue is known.
    */
   clearTo: number;
   /**
-   * The offset and store time of the last scanned message. After a restart they are compared with the stored message,
-   * to verify that the saved state still describes this queue.
+   * The offset and store time of the last message whose sharding key was read. After a restart they are compared with
+   * the stored message, to verify that the saved state still describes this queue.
    */
   markOffset = -1;
   markStoreMs = 0;
   isVerified = true;
-  /** From this offset on, the scan has also taken keys from properties that release 0.6 does not know. */
+  /**
+   * The offset from which sharding keys were also taken from message properties that release 0.6 does not know, or
+   * undefined if none were.
+   */
   newNamesFrom: number | undefined = undefined;
   /**
-   * Whether the scan tracks each message inside a batch record. Release 0.9 tracked only the first offset of each
+   * Whether each message inside a batch record is tracked separately. Release 0.9 tracked only the first offset of each
    * batch.
    */
   namesMembers = false;
   /**
-   * The last pop from the time when the group was ordered by queue. The attempts of that pop's messages still count.
+   * The queue's last pop before the group switched from ordering by queue to ordering by sharding key. It supplies the
+   * number of attempts that its messages have already had.
    */
   before: OrderInfo | undefined = undefined;
   readonly open: Heap<'openAt', QueueKey> = new Heap('openAt', offsetOf);
-  /** The keys whose next message has an unknown position, so that the queue must be searched for it. */
+  /** The sharding keys whose next message has an unknown position, so that the queue must be searched for it. */
   readonly searching: Heap<'searchAt', QueueKey> = new Heap('searchAt', offsetOf);
-  /** The keys whose next message can be delivered now. `fresh` has the first attempts, and `due` has the retries. */
+  /**
+   * The sharding keys whose next message can be delivered now. `fresh` has the first attempts, and `due` has the
+   * retries.
+   */
   readonly fresh: Line<KeyQueue> = new Heap('lineAt', ({ rank }: QueueKey) => rank);
   readonly due: Line<KeyQueue> = new Heap('lineAt', ({ dueMs }: QueueKey) => dueMs);
   readonly #limits: KeyLimits;
-  /** The keys whose first unfinished message has been delivered, by the offset of that message. */
+  /** The sharding keys whose first unfinished message has been delivered, by the offset of that message. */
   readonly #delivered = new Map<number, QueueKey>();
   readonly #withGaps = new Set<QueueKey>();
   #cached = 0;
   /**
-   * The entry for messages without a key, if it was loaded from the saved state. Release 0.6 treated the keyed messages
-   * of Go clients as having no key. So while this entry is open, later messages of Go clients join it, and can't
-   * overtake the earlier messages.
+   * The OpenKey that tracks the messages without a sharding key, if it was loaded from the saved state. Release 0.6
+   * treated the keyed messages of Go clients as having no key. So while this OpenKey has unfinished messages, later
+   * messages of Go clients are added to it, and can't overtake the earlier messages.
    */
   #savedKeyless: QueueKey | undefined;
 
@@ -137,7 +144,7 @@ export class KeyQueue {
     table.queues.add(this);
   }
 
-  /** All messages before this offset are finished. */
+  /** The offset before which the group has finished all messages of this queue. */
   get lowest(): number {
     return this.open.first?.offset ?? this.scanned;
   }
@@ -155,7 +162,7 @@ export class KeyQueue {
     return this.isRetry ? physicalOffset - RETRY_HEAD_START : physicalOffset;
   }
 
-  /** Returns the name under which a message's key is tracked, or an empty string if the message has no key. */
+  /** Returns the name under which a message's sharding key is tracked, or an empty string if the message has no key. */
   nameOf(offset: number, properties: { get(name: string): string | undefined }): string {
     const held = this.isRetry ? properties.get(HELD_QUEUE_PROPERTY) : undefined;
     const key = held === undefined ? properties.get(PropertyName.SHARDING_KEY) : undefined;
@@ -173,7 +180,10 @@ export class KeyQueue {
     return key;
   }
 
-  /** Returns the key whose first unfinished message is at `offset`, provided that this message has been delivered. */
+  /**
+   * Returns the sharding key whose first unfinished message is at `offset`, provided that this message has been
+   * delivered.
+   */
   deliveredAt(offset: number): QueueKey | undefined {
     return this.#delivered.get(offset);
   }
@@ -184,8 +194,9 @@ export class KeyQueue {
   }
 
   /**
-   * Counts the scanned, unfinished messages in a range of offsets. The count is an estimate for a key whose messages
-   * lie only partly inside the range.
+   * Counts the unfinished messages in a range of offsets, leaving out those that no pop has read yet. For each sharding
+   * key, only its first offset, last offset and number of messages are used. If the range covers just part of that
+   * span, the key's messages are assumed to be evenly spread.
    */
   unfinishedBetween(from: number, to: number): number {
     return sumBy(this.open.items, ({ count, last, offset }) => {
@@ -197,8 +208,8 @@ export class KeyQueue {
   // --- Reading the queue
 
   /**
-   * Records the next scanned message under its key, and returns that key. Returns undefined if the key is new and the
-   * queue has reached its limit of open keys.
+   * Records the next message that a pop has read from the queue under its sharding key, and returns that key. Returns
+   * undefined if the key is new and the queue has reached its limit of keys with unfinished messages.
    */
   scan(name: string, message: KeyedMessage): QueueKey | undefined {
     const offset = message.queueOffset;
@@ -232,8 +243,8 @@ export class KeyQueue {
   }
 
   /**
-   * Applies the result of a search for the next messages of keys. `found` has every message that passes the filter,
-   * from the offset `from` up to, but not including, `to`.
+   * Applies the result of a search for the next messages of sharding keys. `found` has every message that passes the
+   * filter, from the offset `from` up to, but not including, `to`.
    */
   searched(from: number, to: number, found: ReadonlyArray<KeyedMessage & { readonly name: string }>): void {
     const overflowing = new Set<QueueKey>();
@@ -257,14 +268,14 @@ export class KeyQueue {
     for (const key of this.#withGaps) {
       if (key.gapFrom >= from && key.gapFrom < to && !overflowing.has(key)) this.#setGap(key, to);
     }
-    // The search has not found the next message of these keys in this range, so they move on. A message can also be
-    // missing because the filter rejects it, or because it is corrupt.
+    // The search has not found the next message of these sharding keys in this range, so their search continues after
+    // the range. A message can also be missing because the filter rejects it, or because it is corrupt.
     for (let key = this.searching.first; key && key.offset >= from && key.offset < to; key = this.searching.first) {
       this.finish(key);
     }
   }
 
-  /** Adds a key whose fields have been loaded from the saved state. */
+  /** Adds a sharding key whose fields have been loaded from the saved state. */
   restore(key: QueueKey): void {
     this.#setGap(key, key.offset + (key.state === MessageState.SEARCHING ? 0 : 1));
     if (key.popTime > 0) this.#delivered.set(key.offset, key);
@@ -276,8 +287,8 @@ export class KeyQueue {
   }
 
   /**
-   * Rewinds a key to an earlier message, and forgets the key's current delivery. Returns false if the key would exceed
-   * the limit of open keys.
+   * Rewinds a sharding key to an earlier message, and forgets the key's current delivery. Returns false if the key
+   * would exceed the limit of keys with unfinished messages.
    */
   reopen(name: string, { count, first, hasNewName, last }: KeyTail): boolean {
     const old = this.find(name);
@@ -326,15 +337,15 @@ export class KeyQueue {
   }
 
   /**
-   * Finishes the first unfinished message of a key. The key moves on to its next message, or is removed if it has no
-   * more.
+   * Finishes the first unfinished message of a sharding key. The key moves on to its next message, or is removed if it
+   * has no more.
    */
   finish(key: QueueKey): void {
     const { table } = this;
     const { later } = key;
     assert(key.isOpen, 'only an open key finishes a message', table.failStop);
-    // While the next message of a key is being searched for, `key.offset` is only where the search continues. The
-    // message there may belong to another key, whose delivery must not be removed.
+    // While the next message of a sharding key is being searched for, `key.offset` is only where the search continues.
+    // The message there may belong to another key, whose delivery must not be removed.
     if (key.state !== MessageState.SEARCHING) {
       key.count = Math.max(1, key.count - 1);
       this.#delivered.delete(key.offset);
@@ -345,8 +356,8 @@ export class KeyQueue {
       this.#begin(key, later.shift()!, later.shift()!);
     } else if (key.gapFrom >= 0) this.#begin(key, key.gapFrom, UNKNOWN_RANK);
     else {
-      // A queue at its limit of open keys can't be scanned further, which blocks the other queues too. Now that it gets
-      // room, the pops of all queues are woken.
+      // A queue at its limit of sharding keys with unfinished messages can't be read further, which blocks the other
+      // queues too. Now that a key is removed, the pops of all queues are woken.
       if (this.isFull) for (const queue of table.queues) table.queuesToWake.add(queue);
       this.open.remove(key);
       table.unlink(key);
@@ -360,8 +371,8 @@ export class KeyQueue {
   }
 
   /**
-   * Finishes all messages of a key that precede a scanned message. Returns whether that message is now the key's first
-   * unfinished message.
+   * Finishes all messages of a sharding key that precede the given message. Returns whether that message is now the
+   * key's first unfinished message.
    */
   skipTo(key: QueueKey, { physicalOffset, queueOffset: offset }: KeyedMessage): boolean {
     while (key.isOpen && key.offset < offset) this.#skip(key, offset);
@@ -379,8 +390,8 @@ export class KeyQueue {
   }
 
   /**
-   * Moves a key on to the message at `offset`, and resets its delivery state. With UNKNOWN_RANK, the message has yet to
-   * be found by a search from that offset.
+   * Moves a sharding key on to the message at `offset`, and resets its delivery state. With UNKNOWN_RANK, the message
+   * has yet to be found by a search from that offset.
    */
   #begin(key: QueueKey, offset: number, rank: number): void {
     assert(offset >= key.offset && offset <= key.last, 'a key moves forward among its messages', this.table.failStop);
@@ -402,8 +413,8 @@ export class KeyQueue {
   }
 
   /**
-   * Caches the position of a later message of a key, and returns false if the cache is full. Every key may cache at
-   * least one position, so that a few blocked keys can't fill the cache and force all other keys to search.
+   * Caches the position of a later message of a sharding key, and returns false if the cache is full. Every key may
+   * cache at least one position, so that a few blocked keys can't fill the cache and force all other keys to search.
    */
   #cache(key: QueueKey, offset: number, rank: number): boolean {
     if (key.later === undefined) key.later = [offset, rank];

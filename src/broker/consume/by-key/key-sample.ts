@@ -1,9 +1,9 @@
-// A sample of the keys that a broker has recently stored in a topic. Every broker samples the keys with the lowest
-// hashes. So if producers send the same keys to two brokers, which breaks their order, the two samples overlap and
-// `doctor` can report it.
+// A sample of the sharding keys that a broker has recently stored in a topic. Every broker samples the keys with the
+// lowest hashes. So if producers send the same keys to two brokers, which breaks their order, the two samples overlap
+// and `doctor` can report it.
 
 import { getOrCreate, javaStringHash } from '../../../common/index.ts';
-/** A sampled key, with the store times of its first and its latest message. */
+/** A sampled sharding key, with the store times of its first and its latest message. */
 export interface SampledKey {
   readonly key: string;
   readonly firstMs: number;

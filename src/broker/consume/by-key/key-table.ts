@@ -6,10 +6,10 @@
 //   queue 1        b1  a2     │     b2      b1 is ready, and a2 waits for its sibling a1. b2 is not scanned
 //                             └ the horizon: every queue is scanned up to here
 //
-// Each KeyQueue knows the first unfinished message of each of its keys. The entries of the same key in different queues
-// are called siblings. Only the sibling whose message comes first in the log is ready. That message may be delivered if
-// it lies before the horizon, since no queue can then hold an unknown earlier message of the key. The group's retry
-// topics belong to the table too, and their messages rank before all others.
+// Each KeyQueue knows the first unfinished message of each of its sharding keys. The entries of the same key in
+// different queues are called siblings. Only the sibling whose message comes first in the log is ready. That message
+// may be delivered if it lies before the horizon, since no queue can then hold an unknown earlier message of the key.
+// The group's retry topics belong to the table too, and their messages rank before all others.
 
 import type { FailStop, Timer } from '../../../common/index.ts';
 import { ReadLock } from '../popped/read-lock.ts';
@@ -27,18 +27,30 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
    * Incremented by `outdate`, so that a pop can tell whether the table has changed while the pop waited for the disk.
    */
   generation = 0;
-  /** For each topic, how many of its queues are known to match the group's offsets (`KeyTracker.matchesOffsets`). */
+  /**
+   * For each topic, how many of its queues were found to have a state that begins at the group's committed offset. This
+   * caches the result of a check (`KeyTracker.matchesOffsets`).
+   */
   readonly matching: Map<string, number> = new Map();
-  /** The highest rank (position in the log) of any scanned message. */
+  /** The highest rank (position in the log) of any message that pops have read into this table. */
   newest = -1;
-  /** The timer that wakes pops when the next invisible key is due. It fires at the wall-clock time `timerMs`. */
+  /**
+   * The timer that wakes pops when the next invisible message becomes visible. It fires at the wall-clock time
+   * `timerMs`.
+   */
   timer: Timer | undefined = undefined;
   timerMs: number = Number.POSITIVE_INFINITY;
-  /** For each key name, the start of a linked list that has the key's entry in each queue. */
+  /**
+   * For each sharding key, the head of a linked list with one OpenKey for each queue in which the key has unfinished
+   * messages.
+   */
   readonly #keys = new Map<string, OpenKey<Queue>>();
   readonly #hidden: Line<Queue> = new Heap('lineAt', ({ dueMs }: OpenKey<Queue>) => dueMs);
   #isMerged = true;
-  /** The number of retries that consumers currently hold, minus the number of first attempts that they hold. */
+  /**
+   * The number of retries that consumers currently hold, minus the number of first attempts that they hold. `choose`
+   * keeps it near zero, so that neither kind occupies all handlers.
+   */
   #retryLead = 0;
   #wasRetry = false;
 
@@ -52,8 +64,8 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   }
 
   /**
-   * Sets whether a key is ordered across all queues. In a priority topic it is not: there each queue orders only its
-   * own messages.
+   * Sets whether a sharding key is ordered across all queues. In a priority topic it is not: there each queue orders
+   * only its own messages.
    */
   setMerged(isMerged: boolean): void {
     if (isMerged === this.#isMerged) return;
@@ -93,15 +105,18 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   }
 
   /**
-   * Takes a key out of the heaps that schedule it. Call this before changing a key, and call `line` afterwards to put
-   * the key back.
+   * Takes a sharding key out of the heaps in which it waits for delivery or for a search. Call this before changing a
+   * key, and call `line` afterwards to put the key back.
    */
   dequeue(key: OpenKey<Queue>): void {
     this.#move(key, undefined);
     key.queue.searching.remove(key);
   }
 
-  /** Puts a key, and the entries of the same key in other queues, into the heaps that match their current state. */
+  /**
+   * Puts a sharding key into the heap that matches the state of its next message: invisible, ready for a first attempt,
+   * or ready for a retry. This is done for every queue in which the key has unfinished messages.
+   */
   line({ name, queue }: OpenKey<Queue>): void {
     const first = this.#keys.get(name || queue.keyless);
     const head = first && headOf(first);
@@ -110,16 +125,16 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
       const isKnown = key.rank !== UNKNOWN_RANK;
       const isReady = isKnown && !key.isChosen && (key === head || !this.#isMerged);
       this.#move(key, key.isHidden ? this.#hidden : !isReady ? undefined : key.attempts > 0 ? due : fresh);
-      // After a restart, the log positions of all loaded keys are unknown, and many of these keys may be waiting for a
-      // retry. A key's position is searched for only once the key is due, or must be compared with the same key in
-      // another queue.
+      // After a restart, the log positions of all loaded sharding keys are unknown, and many of these keys may be
+      // waiting for a retry. A key's position is searched for only once the key is due, or must be compared with the
+      // same key in another queue.
       if (isKnown || key.searchAt >= 0 || (key.isHidden && first!.sibling === undefined)) continue;
       searching.add(key);
       for (let other = first; other !== undefined; other = other.sibling) this.queuesToWake.add(other.queue);
     }
   }
 
-  /** Makes the keys whose invisible time is over available again. */
+  /** Makes each sharding key available to pops again if the invisible time of its first unfinished message is over. */
   release(nowMs: number): void {
     while (this.nextDueMs <= nowMs) {
       const key = this.#hidden.first!;
@@ -129,9 +144,10 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   }
 
   /**
-   * Returns the horizon: the rank (position in the log) before which all messages of these queues have been scanned.
-   * Messages are dispatched in the order of the log. So if a queue is scanned to its end, its future messages will rank
-   * after every message that has been scanned so far.
+   * Returns the horizon: the rank (position in the log) before which the sharding keys of all messages in these queues
+   * have been read. Only messages before the horizon may be delivered. Messages are dispatched in the order of the log.
+   * So if a queue has been read to its end, its future messages will rank after every message that has been read so
+   * far.
    */
   horizon(queues: readonly Queue[], endOf: (queue: Queue) => number): number {
     let horizon = Number.POSITIVE_INFINITY;
@@ -144,10 +160,10 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   }
 
   /**
-   * Chooses up to `max` keys whose next message can be delivered. While both retries and first attempts are waiting,
-   * each kind gets half of the messages in flight, so that slowly failing retries can't occupy all handlers. Within a
-   * kind, the queue with the oldest message is chosen, and further keys come from the same queue, so that reads and
-   * acknowledgements can be batched.
+   * Chooses up to `max` sharding keys whose next message can be delivered. While both retries and first attempts are
+   * waiting, each kind gets half of the messages in flight, so that slowly failing retries can't occupy all handlers.
+   * Within a kind, the queue with the oldest message is chosen, and further keys come from the same queue, so that
+   * reads and acknowledgements can be batched.
    */
   choose(queues: readonly Queue[], horizon: number, max: number): OpenKey<Queue>[] {
     const chosen: OpenKey<Queue>[] = [];
@@ -169,7 +185,9 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
     return chosen;
   }
 
-  /** Makes a key available again that a pop has chosen but not delivered. */
+  /**
+   * Makes a sharding key available to other pops again, after a pop has reserved it but has not delivered its message.
+   */
   putBack(key: OpenKey<Queue>): void {
     if (!key.isChosen) return;
     key.isChosen = false;
@@ -191,9 +209,9 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
 }
 
 /**
- * Among the entries of one key in different queues, returns the entry that must be finished first. Normally that is the
- * earliest in the log. After a reset or a failover, a consumer may already hold a later message, and the other entries
- * then wait for that message.
+ * A sharding key has an OpenKey for each queue in which it has unfinished messages. Returns the OpenKey whose message
+ * must be finished first. Normally that is the earliest in the log. After a reset or a failover, a consumer may already
+ * hold a later message, and the other queues then wait for that message.
  */
 export function headOf<Queue extends KeyHome<Queue>>(first: OpenKey<Queue>): OpenKey<Queue> {
   let head = first;

@@ -1,4 +1,4 @@
-// Tracks the pops that are ordered by key. The group's offset in each queue is the offset of the queue's first
+// Tracks the pops that are ordered by sharding key. The group's offset in each queue is the offset of the queue's first
 // unfinished message.
 
 import type { Clock } from '../../../common/index.ts';
@@ -27,8 +27,8 @@ interface QueueOffset {
 }
 
 /**
- * `head` is the first unfinished message of a key, which blocks the key's later messages. At least `ahead` messages of
- * the key come before the message that the caller asked about.
+ * `head` is the first unfinished message of a sharding key, which blocks the key's later messages. At least `ahead`
+ * messages of the key come before the message that the caller asked about.
  */
 export interface KeyHead {
   readonly head: Unfinished & { readonly queue: GroupQueue };
@@ -42,8 +42,8 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
 }
 
 /**
- * While a pop is reading a key table, only `matchesOffsets`, `headBefore`, `take` and `list` may be called for that
- * table. All other calls must wait for the table's lock.
+ * While a pop is reading a KeyTable (the state of a group's sharding keys in one topic), only `matchesOffsets`,
+ * `headBefore`, `take` and `list` may be called for that table. All other calls must wait for the table's lock.
  */
 export class KeyTracker implements Tracker<QueueKey> {
   readonly #deps: Dependencies;
@@ -75,7 +75,7 @@ export class KeyTracker implements Tracker<QueueKey> {
     return true;
   }
 
-  /** Finds the first unfinished message that has the same key as `message`. See `PendingQueries.keyHeadOf`. */
+  /** Finds the first unfinished message that has the same sharding key as `message`. See `PendingQueries.keyHeadOf`. */
   headBefore(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
     const { queueId, queueOffset, topic } = message;
     const queue = this.current({ group, queueId, topic });
@@ -100,8 +100,8 @@ export class KeyTracker implements Tracker<QueueKey> {
     if (queue === undefined) return;
     for (const offset of offsets) {
       const key = queue.deliveredAt(offset);
-      // An acknowledgement of an earlier delivery is ignored. If the message was delivered again, its key stays blocked
-      // until the current consumer has finished.
+      // An acknowledgement of an earlier delivery is ignored. If the message was delivered again, its sharding key
+      // stays blocked until the current consumer has finished.
       if (key?.popTime === receipt.handle.popTime) queue.finish(key);
     }
     this.changed(queue);
@@ -112,8 +112,9 @@ export class KeyTracker implements Tracker<QueueKey> {
     const key = this.#find(change)?.deliveredAt(change.offset);
     if (key?.popTime !== change.handle.popTime) return changedInOrder(change, 'stale', dueMs);
     const outcome = key.queue.change(key, change.reason, dueMs);
-    // A change that is not marked as a lease means that the consumer now sets the invisible time itself, so the message
-    // stops being a lease. Unordered pops have the same rule.
+    // A lease is a pop that the client renews while its handler runs. If a change of the invisible time is not marked
+    // as part of a lease, the application has chosen the time itself, so the message no longer counts as leased.
+    // Unordered pops have the same rule.
     if (key.isLeased && !change.isLease) key.state = MessageState.DELIVERED;
     this.changed(key.queue);
     return changedInOrder(change, outcome, dueMs);
@@ -123,7 +124,10 @@ export class KeyTracker implements Tracker<QueueKey> {
     return this.current(place)?.open.items ?? [];
   }
 
-  /** Returns the key state of a queue, or undefined if there is none or if the group's next pop would discard it. */
+  /**
+   * Returns the state of a queue's sharding keys, or undefined if there is none or if the group's next pop would
+   * discard it.
+   */
   current(place: GroupQueue): KeyQueue | undefined {
     const { groups, offsets, tables } = this.#deps;
     const { group, queueId, topic } = place;
@@ -131,13 +135,16 @@ export class KeyTracker implements Tracker<QueueKey> {
     if (queue === undefined || offsets.hasReset(group, topic, queueId)) return undefined;
     if (!queue.isRetry && !isOrderedByKey(groups.find(group))) return undefined;
     const committed = offsets.query(group, topic, queueId);
-    // A replica receives the keys and the group's offset at different times. If the keys are ahead of the offset, they
-    // are not used yet, but they must not be discarded either.
+    // A replica receives the sharding keys and the group's offset at different times. If the keys are ahead of the
+    // offset, they are not used yet, but they must not be discarded either.
     if (committed <= queue.lowest) return committed === queue.lowest ? queue : undefined;
     return committed >= queue.scanned ? undefined : tables.find(place, committed);
   }
 
-  /** Commits the offset after a change of a queue's keys. */
+  /**
+   * Commits the offset of the queue's first unfinished message as the group's offset, and marks the queue's state for
+   * saving.
+   */
   commit(queue: KeyQueue): void {
     const popped = this.#deps.queues.of(queue.topic, queue.group, queue.queueId);
     this.#isCommitting = true;
@@ -150,12 +157,13 @@ export class KeyTracker implements Tracker<QueueKey> {
   }
 
   /**
-   * Commits the group's offset after a change of the keys, and wakes the pops for which a message may have become
-   * available.
+   * Commits the group's offset after a change of a queue's sharding keys, and wakes the pops for which a message may
+   * have become available.
    */
   changed(queue: KeyQueue): void {
     this.commit(queue);
-    // If the group has switched to order by queue, its pops may be waiting for these keys to finish.
+    // If the group has switched to ordering by queue, its pops may be blocked until the messages that were delivered
+    // under ordering by sharding key are finished.
     if (!isOrderedByKey(this.#deps.groups.find(queue.group))) queue.table.queuesToWake.add(queue);
     this.#deps.tables.watch(queue.table);
   }

@@ -1,12 +1,12 @@
-// The unfinished messages of one key in one queue. The fields inherited from OpenMessage describe the first of these
-// messages.
+// The unfinished messages of one sharding key in one queue. The fields inherited from OpenMessage describe the first of
+// these messages.
 
 import { OpenMessage } from '../popped/open-message.ts';
 import type { Heap } from './heap.ts';
 
 /**
  * The rank of a message whose position in the log is not known yet. It sorts before every real rank, so the message
- * blocks the same key in all other queues.
+ * blocks the same sharding key in all other queues.
  */
 export const UNKNOWN_RANK: number = Number.NEGATIVE_INFINITY;
 
@@ -30,40 +30,43 @@ export interface KeyHome<Queue extends KeyHome<Queue>> {
 
 export class OpenKey<Queue extends KeyHome<Queue>> extends OpenMessage {
   readonly queue: Queue;
-  /** The key. It is an empty string in the entry for the messages that have no key. */
+  /** The sharding key, or an empty string if this object tracks the messages that have no key. */
   readonly name: string;
   /**
-   * The offset of the key's last scanned message. If the group's filter has changed since the scan, the inherited
-   * `count` is only an estimate.
+   * The offset of the last message with this sharding key that pops have read from the queue. The inherited field
+   * `count` counts the key's unfinished messages up to here, and is only an estimate if the group's filter has changed
+   * since.
    */
   last: number;
 
   // The fields below exist only in memory, and are not saved.
-  /** The position of the key's first unfinished message among the messages of all queues (`KeyQueue.rankOf`). */
+  /**
+   * The position of the sharding key's first unfinished message among the messages of all queues (`KeyQueue.rankOf`).
+   */
   rank: number = UNKNOWN_RANK;
   /**
-   * A cache of the key's later messages, as a flat list of pairs: offset, rank, offset, rank. It is undefined instead
-   * of empty.
+   * A cache of the sharding key's later messages, as a flat list of pairs: offset, rank, offset, rank. It is undefined
+   * instead of empty.
    */
   later: number[] | undefined = undefined;
   /**
-   * The key's messages from this offset on are not cached in `later`, and must be searched for. It is -1 if all are
-   * cached.
+   * The sharding key's messages from this offset on are not cached in `later`, and must be searched for. It is -1 if
+   * all are cached.
    */
   gapFrom = -1;
-  /** The entry of the same key in another queue. All entries of a key form a linked list through this field. */
+  /** The next OpenKey in the linked list of those that have the same sharding key in different queues. */
   sibling: OpenKey<Queue> | undefined = undefined;
   isHidden = false;
-  /** Whether a pop has reserved this key, and is about to deliver its first message. */
+  /** Whether a pop has reserved this sharding key, and is about to deliver its first message. */
   isChosen = false;
   /**
-   * When a pop's filter rejects the key's first message, consumers with other filters are woken, but only once for each
-   * delivery. This is the message's `popTime` at the last such wake-up.
+   * When a pop's filter rejects the sharding key's first message, consumers with other filters are woken, but only once
+   * for each delivery. This is the message's `popTime` at the last such wake-up.
    */
   offeredAt = -1;
   /**
-   * The heap that currently holds this key: that of the invisible keys, of the first attempts or of the due retries. It
-   * is undefined while the key waits for an earlier message in another queue.
+   * The heap that currently holds this sharding key: that of the invisible keys, of the first attempts or of the due
+   * retries. It is undefined while the key waits for an earlier message in another queue.
    */
   line: Line<Queue> | undefined = undefined;
   lineAt = -1;

@@ -24,8 +24,8 @@ export class OrderInfo {
   /** Bit i is set if `messages[i]` is acknowledged. A number has room for 53 bits, and a pop has at most 32 messages. */
   #acknowledged = 0;
   /**
-   * Messages that an earlier, larger pop has delivered, and that come after the messages of this pop. They are kept for
-   * their counts of attempts.
+   * Messages that an earlier, larger pop has delivered, and that come after the messages of this pop. They are
+   * remembered so that their attempts are not counted from zero at their next delivery.
    */
   readonly #left: OpenMessage[];
   /** Whether the saved form includes the delivery counts (`oc`). RocketMQ omits them for the first pop of a queue. */

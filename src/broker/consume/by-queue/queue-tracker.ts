@@ -25,8 +25,8 @@ export interface QueueTrackerDependencies {
   notifies(): boolean;
   free(queue: GroupQueue): void;
   /**
-   * Called with the key of an entry that has changed and must be saved. If this callback is missing, nothing is saved,
-   * and a pop is forgotten once all its messages are acknowledged.
+   * Called with the `topic@group` whose state has changed and must be saved. If this callback is missing, nothing is
+   * saved, and a pop is forgotten once all its messages are acknowledged.
    */
   changed?(key: string): void;
 }
@@ -153,7 +153,7 @@ export class QueueTracker implements Tracker<Taken> {
     this.removeIf((_, info) => info.lastConsumeMs < oldestMs && info.freeAtMs < oldestMs);
   }
 
-  /** Forgets all pops, at a change of role. */
+  /** Forgets all pops. Called when the broker changes between master and slave. */
   forget(): void {
     this.sinceMs = this.#deps.clock.now();
     this.removeIf(() => true);

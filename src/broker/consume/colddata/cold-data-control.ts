@@ -17,18 +17,24 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { EntryTable } from '../../base/entry-table.ts';
 import type { WaitingRequest } from '../../base/longpolling/waiting-request.ts';
 
-/** As in RocketMQ, reads are counted in windows of this length. */
+/** As in RocketMQ, the bytes of cold (old) data that groups read are counted in time windows of this length. */
 const WINDOW_MS = 5000;
 /** A group that has read no cold data for this long is forgotten. */
 const RESIDE_MS = 60_000;
-/** As in RocketMQ, a held pull waits at least this long. It then runs again when the current window ends. */
+/**
+ * As in RocketMQ, a pull that is throttled for reading too much cold data waits at least this long. It then runs again
+ * when the current counting window ends.
+ */
 const HOLD_MS = 3000;
 const MAX_HELD = 10_000;
-/** RocketMQ marks automatically adapted thresholds with this text. */
+/** As in RocketMQ, this suffix on a group's name marks a cold-read threshold that the broker has set automatically. */
 const ADAPTIVE = '||adaptive';
-/** At most this many adapted thresholds are lowered at the end of a window, the largest first. */
+/**
+ * When too much cold data is read, the automatic thresholds of at most this many groups are lowered in each counting
+ * window, the largest first.
+ */
 const MAX_DECELERATED = 3;
-/** An adapted threshold is raised or lowered by these factors. */
+/** A group's automatic threshold for cold reads is raised or lowered by these factors. */
 const PROMOTE = 1.5;
 const DECELERATE = 0.8;
 /**
@@ -58,9 +64,9 @@ export class ColdDataControl {
   readonly #config: BrokerConfig;
   readonly #storeConfig: MessageStoreConfig;
   readonly #usages = new Map<string, Usage>();
-  /** The thresholds that an operator has set, by group. */
+  /** The limits on cold bytes per counting window that an operator has set, by group. */
   readonly #set: Limits;
-  /** The thresholds that were adapted automatically, by group. */
+  /** The limits on cold bytes per counting window that were adapted automatically, by group. */
   readonly #found = new Map<string, number>();
   readonly #errors: number[] = [];
   #globalBytes = 0;
@@ -86,7 +92,10 @@ export class ColdDataControl {
     for (const { pull } of this.#held.splice(0)) pull.forget();
   }
 
-  /** Adds bytes that a group has read from the cold part of the log. */
+  /**
+   * Counts bytes that a group has read from the cold (old) part of the log against the group's threshold and the global
+   * threshold.
+   */
   add(group: string, bytes: number): void {
     if (bytes <= 0 || !this.#storeConfig.coldDataFlowControlEnable || isSystemPullGroup(group)) return;
     const now = this.#clock.now();
@@ -109,8 +118,8 @@ export class ColdDataControl {
   }
 
   /**
-   * Lets a pull wait. Returns false if too many are waiting. Unlike Gantry, RocketMQ drops such a pull, and its client
-   * gets a timeout.
+   * Delays a pull of cold data until a later counting window. Returns false if too many are waiting. Unlike Gantry,
+   * RocketMQ drops such a pull, and its client gets a timeout.
    */
   hold(pull: ColdPull): boolean {
     if (this.#held.length >= MAX_HELD) return false;

@@ -37,7 +37,8 @@ export interface DeliveryDependencies extends OffsetDependencies, PermissionDepe
 
 const MAX_CLIENT_ID_CHARS = 256;
 /**
- * The invisible time of a pop is recorded as the time that the group's handlers may take, but is capped at this value.
+ * A pop's invisible time is recorded as the longest time that the group may need to process a message. The recorded
+ * time is capped at this value.
  */
 const MAX_DECLARED_MS = 12 * 3_600_000;
 

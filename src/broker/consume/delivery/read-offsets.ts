@@ -2,9 +2,9 @@
 //
 //   an operator's reset ─► a limit, after the queue has lost its end ─► the reader's position ─► the group's beginning
 //
-// A pull sends its position in the request, and its client has asked for the group's beginning earlier. A limit rewinds
-// a client whose position refers to lost messages. For all other reads the broker keeps the position itself, so they
-// need no limit.
+// A pull sends its position in the request, and its client has asked for the group's beginning earlier. If a queue has
+// lost its last messages, a limit rewinds any client whose position lies among the lost offsets. For all other reads
+// the broker keeps the position itself, so they need no limit.
 
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
@@ -47,7 +47,10 @@ export class ReadOffsets {
     this.#deps = deps;
   }
 
-  /** Notes a pull at its arrival, before its offset is committed. */
+  /**
+   * Records that a client is reading this queue, and from which offset. Call this when a pull arrives, before the
+   * offset in the request is committed.
+   */
   notePull(channel: Channel, { askedTopic, group, offset, queueId, topic }: Pulled): void {
     this.#deps.limits.noteReader(channel, group, topic, queueId, offset);
     this.#deps.beginnings.noteReading(group, askedTopic);
@@ -87,7 +90,7 @@ export class ReadOffsets {
 
   /**
    * Returns the offset at which the group's next pop would begin, or the start of the queue if the group has no offset.
-   * Used by requests that only look, so it changes nothing.
+   * Used by requests that consume nothing, such as peeks, so it changes nothing.
    */
   ofLook(group: string, topic: string, queueId: number): number {
     const { pop, store } = this.#deps;

@@ -26,10 +26,12 @@ export interface AskedRead {
   readonly group: string;
   /** The topic in the request. The queue that is read may be a light queue, or one of a retry topic. */
   readonly askedTopic: string;
-  /** The id -1 stands for any queue, except in a pull. */
+  /** The queue to read. The id -1 stands for any queue, except in a pull. */
   readonly queueId: number;
   readonly channel: { readonly remoteAddress: string };
-  /** These two fields are required for a pop. `deadline` is a wall-clock time in ms. */
+  /**
+   * A pop must set these: the most messages that it wants, and the wall-clock time in ms at which its long poll ends.
+   */
   readonly maxMessages?: number;
   readonly deadline?: number;
 }
@@ -45,7 +47,10 @@ export interface ReadWay {
    * refused. The first two require that the broker may create groups.
    */
   readonly unknownGroup: 'create' | 'assume' | 'refuse';
-  /** As in RocketMQ, the primitive fields of the answer's header are present even in a refusal. */
+  /**
+   * The header fields to send with a refusal. RocketMQ always sends the numeric and boolean fields of a response
+   * header, even in a refusal, so they are listed here with default values.
+   */
   readonly noFields: ExtFields;
   /**
    * Extra checks for this kind of request. Each runs after the common checks of the broker, the topic or the group
@@ -61,7 +66,10 @@ export interface PermissionDependencies extends Pick<ConsumptionTables, 'groups'
   readonly peerClock: Clock;
 }
 
-/** As in RocketMQ, a pop may still arrive this long after its deadline. */
+/**
+ * As in RocketMQ, a pop is refused as timed out only if it arrives more than this long after the end of its polling
+ * time.
+ */
 const LATE_MS = 500;
 /**
  * A pop may wait for memory this long beyond its deadline. That is less than LATE_MS, so the pop is not refused as too
@@ -80,7 +88,10 @@ export class ReadPermissions {
     this.#deps = deps;
   }
 
-  /** Checks in RocketMQ's order. Returns undefined if the read is allowed. */
+  /**
+   * Checks the settings of the broker, the topic and the group, in the same order as RocketMQ. Returns undefined if the
+   * read is allowed.
+   */
   refusalOf(way: ReadWay, asked: AskedRead): ReadRefusal | undefined {
     if (way.kind === 'pull') {
       return this.#ofBroker(way, asked) ?? this.#ofGroup(way, asked) ?? this.#ofTopic(way, asked);

@@ -59,7 +59,10 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
   /** Runs the request again after a wait, beginning with `Delivery.readmits`. */
   abstract resume(): void;
 
-  /** Answers without messages, so that the client asks again. The answer includes `roomFields`. */
+  /**
+   * Answers without messages, so that the client asks again. The answer includes `roomFields`, which tell a proxy how
+   * much memory the next messages need.
+   */
   abstract putOff(hasWaited: boolean): void;
 
   /** Answers a request for which no memory has become free. */
@@ -104,19 +107,22 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
 
   // --- Memory
 
-  /** The answer takes no further message beyond this size. */
+  /**
+   * The size limit of the answer in bytes. It is lower than usual if the requesting proxy has declared less free
+   * memory.
+   */
   get maxAnswerBytes(): number {
     return this.#roomBytes < 0 ? MAX_ANSWER_BYTES : Math.min(MAX_ANSWER_BYTES, Math.max(1, this.#roomBytes));
   }
 
-  /** Returns whether this many bytes exceed the room that the requesting proxy has declared. */
+  /** Returns whether this many bytes exceed the free memory that the requesting proxy has declared. */
   exceedsRoom(bytes: number): boolean {
     return this.#roomBytes >= 0 && bytes > this.#roomBytes;
   }
 
   /**
-   * The response fields that tell a proxy how much room the next messages need. Undefined if the proxy's room was
-   * sufficient.
+   * The response fields that tell a proxy how much memory the next messages need. Undefined if the free memory that the
+   * proxy declared was sufficient.
    */
   get roomFields(): ExtFields | undefined {
     return this.exceedsRoom(this.lackedBytes) ? { [LACKED_BYTES]: this.lackedBytes } : undefined;

@@ -1,5 +1,5 @@
-// Acknowledges messages of lite topics, and changes when they become visible again. These are the requests ACK_MESSAGE
-// (200051) and CHANGE_MESSAGE_INVISIBLETIME (200053) with a `liteTopic`. RocketMQ calls this ackLite and
+// Acknowledges messages of lite topics, and changes their invisible time. These are the requests ACK_MESSAGE (200051)
+// and CHANGE_MESSAGE_INVISIBLETIME (200053) with a `liteTopic`. RocketMQ calls this ackLite and
 // processChangeInvisibleTimeForLite.
 
 import { isOrderHandle, parseReceiptHandle } from '../../../message/index.ts';
@@ -51,8 +51,8 @@ export function ackLite(context: Context, request: Request): void {
 }
 
 /**
- * Changes when a message of a lite topic becomes visible again. With `suspend`, the change applies to all outstanding
- * messages of the queue.
+ * Changes the invisible time of a popped message of a lite topic. If the request has the flag `suspend`, the change
+ * applies to all unacknowledged messages of that lite topic.
  */
 export function changeLiteInvisible(context: Context, request: Request): void {
   const { lite, offsets } = context;

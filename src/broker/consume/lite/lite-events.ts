@@ -22,19 +22,25 @@ import type { LiteSettings } from './lite-settings.ts';
 import type { ClientGroup, LiteSubscriptions, SubscriptionListener } from './lite-subscriptions.ts';
 
 /**
- * A client counts as blocked if it has events and doesn't pop for INACTIVE_MS, or if it doesn't pop at all for
- * LONG_POLLING_MS.
+ * A client counts as blocked if it has been assigned lite topics to read and doesn't pop for INACTIVE_MS, or if it
+ * doesn't pop at all for LONG_POLLING_MS. Its lite topics then go to other clients of the group.
  */
 const INACTIVE_MS = 10_000;
 const LONG_POLLING_MS = 35_000;
 /** A client that has popped within this time counts as active. */
 const ACTIVE_MS = 5000;
-/** After a client was blocked, other clients are preferred for this time. */
+/** After a client has stopped popping, lite topics with new messages go preferably to other clients for this long. */
 const BLACKLIST_MS = 10_000;
-/** A full dispatch adds events only if the client has fewer than this share of its limit. */
+/**
+ * A client's subscriptions are checked for unread messages only while its list of lite topics to read is filled to less
+ * than this fraction of its limit.
+ */
 const LOW_WATER = 0.2;
 const MIN_DELAY_MS = 50;
-/** When a wildcard group gets a new client, its full dispatch follows after this time. */
+/**
+ * When a group that consumes all lite topics of a parent gets a new client, those lite topics are checked for unread
+ * messages after this delay.
+ */
 const NEW_WILDCARD_MS = 5000;
 
 interface ClientEvents {
@@ -60,13 +66,16 @@ export interface LiteEventsOptions extends BaseDependencies {
 export class LiteEvents implements SubscriptionListener {
   readonly #options: LiteEventsOptions;
   readonly #clients = new Map<string, ClientEvents>();
-  /** Clients that were blocked, with the time until which others are preferred. */
+  /** Clients that have stopped popping, with the time until which other clients of their group are preferred. */
   readonly #blacklist = new Map<string, number>();
-  /** Planned full dispatches, by client or by wildcard group. */
+  /**
+   * The timers of the planned full dispatches (checks of all subscriptions for unread messages), by client id or by
+   * wildcard group.
+   */
   readonly #full = new Map<string, Timer>();
   /**
-   * The full dispatches that were interrupted because no more events fitted, under the same keys as in `#full`. Each
-   * resumes when a client has taken all its events.
+   * Functions that resume a check of all subscriptions for unread messages, by client id or by wildcard group. A check
+   * pauses when a client's list of lite topics to read is full, and resumes when the client has emptied that list.
    */
   readonly #paused = new Map<string, () => void>();
   #stopped = false;
@@ -75,7 +84,7 @@ export class LiteEvents implements SubscriptionListener {
     this.#options = options;
   }
 
-  /** Returns the number of clients that have or had events. */
+  /** Returns the number of clients that have a list of lite topics to read, even an empty list. */
   get size(): number {
     return this.#clients.size;
   }
@@ -85,20 +94,23 @@ export class LiteEvents implements SubscriptionListener {
     return this.#clients.get(clientId)?.accessedAt ?? -1;
   }
 
-  /** A message has arrived in a queue: creates an event for every group that subscribes to it. */
+  /** Called when a message has arrived in a lite topic. Tells one client of each subscribing group to read it. */
   arrived(queue: string): void {
     const { config, subscriptions } = this.#options;
     if (!config.enableLiteEventMode || subscriptions.isEmpty) return;
     for (const clients of subscriptions.allSubscribers(queue).values()) this.#give(queue, clients, undefined);
   }
 
-  /** Creates an event for one group. It goes to a client other than `except`, if possible. */
+  /** Tells one client of a group to read a lite topic. If possible, that is a client other than `except`. */
   dispatch(group: string, queue: string, except?: string): void {
     if (!this.#options.config.enableLiteEventMode) return;
     this.#give(queue, this.#options.subscriptions.subscribers(group, queue), except);
   }
 
-  /** Removes and returns the next event of a client; undefined if there is none. */
+  /**
+   * Removes the next lite topic from the list that a client has to read, and returns its queue name, or undefined if
+   * the list is empty.
+   */
   next(clientId: string): string | undefined {
     const events = this.#clients.get(clientId);
     if (events === undefined) return undefined;
@@ -123,13 +135,18 @@ export class LiteEvents implements SubscriptionListener {
     return (this.#clients.get(clientId)?.queues.size ?? 0) > 0;
   }
 
-  /** Records the time of a client's pop. As in RocketMQ, a client that never had an event is ignored. */
+  /**
+   * Records the time of a client's pop. As in RocketMQ, a client that was never given a lite topic to read is ignored.
+   */
   asked(clientId: string): void {
     const events = this.#clients.get(clientId);
     if (events !== undefined) events.accessedAt = this.#options.clock.now();
   }
 
-  /** The queue of an event could not be read: plans a full dispatch for the client. */
+  /**
+   * Called when a pop could not read a lite topic. Schedules a check of all the client's subscriptions for unread
+   * messages, so that the lite topic is tried again.
+   */
   failed(clientId: string, group: string): void {
     const { config, groups } = this.#options;
     if (isWildcardGroup(groups.find(group))) {
@@ -146,8 +163,8 @@ export class LiteEvents implements SubscriptionListener {
   }
 
   /**
-   * Passes a pending event of a client that has unsubscribed to another client. Unlike in RocketMQ, a client can't pop
-   * from a lite topic that it no longer subscribes to.
+   * If a client unsubscribes from a lite topic that it was told to read, tells another client of the group instead.
+   * Unlike in RocketMQ, a client can't pop from a lite topic that it no longer subscribes to.
    */
   unsubscribed(clientId: string, group: string, queue: string): void {
     if (this.#clients.get(clientId)?.queues.delete(queue) === true) this.dispatch(group, queue);
@@ -160,7 +177,10 @@ export class LiteEvents implements SubscriptionListener {
     this.#takeFrom(clientId);
   }
 
-  /** Moves the events of blocked clients to others. It runs every liteEventCheckInterval. */
+  /**
+   * Finds the clients that have stopped popping, and gives the lite topics that they had to read to other clients. It
+   * runs every liteEventCheckInterval.
+   */
   scan(): void {
     const { clock, logger } = this.#options;
     const now = clock.now();
@@ -208,7 +228,7 @@ export class LiteEvents implements SubscriptionListener {
         break;
       }
     }
-    // Wakes several waiting pops, so that they share the events.
+    // Wakes one waiting pop for every ten lite topics that the client has to read, so that the pops share the work.
     for (let left = events.queues.size; left > 0; left -= 10) this.#options.wake(clientId);
   }
 
@@ -242,8 +262,8 @@ export class LiteEvents implements SubscriptionListener {
   }
 
   /**
-   * Creates an event for a wildcard group if the queue has unread messages. Returns false if no client of the group has
-   * room for the event.
+   * If a lite topic has unread messages, tells one client of a wildcard group (which consumes all lite topics of the
+   * parent) to read it. Returns false if no client of the group can take another lite topic.
    */
   #giveToWildcard(group: string, parent: string, queue: string): boolean {
     const { endOf, offsets, subscriptions } = this.#options;
@@ -254,8 +274,8 @@ export class LiteEvents implements SubscriptionListener {
   }
 
   /**
-   * Adds an event to one of the clients, all of the same group. Returns false if none has room. RocketMQ calls this
-   * selectAndDispatch.
+   * Tells one of the clients, which all belong to one group, to read a lite topic. Returns false if every client's list
+   * of lite topics to read is full. RocketMQ calls this selectAndDispatch.
    */
   #give(queue: string, clients: readonly ClientGroup[], except: string | undefined): boolean {
     if (clients.length === 0) return true;
@@ -310,8 +330,8 @@ export class LiteEvents implements SubscriptionListener {
   }
 
   /**
-   * Returns whether a client has not popped for so long that its events should go to other clients. RocketMQ calls this
-   * maybeBlock.
+   * Returns whether a client has not popped for so long that the lite topics that it has to read should go to other
+   * clients. RocketMQ calls this maybeBlock.
    */
   #isBlocked({ accessedAt, queues }: ClientEvents): boolean {
     const silent = this.#options.clock.now() - accessedAt;
@@ -354,7 +374,7 @@ function keyOfGroup(group: string): string {
   return `$${group}$`;
 }
 
-/** Adds an event to a client. Returns false if the client has no room for more events. */
+/** Adds a lite topic to the list that a client has to read. Returns false if the list is full. */
 function add({ queues, maxSize }: ClientEvents, queue: string): boolean {
   if (queues.has(queue)) return true;
   if (queues.size >= maxSize) return false;

@@ -1,5 +1,6 @@
-// Holds pops of lite topics that found no message, in a waiting list for each client. An event for the client wakes the
-// pop with the earliest deadline. RocketMQ calls this PopLiteLongPollingService.
+// Holds pops of lite topics that found no message, in a waiting list for each client. When one of the client's lite
+// topics has messages to read, its pop with the earliest deadline is woken. RocketMQ calls this
+// PopLiteLongPollingService.
 
 import { type Clock, getOrCreate } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';

@@ -16,7 +16,7 @@ import { boundGroups, topicTtls } from './lite-metadata.ts';
 import type { LiteSettings } from './lite-settings.ts';
 import type { LiteSubscriptions } from './lite-subscriptions.ts';
 
-/** An empty queue is deleted once more than this many consecutive checks have found it empty. */
+/** A lite topic is deleted once more than this many consecutive expiry checks have found it empty. */
 const EMPTY_CHECKS = 5;
 
 export interface LiteLifecycleOptions extends BaseDependencies, ConsumptionTables {
@@ -42,8 +42,8 @@ export class LiteLifecycle {
   mayExpire: () => boolean = () => true;
   readonly #options: LiteLifecycleOptions;
   /**
-   * The end and the last store time of each queue at the previous check. This cache saves reading the last message of
-   * every queue at every check.
+   * The end and the last store time of each queue at the previous check for expired lite topics. This cache saves
+   * reading the last message of every queue at every check.
    */
   #seen = new Map<string, Seen>();
   /** How many checks in a row have found a queue empty. */
@@ -130,8 +130,8 @@ export class LiteLifecycle {
       if (minutes <= 0) continue;
       const before = this.#seen.get(queue);
       const oldest = clock.now() - Math.max(config.minLiteTTl - 1, minutes * MINUTE_MS);
-      // The cached store time is trusted only to keep a queue, never to delete it. After a truncation, or a deletion by
-      // another master, a newer message can have the same offset.
+      // The cached store time is trusted only if it says that the lite topic has not expired. After a truncation, or a
+      // deletion by another master, a newer message can have the same offset.
       const isAlive = before?.end === end && before.time >= oldest;
       const time = isAlive ? before.time : await store.messageStoreTimestamp(queue, 0, end - 1);
       seen.set(queue, { end, time });
@@ -142,7 +142,10 @@ export class LiteLifecycle {
     return expired;
   }
 
-  /** Returns whether no message has arrived since the check, including messages that are not dispatched yet. */
+  /**
+   * Returns whether no message has arrived in a lite topic since the last expiry check, including messages that are not
+   * dispatched yet.
+   */
   #isAsSeen(queue: string): boolean {
     const seen = this.#seen.get(queue);
     if (seen === undefined) return this.#isEmpty(queue);

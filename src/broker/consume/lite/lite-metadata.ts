@@ -42,8 +42,8 @@ export function isExclusive(group: SubscriptionGroupConfig | undefined): boolean
 }
 
 /**
- * Returns whether the group's offset in a lite topic goes back to 0 on an event: `exclusive` when another client takes
- * the lite topic over, `unsubscribe` when its client unsubscribes.
+ * Returns whether the group's offset in a lite topic goes back to 0 in the given case: `exclusive` when another client
+ * takes the lite topic over, `unsubscribe` when its client unsubscribes.
  */
 export function isReset(group: SubscriptionGroupConfig | undefined, when: 'exclusive' | 'unsubscribe'): boolean {
   return group?.attributes.get(`lite.sub.reset.offset.${when}`)?.toLowerCase() === 'true';
@@ -55,7 +55,7 @@ export function clientQuota(group: SubscriptionGroupConfig | undefined): number 
   return quota < 0 ? Number.POSITIVE_INFINITY : quota;
 }
 
-/** Returns how many events a client of this group may have. */
+/** Returns how many lite topics with new messages may be queued for one client of this group to read. */
 export function maxEvents(group: SubscriptionGroupConfig | undefined, otherwise: number): number {
   const own = Number(group?.attributes.get('lite.sub.client.max.event.cnt') ?? 0);
   return own > 0 ? own : otherwise;

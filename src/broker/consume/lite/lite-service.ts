@@ -23,7 +23,7 @@ import { LiteSharding } from './lite-sharding.ts';
 import { LiteSubscriptions } from './lite-subscriptions.ts';
 import { writeQueues } from './write-queues.ts';
 
-/** The time in ms between two cleanups of `order`. */
+/** The interval in ms at which the state of long-unused ordered pops is removed from `LiteService.order`. */
 const ORDER_CLEAN_MS = 5 * 60_000;
 
 export interface LiteServiceOptions extends BaseDependencies, ConsumptionTables {

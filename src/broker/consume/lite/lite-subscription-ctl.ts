@@ -44,7 +44,10 @@ function handle(context: Context, request: Request): void {
   });
 }
 
-/** Applies the specs in order. The first refused one ends the request; earlier ones stay applied, as in RocketMQ. */
+/**
+ * Applies the requested changes of subscriptions in order. The first refused change ends the request; earlier ones stay
+ * applied, as in RocketMQ.
+ */
 function follow(context: Context, responder: Responder, specs: readonly Spec[]): void {
   for (const spec of specs) {
     const { clientId, group, topic } = spec;

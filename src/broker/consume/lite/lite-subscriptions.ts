@@ -15,7 +15,6 @@ import type { QueueTracker } from '../by-queue/queue-tracker.ts';
 import { clientQuota, isExclusive, isReset, isWildcardGroup } from './lite-metadata.ts';
 import type { LiteSettings } from './lite-settings.ts';
 
-/** A client and the group that it belongs to. */
 export interface ClientGroup {
   readonly clientId: string;
   readonly group: string;
@@ -107,9 +106,9 @@ export class LiteSubscriptions {
   }
 
   /**
-   * Returns why a client may not subscribe to these lite topics, or undefined. If `whole` is true, they replace its
-   * present subscriptions. The quota applies to what the client would have afterwards. Unlike Gantry, RocketMQ checks
-   * only additions, and allows any number in one request.
+   * Returns why a client may not subscribe to these lite topics, or undefined. If `whole` is true, the lite topics
+   * replace its present subscriptions. The quota applies to what the client would have afterwards. Unlike Gantry,
+   * RocketMQ checks only additions, and allows any number in one request.
    */
   overQuota(
     clientId: string,
@@ -245,7 +244,6 @@ export class LiteSubscriptions {
     return [...(this.#queues.get(wildcardName(topic, group))?.values() ?? [])];
   }
 
-  /** Returns whether there are no subscriptions at all. */
   get isEmpty(): boolean {
     return this.#queues.size === 0 && this.#wildcards.size === 0;
   }
@@ -296,7 +294,10 @@ export class LiteSubscriptions {
     return true;
   }
 
-  /** For an exclusive group: takes a lite topic away from its present client, and notifies that client. */
+  /**
+   * In an exclusive group, only one client may subscribe to each lite topic. This takes a lite topic away from its
+   * present client, and notifies that client.
+   */
   #exclude(newcomer: ClientGroup, queue: string): void {
     const { groups, logger } = this.#options;
     for (const { clientId, group } of [...(this.#queues.get(queue)?.values() ?? [])]) {

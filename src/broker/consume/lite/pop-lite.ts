@@ -164,7 +164,7 @@ export class PopLiteProcessor {
     let bytes = 0;
     this.#context.lite.events.asked(clientId);
     for (const queue of this.#newsOf(clientId)) {
-      // Each queue is read only once, because a second read with the same attempt id would return the same messages.
+      // Each queue is read only once, because a second read with this pop's `attemptId` would return the same messages.
       if (done.has(queue)) continue;
       const key = `${queue}@${group}`;
       if (this.#busy.has(key)) {
@@ -195,7 +195,10 @@ export class PopLiteProcessor {
     return taken;
   }
 
-  /** Returns the queues that the client must read: those with events or, if events are off, all its subscriptions. */
+  /**
+   * Returns the queues that the client must read: those that were queued for it as having new messages or, if
+   * enableLiteEventMode is off, all its subscriptions.
+   */
   *#newsOf(clientId: string): Generator<string> {
     const { config, lite } = this.#context;
     if (!config.enableLiteEventMode) {
@@ -220,7 +223,7 @@ export class PopLiteProcessor {
     const { delivery, lite, offsets, stats, store } = this.#context;
     const room = pop.maxBytes - usedBytes;
     const place = { group, topic: queue, queueId: 0 };
-    // The queue may have been deleted since the event.
+    // The lite topic may have been deleted since it was queued for this client to read.
     if (lite.endOf(queue) <= 0 || lite.order.isBlocked(place, attemptId, invisibleTime)) return undefined;
     const offset = await this.#offsetOf(queue, group);
     let result = await selectLater(store, queue, 0, offset, maxMessages, room);
@@ -273,7 +276,7 @@ export class PopLiteProcessor {
     const place = { group, topic: queue, queueId: 0 };
     if (offsets.query(group, queue, 0) < 0) {
       const first = await delivery.offsets.beginning(place, false);
-      // The offset may have been set during the wait.
+      // Another request may have committed an offset during the `await` above.
       if (offsets.query(group, queue, 0) < 0 && lite.endOf(queue) > 0) {
         offsets.commit('getPopOffset', group, queue, 0, first);
       }
@@ -315,7 +318,6 @@ function isElsewhere(status: GetMessageStatus): boolean {
   }
 }
 
-/** One pop request. */
 class Pop extends ReadRequest implements HeldPop {
   /** Whether the answer that is being built must take no further messages. */
   isComplete = false;

@@ -7,7 +7,7 @@ import type { WriteQueues } from './lite-sharding.ts';
 
 /**
  * Returns a function that asks the name servers known at the time of the call. If there are none, the function finds no
- * route, and the broker keeps all lite topics.
+ * route, and the broker treats all lite topics as its own.
  */
 export function writeQueues(servers: NameServers): WriteQueues {
   return async (topic) => {

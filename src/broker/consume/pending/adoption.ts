@@ -1,7 +1,7 @@
-// Adopts ordered deliveries that this broker has no record of. The state of ordered pops is saved and replicated with a
-// delay. So after a crash or a failover, a consumer may hold a message that this broker considers undelivered. The
-// consumer's receipt handle proves the delivery, and also proves that the messages before it in its key or queue were
-// finished.
+// Adopts ordered deliveries that this broker has no record of, which means that it records them as its own. The state
+// of ordered pops is saved and replicated with a delay. So after a crash or a failover, a consumer may hold a message
+// that this broker considers undelivered. The consumer's receipt handle proves the delivery, and also proves that the
+// messages before it with the same sharding key (or, under ordering by queue, in the same queue) were finished.
 //
 // The broker accepts that proof, unless the offset may belong to another message by now, the group was reset, or this
 // broker has itself delivered from the same key or queue. A handle proves nothing about other queues, because a master
@@ -33,7 +33,11 @@ export interface AdoptionDependencies extends BaseDependencies, ConsumptionTable
   readonly queues: PopQueues;
 }
 
-/** A delivery is not adopted if its message lies more than this many offsets beyond the scanned part of the queue. */
+/**
+ * After a crash or a failover, a consumer may present the receipt handle of an ordered pop that this broker has no
+ * record of. The handle is not honoured if the broker would have to read more than this many messages of the queue to
+ * reach its message.
+ */
 const MAX_AHEAD = 50_000;
 const READ_MESSAGES = 32;
 const READ_BYTES = 256 * 1024;
@@ -83,8 +87,9 @@ function isUnknown(deps: AdoptionDependencies, receipt: Receipt, offset: number,
   if (isReset || offsets.hasReset(group, topic, queueId) || popTime < offsets.starts.deletedMs(group)) return false;
   const keys = orders.byKey.peek(receipt);
   if (isByKey(deps, receipt)) return (keys?.deliveredAt(offset)?.popTime ?? 0) < popTime;
-  // In order by queue, only a lease is adopted. A lease has a single message, so the earlier messages must be finished.
-  // Another pop may have delivered several messages, of which the earlier ones may still be unfinished.
+  // If the group is ordered by queue, an unknown pop is accepted only if it was a lease (a pop that its consumer keeps
+  // renewing). A lease takes a single message of the queue, which proves that all earlier messages are finished. Any
+  // other pop may have delivered several messages, and the earlier ones may still be unfinished.
   return keys === undefined && (last?.isLease === true || (isLease && isNext));
 }
 
@@ -119,8 +124,8 @@ async function adopt(
 }
 
 /**
- * Scans the keys of a queue up to `offset`. Returns false if the offset is too far ahead, if the saved keys don't match
- * the stored messages, or if the keys were replaced during a read.
+ * Reads the sharding keys of a queue's messages into `keys`, up to `offset`. Returns false if the offset is too far
+ * ahead, if the saved keys don't match the stored messages, or if the keys were replaced during a read.
  */
 async function scanTo(deps: AdoptionDependencies, queue: PopQueue, keys: KeyQueue, offset: number): Promise<boolean> {
   const { clock, keys: tracker, orders, store } = deps;

@@ -1,6 +1,6 @@
 // The part of PendingMessages that a pop uses while it has locked a queue. It says whether the pop may take messages,
-// and records the messages that the pop takes. A pop that is ordered by key then works directly on its key table
-// (pop/key-visit.ts).
+// and records the messages that the pop takes. A pop that is ordered by sharding key then works directly on its key
+// table (pop/key-visit.ts).
 
 import type { Clock } from '../../../common/index.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
@@ -32,8 +32,8 @@ export class Handouts {
   }
 
   /**
-   * Restarts a queue at the offset of a reset, and forgets its earlier pops. Jobs that have a stored check point are
-   * kept, and will still be retried.
+   * Restarts a queue at the offset of a reset, and forgets its earlier pops. Popped messages that have a stored check
+   * point stay tracked, and will still be retried unless they are acknowledged.
    */
   restartAt(queue: PopQueue, offset: number): void {
     this.#deps.orders.clearBlock(queue);
@@ -57,22 +57,25 @@ export class Handouts {
     return this.#deps.jobs.unstored.due(queue);
   }
 
-  /** Records another delivery of a message that `dueAgain` has returned. Returns the number of its earlier attempts. */
+  /**
+   * Records the redelivery of a message for which no check point could be stored (see `dueAgain`). Returns the number
+   * of its earlier attempts.
+   */
   takeAgain(queue: PopQueue, offset: number, handout: Handout): number {
     return this.#deps.jobs.unstored.poppedAgain(queue, offset, handout);
   }
 
   /**
-   * Finishes a job that `dueAgain` has returned but whose message no longer exists. No consumer could ever acknowledge
-   * that job.
+   * Stops tracking a popped message that is due for redelivery (see `dueAgain`) but no longer exists in the store. No
+   * consumer could ever acknowledge that message.
    */
   giveUp(queue: PopQueue, offset: number): void {
     this.#deps.jobs.unstored.acknowledge(queue, [offset]);
   }
 
   /**
-   * For the retry at a physical offset, returns the result that a consumer has reported late, after its lease on the
-   * original message had expired.
+   * A consumer may report a result after its lease (an invisible time that it keeps renewing) has expired and a retry
+   * has been stored. Returns that result, if any, for the retry at this physical offset.
    */
   lateResultOf(physicalOffset: number): LateResult | undefined {
     return this.#deps.late.ofRetry(physicalOffset);
@@ -89,8 +92,8 @@ export class Handouts {
   }
 
   /**
-   * Returns the key state of a queue, provided that its first unfinished message is at `offset`. Also arranges for
-   * waiting requests to be woken when a key becomes available.
+   * Returns the state of a queue's sharding keys, provided that its first unfinished message is at `offset`. Also
+   * arranges for waiting requests to be woken when the next message of a key becomes available.
    */
   watchKeys(queue: GroupQueue, offset: number): Pick<KeyQueue, 'available'> | undefined {
     const { byKey } = this.#deps.orders;
@@ -102,7 +105,8 @@ export class Handouts {
 
   /**
    * Returns whether an ordered pop must wait for an earlier pop that was ordered by queue. Just after a crash or a
-   * failover, a lease must also wait, because consumers may hold messages that this master has no record of.
+   * failover, a lease (a pop that its consumer keeps renewing) must also wait, because consumers may hold messages that
+   * this master has no record of.
    */
   isBlockedByQueue(queue: PopQueue, { attemptId, invisibleTimeMs, isLease }: Terms, isByKey: boolean): boolean {
     const { leases, orders } = this.#deps;
@@ -114,9 +118,9 @@ export class Handouts {
   }
 
   /**
-   * Removes the key state of a queue whose group has switched from order by key to order by queue. Returns false, and
-   * keeps the state, while a consumer still holds a message of any key. Waiting pops are woken when that message is
-   * finished or due.
+   * Removes the state of a queue's sharding keys, after its group has switched from ordering by key to ordering by
+   * queue. Returns false, and keeps the state, while a consumer still holds a message of any key. Waiting pops are
+   * woken when that message is finished or due.
    */
   leaveOrderByKey(queue: PopQueue, offset: number): boolean {
     const { clock, orders } = this.#deps;
@@ -129,8 +133,8 @@ export class Handouts {
   }
 
   /**
-   * Adds a queue to the group's key table. If the queue was ordered by queue until now, its messages keep their counts
-   * of attempts.
+   * Starts to track the group's messages in a queue by sharding key. If the queue was ordered by queue until now, its
+   * messages keep their counts of attempts.
    */
   enterOrderByKey(queue: PopQueue): void {
     const { offsets, orders, topics } = this.#deps;

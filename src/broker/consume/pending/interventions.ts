@@ -24,8 +24,8 @@ export class Interventions {
   }
 
   /**
-   * Finishes a job from an unordered pop. If a retry or a dead letter replaces the job, the caller must have just
-   * appended that record to the log.
+   * Finishes a message of an unordered pop without an acknowledgement from its consumer. If a retry or a dead letter
+   * replaces the message, the caller must have just appended that record to the log.
    */
   end(
     { group, queueId, topic }: GroupQueue,
@@ -36,7 +36,7 @@ export class Interventions {
     return this.#deps.jobs.endByRecord({ group, topic, queueId, handle: job.handle }, offset, onRefusal);
   }
 
-  /** Stops tracking a delayed retry that has been cancelled in the timer. */
+  /** Stops tracking a retry that was waiting in the timer and has been cancelled. */
   endDelayedRetry(queue: GroupQueue, id: string): void {
     const jobs = this.#deps.queues.find(queue.topic, queue.group, queue.queueId)?.jobs;
     const retry = jobs?.delayedRetries().get(id);

@@ -1,5 +1,5 @@
-// Decides which pending messages are listed as jobs, whether each job is running or waiting, and what a list shows about
-// it. `gantry jobs` and the snapshot of a group both build their lists with these functions.
+// Decides which popped, unfinished messages are listed as jobs, whether each job is running or waiting, and what a list
+// shows about it. `gantry jobs` and the snapshot of a group both build their lists with these functions.
 
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -19,7 +19,7 @@ interface Found {
   readonly offset: number;
   /**
    * `held` means that the message is invisible, but its consumer has no way to report a failure. So the broker can't
-   * tell whether the job is still running.
+   * tell whether the consumer is still processing the message.
    */
   readonly state: 'running' | 'held' | 'waiting';
   readonly dueMs: number;
@@ -29,18 +29,21 @@ interface Found {
 }
 
 /**
- * A job whose message is in the queue from which it was popped. The kind is `popped` for an unordered pop, and `head`
- * for a message that blocks an ordered key or queue.
+ * An unfinished message that is still in the queue from which it was popped. The kind is `popped` for an unordered pop,
+ * and `head` for a message that blocks an ordered sharding key or queue.
  */
 export type PoppedJob = Found & {
   readonly kind: 'popped' | 'head';
   readonly job: Unfinished;
-  /** `job` may go on to describe the next message of its key, so these three keep the values that it had when found. */
+  /**
+   * A snapshot of three fields of `job`. It is needed because that object is reused for the next message with the same
+   * sharding key.
+   */
   readonly popTime: number;
   readonly attempts: number;
   readonly holder: Unfinished['holder'];
 };
-/** A job that waits as a delayed retry. `id` is the key of that retry in its job table. */
+/** A failed message whose retry waits in the timer or at a delay level. `id` identifies the retry in its JobTable. */
 export type DelayedJob = Found & { readonly kind: 'delayed'; readonly id: string; readonly retry: DelayedRetry };
 export type FoundJob = PoppedJob | DelayedJob;
 
@@ -79,8 +82,9 @@ export function orderedJobsIn(context: Context, queue: GroupQueue): PoppedJob[] 
 }
 
 /**
- * Returns the job of a message from an unordered pop. After a reset or a crash, a message can be running while an earlier
- * delivery still waits for its retry. The message is then listed once, as waiting, because an operator can act on that.
+ * Returns what a list of jobs shows for an unfinished message of an unordered pop. After a reset or a crash, a message
+ * can be running while an earlier delivery still waits for its retry. The message is then listed once, as waiting,
+ * because an operator can act on a waiting message.
  */
 export function unorderedJobAt(
   context: Context,
@@ -101,11 +105,14 @@ export interface JobDetails {
   /** The number of the attempt that is running, or else of the next attempt. The first attempt is 1. */
   readonly attempt: number | undefined;
   readonly lastError: string | undefined;
-  /** The address of the consumer, while the job is running. */
+  /** The address of the consumer, while that consumer is processing the message. */
   readonly consumer: string | undefined;
 }
 
-/** Returns what a list shows about a job. If `readMessage` finds no message, the fields that need it are undefined. */
+/**
+ * Returns the details that `gantry jobs` shows about an unfinished message. If `readMessage` finds no message, the
+ * fields that need it are undefined.
+ */
 export async function detailsOf(
   found: FoundJob,
   readMessage: () => Promise<StoredMessage | undefined>,

@@ -1,5 +1,5 @@
-// An ordered message is tracked either by queue or by key. These functions hide that difference from the requests of
-// consumers and from an operator's actions.
+// An ordered message is tracked either by queue or by sharding key. These functions hide that difference from the
+// requests of consumers and from an operator's actions.
 
 import { isOrderedByKey } from '../../../protocol/index.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
@@ -20,7 +20,8 @@ export function readLockOf(deps: OrderedDependencies, queue: GroupQueue): ReadLo
 
 /**
  * Returns the tracker that is responsible for an ordered receipt. The group's setting alone does not decide that,
- * because the message may have been popped before the group switched between order by queue and order by key.
+ * because the message may have been popped before the group switched between ordering by queue and ordering by sharding
+ * key.
  */
 export function orderedTrackerOf(deps: OrderedDependencies, receipt: Receipt): Tracker<never> {
   const { groups, keys, orders } = deps;

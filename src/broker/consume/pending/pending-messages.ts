@@ -1,6 +1,6 @@
 // The pending messages are the messages that a group has popped and not finished. Three trackers hold them: one for
-// unordered pops, one for pops that are ordered by queue, and one for pops that are ordered by key. This class offers
-// each kind of caller its own interface to the trackers.
+// unordered pops, one for pops that are ordered by queue, and one for pops that are ordered by sharding key. This class
+// offers each kind of caller its own interface to the trackers.
 
 import { Handouts } from './handouts.ts';
 import { type InterventionDependencies, Interventions } from './interventions.ts';

@@ -27,7 +27,10 @@ export interface PendingInQueue {
   readonly unfinished: readonly Unfinished[];
   /** The first offset that no pop has read yet. This value may be lower than the group's offset. */
   readonly readTo: number;
-  /** For a group that is ordered by key: whether the queue has reached its limit of keys with unfinished messages. */
+  /**
+   * For a group that is ordered by sharding key: whether the queue has reached its limit of keys with unfinished
+   * messages.
+   */
   readonly isFull: boolean;
   /**
    * `usedMs` is when a pop last took a message. `newestDoneSinceMs` is the latest delivery time among the messages that
@@ -66,32 +69,37 @@ export class PendingQueries {
   // --- Whether the answers are complete
 
   /**
-   * Whether the job tables have been rebuilt from the stored records. Until then, `outstanding` may miss messages. A
-   * slave does not build these tables.
+   * Whether the in-memory tables of popped, unfinished messages have been rebuilt from the stored records. Until then,
+   * `outstanding` may miss messages. A slave does not build these tables.
    */
   get isKnown(): boolean {
     return this.#deps.rebuild.isKnown;
   }
 
-  /** Whether this broker is a master that has not finished rebuilding its job tables. */
+  /**
+   * Whether this broker is a master that has not finished rebuilding its tables of popped, unfinished messages from the
+   * stored records.
+   */
   get isRebuilding(): boolean {
     return !isSlaveRole(this.#deps.store.config.brokerRole) && !this.isKnown;
   }
 
   /**
-   * Returns whether all jobs of a group are known. That requires `isKnown`, and that the group has not exceeded the
-   * size limit of a job table.
+   * Returns whether this broker knows all messages that a group has popped and not finished. That requires that their
+   * tables have been rebuilt (`isKnown`), and that the group has not exceeded the size limit of such a table.
    */
   knows(group: string): boolean {
     return this.#deps.rebuild.knows(group);
   }
 
-  /** Whether this is a master that has not counted all jobs of a group. */
+  /** Whether this broker is a master that does not know all messages that a group has popped and not finished. */
   isCounting(group: string): boolean {
     return !isSlaveRole(this.#deps.store.config.brokerRole) && !this.knows(group);
   }
 
-  /** Waits until a running rebuild of the job tables has ended, but at most for `limitMs`. */
+  /**
+   * If the tables of popped, unfinished messages are being rebuilt, waits until that has ended, but at most `limitMs`.
+   */
   async rebuilt(clock: Clock, limitMs: number): Promise<void> {
     if (!this.#deps.rebuild.isUnderway) return;
     const waiter = new Waiter(clock);
@@ -102,7 +110,7 @@ export class PendingQueries {
 
   // --- Groups and topics
 
-  /** Returns every queue in which a group may have jobs. The list may contain duplicates. */
+  /** Returns every queue in which a group may have popped, unfinished messages. The list may contain duplicates. */
   queuesOf(group: string): GroupQueue[] {
     const { offsets, queues } = this.#deps;
     const withOffsets = offsets
@@ -111,7 +119,7 @@ export class PendingQueries {
     return [...withOffsets, ...queues.ofGroup(group)].map(({ queueId, topic }) => ({ group, topic, queueId }));
   }
 
-  /** Yields the queues that have jobs from unordered pops, for one group or for all groups. */
+  /** Yields the queues that have unfinished messages of unordered pops, for one group or for all groups. */
   *queuesWithJobs(group?: string): Generator<GroupQueue> {
     const { queues } = this.#deps;
     for (const queue of group === undefined ? queues.all() : queues.ofGroup(group))
@@ -206,8 +214,8 @@ export class PendingQueries {
   }
 
   /**
-   * Returns the key state of a queue, from which UnconsumedMessages computes the lag. The group's offset is not enough
-   * for that, because a group that is ordered by key also finishes messages beyond its offset.
+   * Returns the state of a queue's sharding keys, from which UnconsumedMessages computes the lag. The group's offset is
+   * not enough for that, because a group that is ordered by key also finishes messages beyond its offset.
    */
   scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'scanned' | 'unfinishedBetween'> | undefined {
     return this.#deps.keys.current(queue);
@@ -221,7 +229,10 @@ export class PendingQueries {
     return this.#tableOf(queue)?.offsets() ?? [];
   }
 
-  /** Yields the delayed retries that have not yet reached this queue of a retry topic, each with its id. */
+  /**
+   * Yields the retries that still wait in the timer or at a delay level, and will arrive in this queue of a retry
+   * topic. Each comes with its id.
+   */
   *delayedRetriesIn(queue: GroupQueue): Generator<[string, DelayedRetry]> {
     const isDelivered = deliveredRetries(this.#deps);
     for (const entry of this.#tableOf(queue)?.delayedRetries() ?? []) if (!isDelivered(entry[1])) yield entry;
@@ -236,9 +247,9 @@ export class PendingQueries {
   }
 
   /**
-   * Returns the first unfinished message with the same key as `message`, or 'finished' if the group has finished
-   * `message`. Returns undefined if the group is not ordered by key, or if the scanned part of the queues does not give
-   * the answer.
+   * Returns the first unfinished message with the same sharding key as `message`, or 'finished' if the group has
+   * finished `message`. Returns undefined if the group is not ordered by key, or if pops have not read the queues far
+   * enough to tell.
    */
   keyHeadOf(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
     return this.#deps.keys.headBefore(group, message);
@@ -258,8 +269,9 @@ export class PendingQueries {
   }
 
   /**
-   * Returns whether a consumer is still working on a job. During the grace period of a new master this includes an
-   * expired lease, because its consumer had no master at which to renew it.
+   * Returns whether a consumer is still processing a popped message. In the first seconds of a new master, this
+   * includes a message whose lease (its regularly renewed invisible time) has expired, because the consumer had no
+   * master at which to renew it.
    */
   isRunning(job: Unfinished, nowMs: number): boolean {
     return job.isHeld(nowMs) || (job.isLeased && this.#deps.leases.protects(job.popTime));
@@ -289,8 +301,8 @@ export function oldestHeld({ unfinished }: PendingInQueue, nowMs: number): Unfin
 }
 
 /**
- * Returns whether an unordered lease in the queue has been renewed and still holds, which shows that a handler is still
- * running.
+ * Returns whether a consumer has renewed its lease (the invisible time) on an unordered message in the queue, and the
+ * lease has not expired. This shows that a handler is still running.
  */
 export function hasRenewedLease({ unfinished }: PendingInQueue, nowMs: number): boolean {
   return unfinished.some(
@@ -299,8 +311,8 @@ export function hasRenewedLease({ unfinished }: PendingInQueue, nowMs: number): 
 }
 
 /**
- * Takes an ordered message that waits in a retry topic. Returns whether it may be blocking later messages in the queue
- * `queueId` of its original topic.
+ * Returns whether an ordered message that waits in a retry topic may be blocking later messages in the queue `queueId`
+ * of its original topic.
  */
 export function holdsBack({ count, name, total = count }: Unfinished, queueId: number): boolean {
   return total > count || name === keylessName(queueId);

@@ -1,6 +1,6 @@
 // Saves the pops that are ordered by queue (config/consumerOrderInfo.json), and owns the state of the pops that are
-// ordered by key, so that a reset or a deletion clears both. After a crash, pops resume at the committed offsets, and
-// messages may be delivered again.
+// ordered by sharding key, so that a reset or a deletion clears both. After a crash, pops resume at the committed
+// offsets, and messages may be delivered again.
 //
 // RocketMQ's class of the same name keeps the state of a deleted topic until the next save, so in RocketMQ a new topic
 // with the same name can start blocked.
@@ -52,7 +52,7 @@ export class QueueLevelConsumerManager extends KeyedManager {
     this.byKey = new KeyOrders(deps, free);
   }
 
-  /** Calls `free` whenever a blocked queue or key becomes free. */
+  /** Calls `free` whenever a blocked queue or sharding key becomes free. */
   whenFree(free: (queue: GroupQueue) => void): void {
     this.#freeListeners.push(free);
   }
@@ -102,19 +102,19 @@ export class QueueLevelConsumerManager extends KeyedManager {
     this.byQueue.clean();
   }
 
-  /** Returns the keys `topic@group` of all entries. */
+  /** Returns each `topic@group` that has saved pops. */
   keys(): Iterable<string> {
     return this.byQueue.table.keys();
   }
 
-  /** Returns an entry in the format of the saved file, or undefined if there is no such entry. */
+  /** Returns the ordered pops of a `topic@group` in the format of the saved file, or undefined if there are none. */
   entry(key: string): OrderBeans | undefined {
     const order = this.byQueue.table.get(key);
     return order && beansOf(order);
   }
 
   /**
-   * Applies an entry that was replicated from the master, or removes the entry if `json` is undefined.
+   * Applies the ordered pops of a `topic@group` as replicated from the master, or removes them if `json` is undefined.
    * @throws on invalid content.
    */
   adoptEntry(key: string, json: JsonObject | undefined): void {

@@ -37,8 +37,8 @@ export class Receipts {
   }
 
   /**
-   * Calls `run` once no pop is reading the queue. If the receipt is from a pop that this master has no record of, that
-   * delivery is first adopted where this is safe (adoption.ts).
+   * Calls `run` once no pop is reading the queue. If the receipt is from a pop that this master has no record of, the
+   * broker first records that delivery, where this is safe (adoption.ts).
    */
   whenReady(receipt: Receipt, offset: number, isLease: boolean, run: () => void): void {
     const lock = readLockOf(this.#deps, receipt);
@@ -48,7 +48,8 @@ export class Receipts {
 
   /**
    * Acknowledges messages of one pop, and returns the reason if that fails. For an unordered pop this stores a record,
-   * for which the answer to the client must wait. With `isBatch`, even a single offset is stored in the batch format.
+   * and the client may be answered only once that record is durable. With `isBatch`, even a single offset is stored in
+   * the batch format.
    */
   acknowledge(receipt: Receipt, offsets: readonly number[], isBatch?: boolean): string | undefined {
     const { clock, failing, jobs, orders, queues } = this.#deps;
@@ -75,9 +76,9 @@ export class Receipts {
   }
 
   /**
-   * Returns the queue offset below which the receipt of an unknown pop can be trusted. Such a receipt can refer only to
-   * a message that was stored before this broker became master, and whose offset has not been reused since the pop,
-   * after a data loss or the deletion of the topic.
+   * Returns the queue offset below which the receipt of a pop can be trusted although this broker has no record of that
+   * pop. Such a receipt can refer only to a message that was stored before this broker became master, and whose offset
+   * has not been reused since the pop, after a data loss or the deletion of the topic.
    */
   inheritedEnd({ group, handle: { popTime }, queueId, topic }: Receipt): number {
     const { leases, offsets, store } = this.#deps;
@@ -87,7 +88,7 @@ export class Receipts {
 
   /**
    * Changes the invisible time of a message from an unordered pop. Returns a promise if the change reports a failure
-   * that may become a delayed retry, because the message must then be read.
+   * whose retry may have to be stored in the timer, because the message must then be read.
    */
   change(change: Change): Changed | string | Promise<Changed | string> {
     return this.#deps.jobs.changeOrDelay(change);
@@ -112,8 +113,9 @@ export class Receipts {
   }
 
   /**
-   * Returns the check point of an unordered lease that has expired, or undefined if the lease still holds. If the
-   * consumer repeats a change with an outdated handle, the newest lease of the message is checked.
+   * Returns the check point of an unordered lease (a pop that its consumer keeps renewing) that has expired, or
+   * undefined if the lease still holds. If the consumer repeats a change with an outdated handle, the newest lease of
+   * the message is checked.
    */
   overdueLease(change: Change): PopCheckPoint | undefined {
     const { clock, jobs } = this.#deps;
@@ -123,7 +125,8 @@ export class Receipts {
   }
 
   /**
-   * Notes that a lease expired before its message reached a handler. That delivery will then not count as an attempt.
+   * Notes that a consumer's lease (an invisible time that it keeps renewing) expired before the message reached a
+   * handler. That delivery will then not count as an attempt.
    */
   reportUnseen(change: Change): void {
     const { jobs, late } = this.#deps;

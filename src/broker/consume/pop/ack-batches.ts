@@ -36,7 +36,7 @@ export class AckBatch {
   minOffset = 0;
   maxOffset = 0;
   readonly offsets: number[] = [];
-  /** The requests that need a response. */
+  /** The connection and the request id (opaque) of each acknowledgement that needs a response. */
   readonly channels: Channel[] = [];
   readonly opaques: number[] = [];
   /** The start of the receipt handle, which all messages of the check point share. */
@@ -84,7 +84,10 @@ export class AckBatches {
     batch.opaques.push(request.opaque);
   }
 
-  /** Stores all batches. Their responses are sent together with the other responses of this event-loop turn. */
+  /**
+   * Stores the acknowledgements that were collected, as one record for each batch. Their responses are sent together
+   * with the other responses of this event-loop turn.
+   */
   end(): void {
     if (this.#batches.length === 0) return;
     const all = this.#batches;

@@ -58,8 +58,8 @@ export class AckMessageProcessor {
   }
 
   /**
-   * Called at the end of each event-loop turn. It stores that turn's acknowledgements, and lets their answers wait for
-   * the log.
+   * Called at the end of each event-loop turn. It stores that turn's acknowledgements, and has their answers sent once
+   * those records are durable.
    */
   endTurn(): void {
     this.#ordered = undefined;
@@ -202,8 +202,9 @@ export class AckMessageProcessor {
   }
 
   /**
-   * Answers a batch when the outcome of its ordered messages is known, as RocketMQ does. The answer also waits for the
-   * records of the batch's other messages, which end at `logEnd`. If there are none, `logEnd` is 0.
+   * Answers a batch acknowledgement when the outcome of its ordered messages is known, as RocketMQ does. The answer
+   * also waits until the log is durable up to `logEnd`, where the stored acknowledgements of unordered messages end. If
+   * there are none, `logEnd` is 0.
    */
   #answerAfter(settled: Promise<Fault>, logEnd: number, request: Request): void {
     const { remoteAddress } = request.channel;

@@ -1,4 +1,4 @@
-// CHANGE_MESSAGE_INVISIBLETIME (200053) changes when a popped message is delivered again. RocketMQ calls this
+// CHANGE_MESSAGE_INVISIBLETIME (200053) sets a new time at which a popped message is redelivered. RocketMQ calls this
 // ChangeInvisibleTimeProcessor.
 
 import type { Caller } from '../../../auth/index.ts';
@@ -35,15 +35,17 @@ type Context = Pick<
   | 'traffic'
 >;
 
-/** As in RocketMQ, the fields of ChangeInvisibleTimeResponseHeader are present even in a refusal. */
+/**
+ * The header fields to send with a refusal. RocketMQ sends all fields of ChangeInvisibleTimeResponseHeader even then.
+ */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0 };
 const LEASE_LOST: ExtFields = { ...NO_FIELDS, gantryLeaseLost: true };
 
 const notStored = (reason: string): string => `the check point cannot be stored: ${reason}`;
 
 /**
- * A requested change, and the user who asks for it. If `isLease` is set, the answer must say whether the consumer has
- * lost its lease (leases.ts).
+ * A requested change of an invisible time, and the user who asks for it. If `isLease` is set, the consumer renews the
+ * time while it processes the message, and must be told if it no longer holds the message (leases.ts).
  */
 interface AskedChange extends Change {
   readonly caller: Caller | undefined;
@@ -66,7 +68,10 @@ export class ChangeInvisibleTimeProcessor {
     registry.register(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, (request) => this.#handle(request));
   }
 
-  /** Called at the end of each event-loop turn, to release the answers that were collected in it. */
+  /**
+   * Called at the end of each event-loop turn. The responses collected in that turn are sent as soon as their new check
+   * points are durable.
+   */
   endTurn(): void {
     this.#answers.endTurn();
   }
@@ -144,9 +149,9 @@ export class ChangeInvisibleTimeProcessor {
   }
 
   /**
-   * Applies a change only if its offset still refers to the popped message. After a data loss or the deletion of the
-   * topic, the records from the physical offset `reusedFrom` on may reuse old queue offsets. If such a record was
-   * stored after the pop, it is a different message, and a new check point would deliver it an extra time.
+   * Changes an invisible time only if the request's offset still refers to the popped message. After a data loss or the
+   * deletion of the topic, the records from the physical offset `reusedFrom` on may reuse old queue offsets. If such a
+   * record was stored after the pop, it is a different message, and a new check point would deliver it an extra time.
    * message-reviver.ts has the same rule for deletions.
    */
   async #changeIfSameMessage(responder: Responder, change: AskedChange, reusedFrom: number): Promise<void> {
@@ -161,8 +166,9 @@ export class ChangeInvisibleTimeProcessor {
   }
 
   /**
-   * Changes a lease, or tells the consumer that the lease is lost. An expired lease is still valid during the grace
-   * period of a new master, unless the former master has already stored a retry of the message.
+   * Changes the invisible time of a lease (a pop that its consumer keeps renewing), or tells the consumer that it no
+   * longer holds the message. An expired lease is still valid during the grace period of a new master, unless the
+   * former master has already stored a retry of the message.
    */
   async #changeLease(responder: Responder, change: AskedChange): Promise<void> {
     const { pop, revive } = this.#context;

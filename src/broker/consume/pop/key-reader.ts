@@ -1,4 +1,5 @@
-// Reads messages to learn their keys, on behalf of a pop that is ordered by key. There are three kinds of reads:
+// Reads messages to learn their sharding keys, on behalf of a pop that is ordered by key. There are three kinds of
+// reads:
 //
 //   verify   once after a start or a failover: does the saved state describe this queue?
 //   search   for the next message of a key whose later offsets are not cached
@@ -32,12 +33,15 @@ export type KeySteps<T = void> = Generator<Promise<void> | undefined, T>;
 export const SCAN_MESSAGES = 32;
 const SCAN_BYTES = 256 * 1024;
 /**
- * A pop stops reading keys after this many reads or bytes, or after `MAX_SCAN_MS`, so that other work can run. A
- * long-polling pop is then resumed automatically.
+ * A pop stops reading sharding keys after this many reads or bytes, or after `MAX_SCAN_MS`, so that other work can run.
+ * A long-polling pop is then resumed automatically.
  */
 const MAX_READS = 1024;
 const MAX_BYTES = 2 * 1024 * 1024;
-/** A read that finds nothing counts as this many reads, because its filter may have rejected thousands of messages. */
+/**
+ * A read that finds nothing counts as this many reads against MAX_READS, because its filter may have rejected thousands
+ * of messages.
+ */
 const EMPTY_READ_WEIGHT = 10;
 const NAMES = new Map(
   [PropertyName.SHARDING_KEY, GO_KEY_PROPERTY, HELD_QUEUE_PROPERTY].map((name) => [name, nameBytes(name)]),
@@ -56,7 +60,7 @@ export class KeyReader {
   readonly #endsAtMs: number;
   #reads = 0;
   #bytes = 0;
-  /** The bytes of the memory budget that the pop has reserved for these reads. */
+  /** The bytes of the memory budget that the pop has reserved for reading the sharding keys of messages. */
   #room = 0;
   #view: DataView | undefined = undefined;
 
@@ -74,8 +78,8 @@ export class KeyReader {
   *verify(queue: KeyQueue): KeySteps {
     const { logger, pop, store } = this.#context;
     const { markOffset, queueId, topic } = queue;
-    // A new master may have the marked message in its log, but can't read it until it is confirmed. The verification is
-    // then left to a later pop.
+    // The saved state is verified against the message at `markOffset`. A new master may have that message in its log,
+    // but can't read it until it is confirmed. The verification is then left to a later pop.
     if (
       markOffset >= store.maxOffsetInQueue(topic, queueId) &&
       markOffset < store.maxOffsetInQueue(topic, queueId, false)
@@ -120,7 +124,7 @@ export class KeyReader {
 
   /**
    * Returns whether the last read, which began at the offset `from`, has made progress. If that offset turned out to
-   * lie outside the queue, the key state is corrected and the result is false.
+   * lie outside the queue, the state of the queue's sharding keys is corrected and the result is false.
    */
   hasAdvanced(queue: KeyQueue, from: number): boolean {
     const { keys, order, queues } = this.#context.pop;
@@ -129,7 +133,7 @@ export class KeyReader {
     if (nextBeginOffset <= from) {
       this.isStalled = true;
       if (nextBeginOffset === from) return false;
-      // The queue ends before the offset that the key state has reached, so that state is discarded.
+      // The queue ends before the offset up to which its sharding keys were tracked, so their state is discarded.
       order.byKey.remove(queue);
       queues.of(queue.topic, queue.group, queue.queueId).commit(Math.min(queue.lowest, nextBeginOffset));
       return false;
@@ -166,7 +170,10 @@ export class KeyReader {
     return true;
   }
 
-  /** Returns the key and the position of a record of the last read. The returned object is reused by the next call. */
+  /**
+   * Returns the sharding key and the position of a record of the last read. The returned object is reused by the next
+   * call.
+   */
   #messageAt(queue: KeyQueue, index: number, at: number): typeof message {
     const { body } = this.#pop;
     const { positions, queueOffsets, sizes } = this.#result;

@@ -1,10 +1,11 @@
-// Takes messages from a KeyTable for one pop. Before this, a QueueVisit has found the group's offset in each queue.
+// Takes messages from a KeyTable for one pop that is ordered by sharding key. Before this, a QueueVisit has found the
+// group's offset in each queue.
 //
 //   lock ─► read keys until enough are ready ─► choose ─► read their messages, in runs of consecutive offsets ─► unlock
 //
-// The queues are scanned further only when too few keys are ready, which keeps the number of tracked keys small. A key
-// may have messages in several queues. The horizon is the position up to which all queues have been scanned: below it,
-// a key has no unknown earlier message.
+// The queues are scanned further only when too few keys have a deliverable message, which keeps the number of tracked
+// keys small. A key may have messages in several queues. The horizon is the position up to which all queues have been
+// scanned: below it, a key has no unknown earlier message.
 
 import { type GantryError, guarded, innerList, sumBy } from '../../../common/index.ts';
 import {
@@ -37,8 +38,8 @@ import { reportVisitFailure } from './visit-dependencies.ts';
  */
 const MAX_SPAN = 2048;
 /**
- * A visit gives up after it has chosen this many keys that it could not deliver, such as keys that only another
- * consumer's filter accepts.
+ * A pop stops looking after it has chosen this many sharding keys whose next message it could not deliver, for example
+ * because only another consumer's filter accepts that message.
  */
 const MAX_LEFT = 1024;
 
@@ -49,21 +50,21 @@ export class KeyVisit {
   readonly #generation: number;
   readonly #topicsVersion: number;
   /**
-   * `#queues` are all queues across which keys are ordered. `#served` are the queues from which this pop may take
-   * messages.
+   * `#queues` are all queues across which sharding keys are ordered. `#served` are the queues from which this pop may
+   * take messages.
    */
   readonly #queues: readonly KeyQueue[];
   readonly #served: readonly KeyQueue[];
   readonly #result: GetResult;
   readonly #reader: KeyReader;
   readonly #steps: KeySteps;
-  /** The keys that this pop has reserved. No other pop can choose them until this visit ends. */
+  /** The sharding keys that this pop has reserved. No other pop can choose them until this visit ends. */
   readonly #chosen: QueueKey[] = [];
   readonly #taken = new Map<KeyQueue, number[]>();
 
   /**
-   * Takes messages in key order for a pop. Returns true if that is finished. Otherwise the visit has to wait, and calls
-   * `deps.goOn` when it is done.
+   * Takes messages for a pop that is ordered by sharding key. Returns true if that is finished. Otherwise the visit has
+   * to wait, and calls `deps.goOn` when it is done.
    */
   static run(deps: VisitDependencies, pop: Pop): boolean {
     if (pop.areKeysBlocked) return true;
@@ -134,7 +135,7 @@ export class KeyVisit {
     this.#deps.goOn(pop);
   };
 
-  /** Whether a queue was added, reset or removed during a wait. */
+  /** Whether a queue was added, reset or removed while this pop waited for the disk. */
   #isOutdated(): boolean {
     return this.#hasTableChanged() || this.#hasQueueCountChanged() || this.#hasOffsetMoved();
   }
@@ -179,8 +180,9 @@ export class KeyVisit {
   }
 
   /**
-   * Reads until enough keys are ready, or no more can be read. Each round makes at most one search and one scan in each
-   * queue, so that no queue starves the others. Returns the position in the log up to which all queues are scanned.
+   * Reads the sharding keys of further messages, until enough messages can be delivered or no more can be read. In each
+   * round, a queue gets at most one read for the next message of a known key, and one read of new messages, so that no
+   * queue starves the others. Returns the position in the log up to which all queues have been read.
    */
   *#readKeys(): KeySteps<number> {
     const { store } = this.#deps.context;
@@ -203,9 +205,9 @@ export class KeyVisit {
   }
 
   /**
-   * Returns the queues that need further scanning, beginning with the queue that is furthest behind. A queue from which
-   * this pop takes nothing is scanned only far enough to show that it has no earlier message for the ready keys of the
-   * other queues.
+   * Returns the queues in which the sharding keys of further messages must be read, beginning with the queue that is
+   * furthest behind. A queue from which this pop takes nothing is read only far enough to show that it has no earlier
+   * message with the same key as a deliverable message in another queue.
    */
   #queuesToScan(): KeyQueue[] {
     let needed = Number.NEGATIVE_INFINITY;
@@ -220,8 +222,9 @@ export class KeyVisit {
   }
 
   /**
-   * Returns the filter for scanning a queue. While the group's consumers have different filters, the scan accepts every
-   * message, and a pop applies its own filter only when it takes a message.
+   * Returns the filter for the scan that learns the sharding keys of a queue's messages. While the group's consumers
+   * have different filters, the scan accepts every message, and a pop applies its own filter only when it takes a
+   * message.
    */
   #scanFilter({ group, topic }: KeyQueue): TagFilter {
     const { context } = this.#deps;
@@ -231,8 +234,8 @@ export class KeyVisit {
   }
 
   /**
-   * Returns the keys whose messages the pop will take. They are grouped by queue and sorted by offset, as clients
-   * expect.
+   * Returns the sharding keys whose messages the pop will take. They are grouped by queue and sorted by offset, as
+   * clients expect.
    */
   #choose(horizon: number): QueueKey[] {
     const { leases } = this.#deps.context.pop;
@@ -257,7 +260,7 @@ export class KeyVisit {
 
   /**
    * Reads and delivers the messages with consecutive offsets that begin at `chosen[from]`. Returns how many of the
-   * chosen keys it has handled.
+   * items of `chosen` it has handled.
    */
   *#take(chosen: readonly QueueKey[], from: number): KeySteps<number> {
     const { context } = this.#deps;
@@ -383,8 +386,8 @@ export class KeyVisit {
   #putBackUntaken(): void {
     const untaken = this.#chosen.filter(({ isChosen, isOpen }) => isChosen && isOpen);
     const hasReachedLimit = this.#chosen.length >= MAX_LEFT;
-    // If some chosen keys were dealt with, for example because the filter rejected their messages, another visit would
-    // get further than this visit did.
+    // If some of the chosen sharding keys have advanced, for example because the filter rejected their messages,
+    // another visit would get further than this visit did.
     const hasMadeProgress = untaken.length < this.#chosen.length;
     this.#pop.hasMore ||= hasReachedLimit && hasMadeProgress;
     for (const key of untaken) this.#table.putBack(key);
@@ -392,8 +395,8 @@ export class KeyVisit {
 
   /**
    * Adds the number of messages that are still available to `pop.rest`. A pop with a positive `rest` wakes the next
-   * waiting pop itself, so these queues are removed from `queuesToWake`. Otherwise keys that this pop can't take would
-   * wake it again and again.
+   * waiting pop itself, so these queues are removed from `queuesToWake`. Otherwise sharding keys that this pop can't
+   * take would wake it again and again.
    */
   #countRest(): void {
     const { queuesToWake } = this.#table;
@@ -417,8 +420,8 @@ export class KeyVisit {
 }
 
 /**
- * Counts the keys from `chosen[from]` on whose offsets are consecutive, so that one read can fetch them. A retry is
- * always read alone, because it may turn out not to be due.
+ * Counts the sharding keys from `chosen[from]` on whose offsets are consecutive, so that one read can fetch them. A
+ * retry is always read alone, because it may turn out not to be due.
  */
 function runLength(chosen: readonly QueueKey[], from: number): number {
   const { offset, queue } = chosen[from]!;
@@ -442,8 +445,8 @@ function isNear({ offset }: QueueKey, others: readonly QueueKey[]): boolean {
 }
 
 /**
- * Returns the key state of every queue that a pop reads in key order, or undefined if any of these queues has no state
- * yet.
+ * Returns the KeyQueue of every queue whose messages this pop orders by sharding key, or undefined if any of these
+ * queues has no KeyQueue yet.
  */
 function queuesOf({ config, pop: pops, topics }: VisitContext, pop: Pop): KeyQueue[] | undefined {
   const queues: KeyQueue[] = [];
@@ -460,8 +463,9 @@ function queuesOf({ config, pop: pops, topics }: VisitContext, pop: Pop): KeyQue
 }
 
 /**
- * For a group that is ordered by queue: returns whether this queue must wait, because one of its unfinished messages
- * has been moved to a retry topic. While the retry topics are not fully scanned, that is assumed.
+ * For a group that is ordered by queue: returns whether this queue is blocked, because one of its unfinished messages
+ * has been moved to a retry topic. Until pops have read the retry topics to their end, the queue is assumed to be
+ * blocked.
  */
 export function isHeldByRetry(context: VisitContext, pop: Pop, queueId: number): boolean {
   if (pop.stages.length === 1 && !pop.hasWaited) return false;

@@ -215,7 +215,7 @@ export class NotificationProcessor {
     // If a pop has moved the group's offset during the disk read, the result of that read is outdated.
     if (place.selectedFrom !== offset) place.selected = undefined;
     place.selectedFrom = offset;
-    // One selection examines only a limited number of queue entries, so several may be needed.
+    // One call of `select` examines only a limited number of ConsumeQueue entries, so several may be needed.
     for (let from = Math.max(offset, place.scannedTo ?? 0); from < place.seenEnd; from = place.scannedTo) {
       // When the time for filtering is used up, the client is told that there are messages. Its pop then applies the
       // filter and, unlike a notification, moves the offset past the rejected messages.
@@ -249,8 +249,8 @@ interface Place {
   /** No message before this offset matches the filter. */
   scannedTo?: number;
   /**
-   * The result of a selection that had to wait for the disk, and the group's offset at the time when that selection
-   * began.
+   * The result of a search for a matching message that had to wait for the disk, and the group's offset at the time
+   * when that search began.
    */
   selected?: GetResult | undefined;
   selectedFrom?: number;

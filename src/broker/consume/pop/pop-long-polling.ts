@@ -22,7 +22,7 @@ export interface WaitingPop extends PollingRequest {
   /** The topic that the client asked for. Messages in the group's retry topics wake the pop too. */
   readonly topic: string;
   readonly group: string;
-  /** The id -1 stands for any queue of the topic. */
+  /** The queue that the client asked for, or -1 for any queue of the topic. */
   readonly queueId: number;
   readonly filter: TagFilter;
 }
@@ -38,7 +38,10 @@ export interface PopLongPollingOptions {
   readonly arrivals: Arrivals;
   /** The number of readable queues of a topic; 0 if it doesn't exist. */
   readonly queuesOf: (topic: string) => number;
-  /** True if this object holds notifications. Each message then wakes the notification with the latest deadline. */
+  /**
+   * True if this object holds NOTIFICATION requests instead of pops. Each new message then wakes the notification with
+   * the latest deadline.
+   */
   readonly notifications?: boolean;
 }
 
@@ -56,7 +59,7 @@ interface WaitingGroup {
   readonly topic: string;
   readonly group: string;
   readonly queues: Map<number, PopLine>;
-  /** The ids of the topic's queues that are watched. */
+  /** The ids of the topic's queues that are watched for new messages. */
   readonly watched: Set<number>;
   /**
    * The group's retry topics in both formats of the name, V1 and V2. Pops read both, whichever the broker writes to.
@@ -66,7 +69,10 @@ interface WaitingGroup {
 
 interface RetryTopic {
   readonly name: string;
-  /** The number of watched queues. 0 until a first message is retried, which creates the topic. */
+  /**
+   * The number of this retry topic's queues that are watched for new messages. It is 0 until the first retry creates
+   * the topic.
+   */
   watched: number;
 }
 
@@ -93,8 +99,8 @@ export class PopLongPolling implements ArrivalWaiter {
       sweepMs: SWEEP_MS,
       lineOf: (pop) => this.#lineOf(pop),
       closed: (line) => this.#closed(line.key),
-      // A retry topic is created by its first message, so nothing was watching it when that message came. The sweep
-      // therefore wakes a pop when it finds a new retry topic.
+      // A retry topic is created by its first message, so nothing was watching it when that message came. The periodic
+      // sweep of the waiting pops therefore wakes a pop when it finds a new retry topic.
       swept: ({ key }) => this.#watchRetries(key.group) && this.#wakeForRetry(key.group),
       abandoned: (line) => this.#wakeNext(line),
     });
@@ -108,7 +114,9 @@ export class PopLongPolling implements ArrivalWaiter {
     this.#room.answerAll();
   }
 
-  /** Runs the waiting pops of a group that `test` selects, immediately. */
+  /**
+   * Ends the long poll of each of a group's waiting pops for which `test` returns true, and runs that pop immediately.
+   */
   release(group: string, test: (pop: WaitingPop) => boolean): void {
     for (const { groups } of this.#topics.values()) {
       for (const line of groups.get(group)?.queues.values() ?? []) {
@@ -128,7 +136,7 @@ export class PopLongPolling implements ArrivalWaiter {
     return this.#room.size;
   }
 
-  /** Returns the number of pops that wait for one queue. */
+  /** Returns the number of pops that wait for a message in one queue. */
   sizeOf(topic: string, group: string, queueId: number): number {
     return this.#topics.get(topic)?.groups.get(group)?.queues.get(queueId)?.waits.length ?? 0;
   }
@@ -243,7 +251,10 @@ export class PopLongPolling implements ArrivalWaiter {
     return getOrCreate(this.#topics, topic, () => ({ groups: new Map(), retriesOf: new Set<WaitingGroup>() }));
   }
 
-  /** Watches all queues that a pop of `queueId` reads. The topic may have more queues than last time. */
+  /**
+   * Watches for new messages in all queues that a pop of `queueId` reads. This is repeated for every waiting pop,
+   * because the topic may have gained queues.
+   */
   #watch(group: WaitingGroup, queueId: number): void {
     if (queueId >= 0) this.#watchOne(group, queueId);
     else {
@@ -253,7 +264,10 @@ export class PopLongPolling implements ArrivalWaiter {
     this.#watchRetries(group);
   }
 
-  /** Starts to watch the queues of a group's retry topics that are not watched yet. Returns true if there were any. */
+  /**
+   * Starts to watch for new messages in the queues of a group's retry topics that are not watched yet. Returns true if
+   * there were any.
+   */
   #watchRetries({ retryTopics }: WaitingGroup): boolean {
     let isMore = false;
     for (const topic of retryTopics) {

@@ -45,15 +45,18 @@ const SPARE_RESULTS = 32;
 const SPARE_BODIES = 8;
 const HUNDRED = 100;
 /**
- * `#turnOf` compares two queues. It prefers the second if the first has been popped further in the log by more than
- * MIN_LEAD_BYTES and less than MAX_LEAD_BYTES. Queues that are further apart could not share their reads from disk
- * anyway.
+ * To choose the queue at which a pop begins, `#turnOf` compares two queues. It prefers the second if the first has been
+ * popped further in the log by more than MIN_LEAD_BYTES and less than MAX_LEAD_BYTES. Queues that are further apart
+ * could not share their reads from disk anyway.
  */
 const MIN_LEAD_BYTES = 256 * 1024;
 const MAX_LEAD_BYTES = 64 * 1024 * 1024;
-/** Describes the outcome of a pop that found nothing, indexed by Polling. */
+/** The texts that the log shows for a pop that found nothing, indexed by the enum Polling. */
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
-/** A pop that waited for the disk and found nothing runs up to this many times before it waits for a message. */
+/**
+ * A pop that waited for the disk and found nothing may have missed a message that arrived meanwhile. So it checks the
+ * queues up to this many times before it begins its long poll.
+ */
 const MAX_EMPTY_RUNS = 3;
 /** The bytes reserved for a response header, not counting its variable strings. */
 const HEADER_ROOM = 1024;
@@ -68,8 +71,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   #pops = 0;
   #arrivals = 0;
   /**
-   * For each connection and group, the pops up to this serial number have been dismissed, and must not wait for
-   * messages.
+   * For each connection and group, the serial number of the newest pop at the time when the consumer left the group, or
+   * reported that it is busy or paused. Its pops up to that number must not wait for messages.
    */
   readonly #dismissed = new WeakMap<Channel, Map<string, number>>();
 
@@ -114,7 +117,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const pop = new Pop(this, request, {
       group,
       topic,
-      // As in RocketMQ, a number that the request lacks counts as 0.
+      // As in RocketMQ, a numeric field that is missing from the request counts as 0.
       queueId: Math.max(-1, header.intOr('queueId', 0)),
       maxMessages: header.intOr('maxMsgNums', 0),
       invisibleTimeMs: header.longOr('invisibleTime', 0),
@@ -155,8 +158,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   }
 
   /**
-   * Switches an unordered group to order by key, at a consumer's request. A group that is already ordered stays as it
-   * is, because only an administrator may weaken its order.
+   * Switches an unordered group to ordering by sharding key, at a consumer's request. A group that is already ordered
+   * stays as it is, because only an administrator may weaken its order.
    */
   #orderByKey(group: SubscriptionGroupConfig): void {
     const { groups, store } = this.context;
@@ -201,8 +204,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   }
 
   /**
-   * Answers a pop without messages, because its quota is used up or its proxy has no room. If the pop had waited, a new
-   * message may have woken it, so another pop is woken for that message.
+   * Answers a pop without messages, because its quota is used up or its proxy has no memory for the messages. If the
+   * pop had waited, a new message may have woken it, so another pop is woken for that message.
    */
   putOff(pop: Pop, hasWaited: boolean): void {
     const { roomFields } = pop;
@@ -292,7 +295,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     return ((this.context.config.priorityOrderAsc ? queues - 1 - visit : visit) + turn) % queues;
   }
 
-  /** Visits one queue. Returns false if the visit must wait; `goOn` is then called later. */
+  /**
+   * Takes messages from one queue for a pop. Returns false if that must wait for the disk or for a lock; `goOn` is then
+   * called later.
+   */
   #visit(pop: Pop, stage: PopStage, queueId: number): boolean {
     const { config, pop: pops, store } = this.context;
     const { topic } = stage;
@@ -509,7 +515,8 @@ function fieldsOf(pop: Pop): ExtFields {
 }
 
 /**
- * Returns whether the pop was ordered by key or by queue. Only a client that has asked for a particular order is told.
+ * Returns whether the pop was ordered by sharding key or by queue. Only a client that has asked for a particular order
+ * is told.
  */
 function orderOf({ isByKey, wants }: Pop): string | undefined {
   return wants.order && (isByKey ? 'key' : 'queue');

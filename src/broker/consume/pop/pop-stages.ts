@@ -66,8 +66,9 @@ export function stagesOf(
 }
 
 /**
- * Returns the stages of an ordered pop. The retry topics come first, because retries are older than any unfinished
- * message in the topic itself. They are always read through the key table, even if the group is ordered by queue.
+ * Returns the topics that an ordered pop visits, in sequence. The retry topics come first, because retries are older
+ * than any unfinished message in the topic itself. They are always tracked by sharding key, even if the group is
+ * ordered by queue.
  */
 function inOrder({ isByKey }: Pop, own: PopStage, retries: readonly PopStage[]): PopStage[] {
   const stages = (isByKey ? [...retries, own] : retries).map(

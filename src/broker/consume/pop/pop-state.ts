@@ -26,8 +26,8 @@
 //
 // A pop that finds nothing is held in `waiting`. A new message wakes it through `Arrivals`. But messages can also
 // become available without any arrival, so the constructor connects three more events to `waiting`: the block of an
-// ordered queue ends, a queue no longer has too many unacknowledged messages, or the invisible time of a job without a
-// check point is up.
+// ordered queue ends, a queue no longer has too many unacknowledged messages, or the invisible time of a popped message
+// without a check point is up.
 
 import type { Clock, FailStop, Findings, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
@@ -143,8 +143,8 @@ export class PopState {
   }
 
   /**
-   * Returns whether this broker can have handed out a receipt handle with this queue of the revive topic. Any queue
-   * that the topic has is accepted, because `reviveQueueNum` may have been higher earlier.
+   * Returns whether a revive queue id from a receipt handle is valid on this broker. Any queue that the topic has is
+   * accepted, because `reviveQueueNum` may have been higher earlier.
    */
   isReviveQueue(queueId: number): boolean {
     const { config, topics } = this.#deps;
@@ -154,7 +154,7 @@ export class PopState {
 
   /**
    * Returns the offset at which the group's next pop of a queue begins, or -1 if the group has no offset. That is
-   * beyond the group's offset while earlier pops still wait for their check points.
+   * beyond the group's offset while the check points of earlier pops are not stored yet.
    */
   nextOffset(topic: string, group: string, queueId: number): number {
     const { offsets } = this.#deps;
@@ -173,8 +173,9 @@ export class PopState {
   }
 
   /**
-   * Wakes waiting pops after an ordered queue or key has become free. A retry, or a pop from before the group switched
-   * to order by key, may have blocked any queue of the topic. In those cases the pops of all queues are woken.
+   * Wakes waiting pops after an ordered queue or sharding key has become free. A retry, or a pop from before the group
+   * switched to ordering by key, may have blocked any queue of the topic. In those cases the pops of all queues are
+   * woken.
    */
   #freed(queue: GroupQueue): void {
     if (this.waiting.size + this.notifications.size === 0) return;
@@ -186,12 +187,15 @@ export class PopState {
     for (let id = 0; id < (topics.select(asked)?.readQueueNums ?? 0); id++) this.waiting.notifyAnyOr(asked, group, id);
   }
 
-  /** The number of pops in the merge buffer, and the number of pops that wait for their check points to be stored. */
+  /**
+   * The number of pops that are held in memory by enablePopBufferMerge, and the number of pops whose offsets can't be
+   * committed until a check point is stored.
+   */
   get sizes(): { buffered: number; uncommitted: number } {
     return { buffered: this.buffer.size, uncommitted: this.queues.uncommitted };
   }
 
-  /** Counts the unacknowledged messages in kvStore, up to `max`. */
+  /** Counts the unacknowledged messages in the RocksDB database kvStore, up to `max`. */
   async openInRows(max: number): Promise<number> {
     return (await this.#kv?.rows.findDue(0, Number.MAX_SAFE_INTEGER, max))?.length ?? 0;
   }

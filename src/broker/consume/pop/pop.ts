@@ -15,7 +15,7 @@ import type { WaitingPop } from './pop-long-polling.ts';
 export interface PopWants {
   readonly group: string;
   readonly topic: string;
-  /** The id -1 stands for any queue. */
+  /** The queue that the client asked for, or -1 for any queue of the topic. */
   readonly queueId: number;
   readonly maxMessages: number;
   readonly invisibleTimeMs: number;
@@ -25,8 +25,8 @@ export interface PopWants {
   readonly initMode: number;
   readonly isOrder: boolean;
   /**
-   * The kind of order that the client asks for. If this is set, the answer has at most one message of each key or
-   * queue.
+   * The kind of order that the client asks for. If this is set, the answer has at most one message of each sharding key
+   * or queue.
    */
   readonly order: GroupOrderKind | undefined;
   /** Whether the client keeps extending the invisible time of the messages while it handles them (leases.ts). */
@@ -43,11 +43,11 @@ export interface PopStage {
   readonly queues: number;
   /** The one queue that the client asked for, or -1 if all are visited. */
   readonly only: number;
-  /** If this is true, the stage is visited only if the earlier stages have found no message. */
+  /** If this is true, the topic is visited only if the pop has found no message in the topics before it. */
   readonly isLast?: boolean;
   /**
-   * Set for the stages that use the key table. A `prepare` stage only determines the group's offset in each queue. The
-   * `take` stage that follows takes messages from all those queues, in key order.
+   * Set for the stages whose messages are ordered by sharding key. A `prepare` stage only determines the group's offset
+   * in each queue. The `take` stage that follows takes messages from all those queues, in key order.
    */
   readonly keys?: 'prepare' | 'take';
 }
@@ -86,13 +86,13 @@ export const POP: ReadWay = {
 export class Pop extends ReadRequest implements WaitingPop {
   readonly wants: PopWants;
   readonly #runner: PopRunner;
-  /** Pops are numbered in the order of their arrival. */
+  /** The serial number of this pop. Pops are numbered in the order of their arrival. */
   serial = 0;
-  /** Whether the pop is ordered by key. Like `maxRetries`, this comes from the group's settings. */
+  /** Whether the pop is ordered by sharding key. Like `maxRetries`, this comes from the group's settings. */
   isByKey = false;
   /**
-   * The group's settings, if the pop is a lease. The answer then tells the client whether the group is ordered, and its
-   * retry policy.
+   * The group's settings, if the pop is a lease (its consumer keeps renewing the invisible time). The answer then tells
+   * the client whether the group is ordered, and its retry policy.
    */
   leasingGroup: SubscriptionGroupConfig | undefined = undefined;
   maxRetries = 0;
@@ -100,7 +100,7 @@ export class Pop extends ReadRequest implements WaitingPop {
   // A run is one pass over the queues. The following fields hold the progress and the results of the current run.
   popTime = 0;
   reviveQueueId = 0;
-  /** Decides which queue of a topic is visited first. */
+  /** The rotation of a topic's queues for this pop, which decides the queue that is visited first. */
   turn = 0;
   stages: PopStage[] = [];
   stage = 0;
@@ -108,22 +108,25 @@ export class Pop extends ReadRequest implements WaitingPop {
   /** `count` is the number of messages found. `rest` is the number of messages that remain in the visited queues. */
   count = 0;
   rest = 0;
-  /** Messages were skipped because of the filter, and more messages follow. */
+  /**
+   * Whether the pop has stopped before the end of a queue, for example after its filter skipped many messages, so that
+   * another pass may find messages.
+   */
   hasMore = false;
-  /** The run had to wait for something, so it may have missed messages that arrived meanwhile. */
+  /** Whether this pass over the queues had to wait for the disk or a lock, and so may have missed new messages. */
   hasWaited = false;
   /** Whether the answer contains a message on its last attempt. Such a message is delivered alone. */
   hasLastAttempt = false;
   /**
-   * Whether one of the queues is blocked. Keys are ordered across all queues, so this run can then take no message in
-   * key order.
+   * Whether an earlier ordered pop blocks one of the queues. A sharding key is ordered across all queues, so this pop
+   * can then take no message that is ordered by key.
    */
   areKeysBlocked = false;
   /** The number of consecutive passes over the queues that had to wait and then found no message. */
   emptyRuns = 0;
   /**
-   * How long the pop has waited for the disk, in the current pass over the queues and in the passes that `emptyRuns`
-   * counts.
+   * How long the pop has waited for the disk, in the current pass over the queues and in the preceding passes that
+   * found nothing.
    */
   diskWaitMs = 0;
   /** These three become the answer's fields startOffsetInfo, msgOffsetInfo and orderCountInfo. */
@@ -133,7 +136,10 @@ export class Pop extends ReadRequest implements WaitingPop {
   /** The records found, back to back. */
   body: Buffer = EMPTY;
   bodyBytes = 0;
-  /** The response must wait until the log is safe up to this offset. */
+  /**
+   * The end of the pop's check points in the log, or 0 if it stored none. The response is sent only once the log is
+   * durable up to here.
+   */
   logEnd = 0;
   /** Why a check point could not be stored. */
   refused: string | undefined;
@@ -176,8 +182,8 @@ export class Pop extends ReadRequest implements WaitingPop {
     return this.room <= 0 || this.lackedBytes > 0 || this.hasLastAttempt || this.isOutOfTime;
   }
   /**
-   * Whether the pop has waited too long for the disk. A pop reads many queues in sequence, so the time limit for
-   * scanning one queue is also applied to the total.
+   * Whether the pop has waited too long for the disk. A pop reads many queues in sequence, so MAX_SCAN_MS, the time
+   * limit for one queue, is also applied to the total.
    */
   get isOutOfTime(): boolean {
     return this.diskWaitMs >= MAX_SCAN_MS;

@@ -46,11 +46,14 @@ export class QueueVisit implements PoppedMessages {
   #step: () => boolean;
   #hasMoved = false;
   /**
-   * True if the visit reads messages a second time, because their pop is kept in unstored-pops.ts and was not
-   * acknowledged in time.
+   * True if the visit reads messages a second time, because they were not acknowledged in time and no check point could
+   * be stored for them (unstored-pops.ts).
    */
   #isAgain = false;
-  /** The `queue.generation` at which the visit started to read. */
+  /**
+   * The value of `queue.generation` when the read began. If it has changed since, the offset was reset or the topic
+   * deleted, and the read is discarded.
+   */
   #generation: number | undefined;
 
   constructor(deps: VisitDependencies, pop: Pop, stage: PopStage, queue: PopQueue) {
@@ -158,7 +161,8 @@ export class QueueVisit implements PoppedMessages {
 
   /**
    * Prepares the queue for an ordered pop, and returns whether this visit should read it. After a group has switched
-   * between order by queue and order by key, messages that consumers received before the switch still block the queue.
+   * between ordering by queue and ordering by sharding key, messages that consumers received before the switch still
+   * block the queue.
    */
   #beginInOrder(offset: number): boolean {
     const handouts = this.#handouts;
@@ -173,8 +177,8 @@ export class QueueVisit implements PoppedMessages {
       return false;
     }
     if (!isBlocked && handouts.leaveOrderByKey(queue, offset)) return true;
-    // Unlike in RocketMQ, the messages of a blocked queue are not added to `pop.rest`. That would wake other pops, which
-    // would find the queue blocked too.
+    // Unlike in RocketMQ, the messages of a blocked queue are not added to `pop.rest`, the number of messages left to
+    // pop. That would wake other pops, which would find the queue blocked too.
     pop.areKeysBlocked = true;
     return false;
   }
@@ -259,7 +263,8 @@ export class QueueVisit implements PoppedMessages {
     splitCopied(pop, result, this.#request);
     // Nothing is left if all records were corrupt, or were batches without a message at or after the wanted offset.
     if (result.count === 0) return this.#nothing(result);
-    // The client is gone; the messages would be hidden although nobody receives them.
+    // The client is gone, so nothing is taken. Otherwise the messages would become invisible although nobody receives
+    // them.
     if (!pop.isWanted) return true;
     if (this.#stage.isRetry && !this.#isAgain && !this.#applyLateResults(result)) return true;
     if (pop.wants.isOrder || this.#stage.isRetry) this.#separateLastAttempt(result);
@@ -269,9 +274,10 @@ export class QueueVisit implements PoppedMessages {
   }
 
   /**
-   * Applies the results that consumers have reported after their leases expired to the retries that were just read. If
-   * the first retries belong to messages that have succeeded after all, the group's offset skips them, the result is
-   * false, and the pop reads again.
+   * A consumer may report a result after its lease (an invisible time that it keeps renewing) has expired and a retry
+   * has been stored. This applies such results to the retries that were just read. If the first retries belong to
+   * messages that have succeeded after all, it moves the group's offset past them and returns false, and the pop reads
+   * again.
    */
   #applyLateResults(result: GetResult): boolean {
     const { queues } = this.#deps.context.pop;
@@ -375,8 +381,8 @@ export class QueueVisit implements PoppedMessages {
   #takeInOrder(result: GetResult): boolean {
     const pop = this.#pop;
     const { topic, queueId } = this.#queue;
-    // Only a pop that is limited to one message for each queue is recorded as a lease, because adoption.ts relies on
-    // that limit.
+    // Only a pop that takes at most one message of each queue is recorded as a lease (a pop that its consumer keeps
+    // renewing). After a failover, adoption.ts concludes from a lease that all earlier messages are finished.
     const isLease = pop.wants.isLease && pop.wants.order !== undefined;
     this.#handouts.takeByQueue(this.#queue, offsetsOf(result, 0), { ...pop.handout, isLease });
     let least = Number.MAX_SAFE_INTEGER;

@@ -1,4 +1,4 @@
-// What the visit of a queue needs from the broker.
+// The parts of the broker that a pop needs to read one queue.
 
 import type { GetResult } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';
@@ -24,13 +24,13 @@ export type VisitContext = Pick<
   | 'unordered'
 >;
 
-/** What a visit needs from the pop processor. */
+/** The parts of the pop processor that QueueVisit and KeyVisit need to read queues for a pop. */
 export interface VisitDependencies {
   readonly context: VisitContext;
   readonly retries: RetryRecords;
   takeResult(): GetResult;
   giveResult(result: GetResult): void;
-  /** Called when a visit that had to wait is finished. */
+  /** Continues a pop with its remaining queues, after it had to wait for the disk or for a lock. */
   goOn(pop: Pop): void;
 }
 

@@ -5,16 +5,16 @@ import { PropertyName } from '../../../message/index.ts';
 
 const MAX_KEY_CHARS = 100;
 /**
- * The maximum size of a key name in UTF-8: three bytes for each character, plus the hash that is appended to a
+ * The maximum size of a sharding key name in UTF-8: three bytes for each character, plus the hash that is appended to a
  * shortened key.
  */
 export const MAX_NAME_BYTES = 320;
-/** Go's remoting client sets this in place of __SHARDINGKEY. */
+/** The message property in which Go's remoting client puts the sharding key, instead of __SHARDINGKEY. */
 export const GO_KEY_PROPERTY = 'SHARDING_KEY';
 
 /**
- * Returns the name under which a key is tracked. A long key is shortened and gets a hash. If two keys end up with the
- * same name, their messages are ordered as one key, which is safe.
+ * Returns the name under which a sharding key is tracked. A long key is shortened and gets a hash. If two keys end up
+ * with the same name, their messages are ordered as one key, which is safe.
  */
 export function keyName(key: string): string {
   if (key.length <= MAX_KEY_CHARS) return key;
@@ -28,7 +28,7 @@ export function shardingKeyOf(properties: ReadonlyMap<string, string>): string {
   return keyName(properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '');
 }
 
-/** Returns the key that lists show for a job: the message's sharding key, or else its KEYS property. */
+/** Returns the key that `gantry jobs` shows for a message: its sharding key, or else its KEYS property. */
 export function shownKeyOf(properties: ReadonlyMap<string, string>): string | undefined {
   return shardingKeyOf(properties) || keyName(properties.get(PropertyName.KEYS) ?? '') || undefined;
 }
@@ -46,9 +46,9 @@ export function selectableKeysOf(properties: ReadonlyMap<string, string>): strin
 }
 
 /**
- * Returns a Bloom filter of keys, in which each key sets three of 30 bits. The filter is a small integer, so a job
- * table can keep it for every job, however long the keys are. If the filter of a message lacks any bit of a key, the
- * message does not have that key and need not be read.
+ * Returns a Bloom filter of a message's keys, in which each key sets three of 30 bits. The filter is a small integer,
+ * so it can be held in memory for every unfinished message, however long the keys are. If the filter of a message lacks
+ * any bit of a key, the message does not have that key and need not be read.
  */
 export function keyBitsOf(keys: readonly string[]): number {
   let bits = 0;

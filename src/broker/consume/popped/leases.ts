@@ -21,10 +21,16 @@ export class Leases {
   readonly #clock: Clock;
   readonly #store: MessageStore;
   readonly #onGraceEnd: () => void;
-  /** The wall-clock times at which this broker became master, and at which its grace period ended. */
+  /**
+   * The wall-clock times at which this broker became master, and at which its grace period ended. During that period,
+   * consumers may still renew their expired leases on messages that they popped earlier.
+   */
   #leadMs = Number.NEGATIVE_INFINITY;
   #graceEndMs = 0;
-  /** The timer that ends the grace period. It is undefined outside that period. */
+  /**
+   * The timer that ends the grace period, in which a new master lets consumers renew their expired leases on popped
+   * messages. It is undefined outside that period.
+   */
   #timer: Timer | undefined;
   #knowsAllPops: boolean;
 
@@ -70,14 +76,18 @@ export class Leases {
     return popTime <= this.#leadMs;
   }
 
-  /** Returns whether the grace period currently keeps the lease of a pop from expiring. */
+  /**
+   * Returns whether a lease (a pop that its consumer keeps renewing) must not expire now, because it began before this
+   * broker became master and the grace period for renewing it is still running.
+   */
   protects(popTime: number): boolean {
     return this.#timer !== undefined && popTime <= this.#leadMs;
   }
 
   /**
-   * Works like `protects`, for a caller that has read the renewals and acknowledgements only up to the time `knownMs`.
-   * For that caller, a lease stays protected until it has read past the end of the grace period.
+   * Returns whether a new master's grace period keeps a lease (a pop that its consumer keeps renewing) from expiring,
+   * for a caller that has read the stored renewals and acknowledgements only up to the time `knownMs`. The lease stays
+   * protected until that caller has read past the end of the grace period.
    */
   protectedAt(popTime: number, knownMs: number): boolean {
     return popTime <= this.#leadMs && (this.#timer !== undefined || knownMs < this.#graceEndMs);

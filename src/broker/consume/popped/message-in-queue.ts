@@ -20,8 +20,9 @@ export async function messageInQueue(
 }
 
 /**
- * Returns the messages to which one offset of a check point refers. That is a single message, except that without
- * `namesMembers` the first offset of a batch record refers to the whole batch.
+ * Returns the messages to which one offset of a check point refers. Normally that is a single message. `namesMembers`
+ * says that the check point lists each message of a batch separately. If it is false, the first offset of a batch
+ * record refers to the whole batch.
  */
 export async function messagesInQueue(
   store: MessageStore,
@@ -38,7 +39,10 @@ export async function messagesInQueue(
   return result.nextBeginOffset - 1 === offset ? decodeMessages(record) : [];
 }
 
-/** Works like `messagesInQueue`, for the record that a read at this offset has returned. */
+/**
+ * Decodes the message at a queue offset from the record that contains it. If `namesMembers` is false, the first offset
+ * of a batch record stands for the whole batch, and all its messages are returned.
+ */
 export function messagesInRecord(record: Uint8Array, offset: number, namesMembers: boolean): StoredMessage[] {
   const isWhole =
     !namesMembers && record.length >= MIN_RECORD_BYTES && readI64(viewOf(record), QUEUE_OFFSET_AT) === offset;

@@ -3,11 +3,14 @@
 
 import type { Holder } from '../../state/progress/queue-flow.ts';
 
-/** These numbers are saved to disk, so they must not change. */
+/** The delivery states of a message. These numbers are saved to disk, so they must not change. */
 export const MessageState = {
   /** The message has not been delivered, or its consumer has given it back without processing it. */
   WAITING: 0,
-  /** Only for order by key: the key's next message has yet to be found. It lies at `offset` or later. */
+  /**
+   * Used only if the queue is tracked by sharding key: the key's next message has yet to be found. It lies at `offset`
+   * or later.
+   */
   SEARCHING: 1,
   DELIVERED: 2,
   /** The message is delivered to a consumer that renews its invisible time for as long as the handler runs. */
@@ -44,8 +47,8 @@ export interface Handout {
 export abstract class UnfinishedMessage {
   abstract readonly offset: number;
   /**
-   * The number of messages that this object represents. It is 1, except for order by key, where it counts the key's
-   * unfinished messages in this queue.
+   * The number of messages that this object represents. It is 1, unless the queue is tracked by sharding key: then it
+   * counts the key's unfinished messages in this queue.
    */
   abstract readonly count: number;
   abstract readonly state: MessageState;
@@ -55,7 +58,7 @@ export abstract class UnfinishedMessage {
    * delivered.
    */
   abstract readonly popTime: number;
-  /** The message is hidden until this wall-clock time. */
+  /** The wall-clock time until which the message is invisible to pops. */
   abstract readonly dueMs: number;
   abstract readonly lastError: string | undefined;
   /** The connection of the consumer that last received the message from this broker. */

@@ -26,8 +26,9 @@ export interface RetryDependencies extends RetryTopicDependencies {
 }
 
 /**
- * A failed unordered job that must wait at least this long is stored as a delayed retry. Retention also keeps a waiting
- * ordered message for this long beyond its due time.
+ * If a failed unordered message must wait at least this long for its next attempt, its retry is stored in the timer
+ * right away, so that it does not depend on the original record. Retention also preserves a waiting ordered message for
+ * this long beyond its due time.
  */
 export const LONG_WAIT_MS = 3_600_000;
 
@@ -35,22 +36,25 @@ export const FIRST_POP_TIME = '1ST_POP_TIME';
 /** A record of up to this size always has room for the properties of a retry, even if re-encoding triples its bytes. */
 const MAX_SHORT_BYTES = 8192;
 
-/** The delivery after which a popped message needs a retry. */
+/** Describes the failed or timed-out delivery of a popped message, for which a retry is built. */
 export interface EndedDelivery {
   readonly group: string;
   readonly popTime: number;
   /** The number of attempts that the `reconsumeTimes` of the stored message does not include yet. */
   readonly attempts: number;
-  /** If this is undefined, the retry keeps the error of an earlier attempt. An empty text removes that error. */
+  /**
+   * The error that the consumer reported. If this is undefined, the retry keeps the error of an earlier attempt. An
+   * empty text removes that error.
+   */
   readonly lastError: string | undefined;
   /** Whether the stored `reconsumeTimes` includes a delivery that never reached a handler (unordered/late-results.ts). */
   readonly countsUnseen: boolean;
 }
 
 /**
- * Returns the retry topic for a message that was sent to the topic `origin`. Several groups may share a V1 retry topic,
- * where only the property ORIGIN_GROUP tells their messages apart. So a message that has no room for this property goes to
- * the V2 retry topic, which belongs to a single group.
+ * Returns the retry topic for a message that was sent to the topic `origin`. Several groups may share a retry topic
+ * with a V1 name (%RETRY%group_topic), where only the property ORIGIN_GROUP tells their messages apart. So a message
+ * that has no room for this property goes to the V2 retry topic (%RETRY%group+topic), which belongs to a single group.
  */
 export function popRetryTopicOf(
   deps: RetryDependencies,
@@ -105,8 +109,9 @@ function fitsRecord({ store }: RetryDependencies, properties: ReadonlyMap<string
 
 /**
  * Creates the retry topic if necessary, and builds a retry that is stored outside the revive service. Such a retry need
- * not match RocketMQ's bytes, so it drops the properties of earlier deliveries and names its original topic. It may wait
- * for weeks, so it goes to the retry topic that the settings name now, even if it was popped from the other retry topic.
+ * not match RocketMQ's bytes, so it drops the properties of earlier deliveries and names its original topic. It may
+ * wait for weeks, so it goes to the retry topic that enableRetryTopicV2 selects now, even if it was popped from the
+ * retry topic with the other form of name.
  * @throws if the retry topic can't be saved or has no queue
  */
 export async function popRetryOf(

@@ -21,9 +21,10 @@ const namesOf = memoizeByNames((topic, group) => ({
 }));
 
 /**
- * Returns the names of the retry topics, beginning with the one that new retries go to. Unlike in RocketMQ, the V2
- * topic is read even if enableRetryTopicV2 is off: the setting may have been on earlier, and a message whose properties
- * have no room for ORIGIN_GROUP always goes there.
+ * Returns the retry topics that a group's pops read, beginning with the topic that new retries go to. Their names have
+ * two forms: V1 (%RETRY%group_topic), which two groups can share by accident, and V2 (%RETRY%group+topic). Unlike in
+ * RocketMQ, the V2 topic is read even if enableRetryTopicV2 is off. The setting may have been on earlier, and a retry
+ * always goes there if its properties are too long to add the name of its group.
  */
 export function retryTopicsToRead(config: BrokerConfig, topic: string, group: string): string[] {
   const { v1, v2 } = namesOf(topic, group);

@@ -1,5 +1,5 @@
 // A tracker remembers the unfinished messages of one kind of pop: unordered, ordered by queue or lite topic, or ordered
-// by key.
+// by sharding key.
 
 import type { ReceiptHandle } from '../../../message/index.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
@@ -30,18 +30,18 @@ export interface Changed {
 }
 
 /**
- * An unfinished message, as a tracker lists it. The optional fields exist only for order by key, where the object
- * describes the first unfinished message of a key in one queue.
+ * An unfinished message, as a tracker lists it. The optional fields exist only if the queue is tracked by sharding key.
+ * The object then describes the first unfinished message of a key in one queue.
  */
 export interface Unfinished extends UnfinishedMessage {
   readonly name?: string;
   /**
-   * `last` is the offset of the key's last scanned message in this queue. `total` is the number of the key's unfinished
-   * messages in all queues.
+   * `last` is the offset of the last message with this sharding key that pops have read from this queue. `total` is the
+   * number of the key's unfinished messages in all queues.
    */
   readonly last?: number;
   readonly total?: number;
-  /** Whether this message is blocked by an earlier message with the same key in another queue. */
+  /** Whether this message is blocked by an earlier message with the same sharding key in another queue. */
   readonly waitsForSibling?: boolean;
 }
 
@@ -68,8 +68,8 @@ export function deliveryKey({ group, queueId, topic }: GroupQueue, offset: numbe
 }
 
 /**
- * Returns the placeholder key for a queue's messages that have no key. It can't collide with a real key, because its
- * first character is the separator of message properties.
+ * Returns the placeholder sharding key for a queue's messages that have no key. It can't collide with a real key,
+ * because its first character is the separator of message properties.
  */
 export function keylessName(queue: number | string): string {
   return `\u0002${queue}`;

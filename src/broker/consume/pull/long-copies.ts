@@ -32,7 +32,10 @@ export class LongCopies {
     return isSame && copy.queueId === result.queueId ? copy : undefined;
   }
 
-  /** Reserves a body for the selected records. The caller fills it, and then calls `end`. */
+  /**
+   * Allocates a response buffer for the selected records, which other pulls of the same message can share. The caller
+   * fills it, and then calls `end`.
+   */
   begin(memory: AnswerMemory, result: GetResult): LongCopy {
     const { queueId, topic, totalBytes } = result;
     const body = new AnswerBody(memory, memory.slabs.take(totalBytes), totalBytes);

@@ -19,8 +19,8 @@ const FINDING = 'consumers-may-skip';
 export class OldBroadcasters {
   readonly #deps: Dependencies;
   /**
-   * The outdated offsets that each rewound client still has in its local file, by connection, subject of the finding,
-   * and queue id.
+   * The outdated offsets that each rewound client still has in its local file, by connection, by topic and group, and
+   * by queue id.
    */
   readonly #stale = new WeakMap<Channel, Map<string, Map<number, number>>>();
 
@@ -60,8 +60,8 @@ export class OldBroadcasters {
   }
 
   /**
-   * Called for every pull that is not redirected. Clears the finding once the client has passed all its outdated
-   * offsets.
+   * Called for every pull that is served at the offset it asked for. Once a rewound broadcasting client has passed all
+   * outdated offsets in its local file, this clears the warning that it may skip messages.
    */
   pulled(channel: Channel, wants: PullWants): void {
     const stale = this.#stale.get(channel);

@@ -24,8 +24,8 @@ export type AnswerContext = Pick<
 
 const SPARE_RESULTS = 64;
 /**
- * The default capacity of a result. It is small because thousands of pulls can wait at once. A larger result is
- * allocated only for a pull that asks for more records.
+ * The number of records for which a GetResult has room by default. It is small because thousands of pulls can wait at
+ * once. A larger result is allocated only for a pull that asks for more records.
  */
 const USUAL_RECORDS = 32;
 /** The bytes reserved for a response header, including the spare room that the frame writer needs. */
@@ -50,7 +50,7 @@ export class PullAnswers {
    * disk and so keeps it.
    */
   result: GetResult = new GetResult(USUAL_RECORDS);
-  /** Pulls that had to wait for the disk have left these result objects for reuse. */
+  /** Unused result objects, which pulls have returned after a wait for the disk. */
   readonly #spareResults: GetResult[] = [];
   readonly #context: AnswerContext;
   readonly #copies: LongCopies;
@@ -67,7 +67,7 @@ export class PullAnswers {
 
   /**
    * Lets a pull wait if there is no memory for the selected records, or if another pull is reading them from disk.
-   * Returns true if it did.
+   * Returns true if the pull waits.
    */
   holdsBack(pull: Pull, result: GetResult): boolean {
     const { count, totalBytes } = result;
@@ -86,7 +86,7 @@ export class PullAnswers {
   }
 
   /**
-   * Answers a pull whose processing has broken an invariant. The pull has taken over the request from the server, so
+   * Answers a pull whose processing has failed an assertion. The pull has taken over the request from the server, so
    * nobody else would answer it. Any other error is thrown again.
    */
   answerBroken(pull: Pull, error: unknown): void {
@@ -97,8 +97,9 @@ export class PullAnswers {
   }
 
   /**
-   * Answers with the selected records. A short answer is written straight into the connection's output. If that needs a
-   * wait, the answer gets a buffer of its own instead, because other answers use the output meanwhile.
+   * Answers with the selected records. A short answer is written straight into the connection's output. If the records
+   * must first be read from disk, the answer gets a buffer of its own instead, because other answers use the output
+   * meanwhile.
    */
   answerFound(pull: Pull, cursor: Cursor, entry: GroupOffsets): void {
     const { channel } = pull;
@@ -227,7 +228,10 @@ export class PullAnswers {
     } else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
   }
 
-  /** Counts the messages of a response. This is called once, for the answer that is really sent. */
+  /**
+   * Adds the messages of a response to the broker's statistics. This is called once, for the answer that is really
+   * sent.
+   */
   #count(result: GetResult, entry: GroupOffsets): void {
     const { coldData, delivery, stats } = this.#context;
     delivery.count(entry, result);

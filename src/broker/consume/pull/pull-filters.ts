@@ -28,7 +28,10 @@ const NO_FILTER_DATA: ReadRefusal = {
   remark: "The broker's consumer filter data is not exist!Your expression may be wrong!",
 };
 
-/** One instance serves all pulls. After a check has allowed a pull, `filter` holds its filter until the next call. */
+/**
+ * Finds and validates the filters of pulls. One instance serves all pulls. After a check has allowed a pull, `filter`
+ * holds its filter until the next call.
+ */
 export class PullFilters {
   readonly #context: FilterContext;
   readonly #kept = new KeptFilters();
@@ -38,12 +41,18 @@ export class PullFilters {
     this.#context = context;
   }
 
-  /** Returns the length of the expression that the last `refusalOfSent` had to compile. */
+  /**
+   * Returns the length of the filter expression that the last call of `refusalOfSent` had to compile, or 0 if it
+   * compiled none.
+   */
   get compiledChars(): number {
     return this.#kept.compiledChars;
   }
 
-  /** Checks a pull that carries its own expression. */
+  /**
+   * Checks the filter expression that a pull carries in its request. Returns the refusal, or undefined if it is
+   * allowed.
+   */
   refusalOfSent(
     group: string,
     topic: string,

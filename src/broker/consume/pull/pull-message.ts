@@ -148,7 +148,7 @@ export class PullMessageProcessor {
     }
   }
 
-  /** For a static topic, `mapped` is the part of the logic queue to read. */
+  /** Checks a pull and starts it. For a static topic, `mapped` is the part of the logic queue to read. */
   #pull(request: Request, way: ReadWay, mapped: MappedPull | undefined): void {
     const { header } = request;
     const { config, delivery } = this.#context;
@@ -285,7 +285,10 @@ export class PullMessageProcessor {
     return undefined;
   }
 
-  /** Runs one step of a pull: answers it, holds it, or waits for the disk. After that wait, `selected` has its records. */
+  /**
+   * Runs one step of a pull: answers it, holds it for long polling, or waits for the disk. After a wait for the disk,
+   * it is called again, and `selected` has the records that were found.
+   */
   step(pull: Pull, mayHold: boolean, selected?: Cursor): void {
     try {
       this.#step(pull, mayHold, selected);
@@ -304,9 +307,9 @@ export class PullMessageProcessor {
       return;
     }
     if (!delivery.hasRights(pull)) return;
-    // A reset is reported only once, so it must reach the consumer that owns the queue. The client of a pull that has
-    // waited may have lost the queue in a rebalance. So that client is only told to pull again, which it does if it is
-    // still the owner. RocketMQ reports the reset to the pull that has waited.
+    // An offset reset is reported only once, so it must reach the consumer that owns the queue. The client of a pull
+    // that has waited may have lost the queue in a rebalance. So that client is only told to pull again, which it does
+    // if it is still the owner. RocketMQ reports the reset to the pull that has waited.
     if (!mayHold && offsets.hasReset(wants.group, wants.askedTopic, wants.queueId)) {
       this.#moveTo(pull, result, wants.offset);
       return this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
@@ -331,7 +334,8 @@ export class PullMessageProcessor {
     if (delivery.hasQuotas && moved < 0 && !this.#isWithinQuota(pull)) return;
     if (moved >= 0) this.#moveTo(pull, result, moved);
     else if (this.#context.role.isSlave && mayLackMembers(this.#context, wants)) {
-      // This slave can't safely apply the filter yet, so it answers as if the pull had reached the end of the queue.
+      // This slave may not know the filters of all members yet, and could skip messages that another member wants. So
+      // it answers as if the pull had reached the end of the queue.
       this.#moveTo(pull, result, wants.offset);
       result.status = GetMessageStatus.OFFSET_OVERFLOW_ONE;
     } else if (selected === undefined && this.#waitsToSelect(pull, cursor, mayHold)) return;
@@ -446,7 +450,7 @@ export class PullMessageProcessor {
     if (type === 'CONSUME_ACTIVELY') {
       if (pull.hasBeenCold) {
         if (pull.wants.maxMessages === 1) return false;
-        // As in RocketMQ, the pull gets one message at a time after its wait.
+        // As in RocketMQ, a pull that was delayed for reading cold data then gets only one message.
         pull.wants.maxMessages = 1;
         pull.run(false);
         return true;

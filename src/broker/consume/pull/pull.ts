@@ -29,9 +29,9 @@ export interface PullWants extends GetRequest {
   /** The client's id, if it is in a broadcasting group and the broker tracks its offsets. Otherwise undefined. */
   broadcaster: string | undefined;
   fromProxy: boolean;
-  /** The pull commits this offset, unless it is -1. */
+  /** The consumer offset that the client asks to commit with this pull, or -1 if there is none. */
   commitOffset: number;
-  /** The pull may wait until this time of the monotonic clock. With 0 it may not wait. */
+  /** The time on the monotonic clock until which the pull may wait for a message, or 0 if it may not wait. */
   deadline: number;
   topicSysFlag: number;
   groupSysFlag: number;
@@ -51,7 +51,10 @@ export class Pull extends ReadRequest implements HeldPull, ColdPull {
   hasBeenCold = false;
   /** True if the pull is rewound because the newest messages of its queue were lost. */
   isAfterLoss = false;
-  /** Whether the first message of the queue is recent. Undefined until that has been looked up. */
+  /**
+   * Whether the first message of the queue is so recent that a new broadcasting client starts there, instead of at the
+   * end. Undefined until that has been looked up.
+   */
   youngQueue: boolean | undefined;
   /**
    * Stops the read before a message that only other members of the group want. It is set only while their subscriptions

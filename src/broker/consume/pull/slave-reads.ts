@@ -45,8 +45,9 @@ export function mayLackMembers(
   const { isOver, members, sinceMs } = savedClients.differences.entry(`${askedTopic}@${group}`) ?? {};
   if (!Array.isArray(members)) return state.lacksSnapshot && role.hasMaster;
   const known = consumers.differences.of(group, askedTopic)?.variants.size ?? 1;
-  // While there is a master, only the master ends the grace period for differing filters, because it must record in the
-  // group's history which messages may be skipped.
+  // When members have different filters, no message that any member wants is skipped until a grace period ends. While
+  // there is a master, only the master ends that period, because it must record in the group's history which messages
+  // may be skipped.
   const mayBeOver = !role.hasMaster && peerClock.now() - Number(sinceMs) >= config.gantrySubscriptionGracePeriodMs;
   return members.length > known && isOver !== true && !mayBeOver;
 }

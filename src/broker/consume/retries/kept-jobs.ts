@@ -6,7 +6,7 @@
 //   is ordered, and waits          when its log file expires, a retry in the retry topic replaces it, and goes on
 //                                  blocking its key or queue (by-key/key-table.ts)
 //
-// So no job keeps old log files from being deleted for weeks.
+// So no popped message keeps old log files from being deleted for weeks.
 
 import { type BaseDependencies, errorText, RateLimitedWarning, sumBy } from '../../../common/index.ts';
 import { popQueueKey } from '../../../message/index.ts';
@@ -27,7 +27,10 @@ export class KeptJobs implements RetentionFloor {
   readonly name = 'popped messages that run or wait for a retry';
   readonly #deps: Dependencies;
   readonly #warnings: RateLimitedWarning;
-  /** The queues whose waiting ordered messages are currently being moved to the retry topic. */
+  /**
+   * The queues whose waiting ordered messages are currently being moved to the retry topic, so that retention can
+   * delete their log files.
+   */
   readonly #replacing = new Set<string>();
   #isMaster = false;
 
@@ -54,8 +57,9 @@ export class KeptJobs implements RetentionFloor {
   }
 
   /**
-   * Returns the first offset of a queue that retention must keep. The result can be lower than `move.from`, if this
-   * broker advanced the start of the queue past an unfinished message while it was a slave.
+   * Returns the first offset of a queue that retention must not delete, because a popped message there is unfinished.
+   * The result can be lower than `move.from`, if this broker advanced the start of the queue past an unfinished message
+   * while it was a slave.
    */
   firstNeeded(move: QueueMove): number {
     if (this.#isUnknown(move)) return Math.min(move.from, move.to);
@@ -64,8 +68,8 @@ export class KeptJobs implements RetentionFloor {
   }
 
   /**
-   * Starts to move the waiting ordered messages of an expiring range to the retry topic, so that a later run of
-   * retention can delete the range.
+   * Starts to move waiting ordered messages to the retry topic if retention wants to delete them, so that a later run
+   * of retention can delete their original records.
    */
   moveOutOf({ moves }: Pick<Removal, 'moves'>): void {
     if (!this.#isMaster) return;
@@ -98,7 +102,8 @@ export class KeptJobs implements RetentionFloor {
     const { pending, clock } = this.#deps;
     const found = pending.queries.of(queue);
     if (found === undefined || found.order === 'none') return [];
-    // In order by queue, only the first unfinished message is kept. The other messages merely wait behind it.
+    // If the group is ordered by queue, only the queue's first unfinished message is protected from retention. The
+    // later messages are merely blocked by it, and expire like any unconsumed message.
     const heads = found.order === 'queue' ? found.unfinished.slice(0, 1) : found.unfinished;
     return heads.filter(({ dueMs, offset }) => offset >= from && offset < to && dueMs + LONG_WAIT_MS > clock.now());
   }
@@ -116,9 +121,10 @@ export class KeptJobs implements RetentionFloor {
   }
 
   /**
-   * Returns whether a waiting ordered message may be moved to the retry topic. It must stay, and keep its log file, if
-   * the move would break its order. That applies to keys in a priority topic, which are not ordered across queues. It
-   * also applies to a retry that is followed by other retries of its key, because its new record would come after them.
+   * Returns whether a waiting ordered message may be moved to the retry topic. It must stay in its queue, which keeps
+   * its log file from being deleted, if the move would break its order. That applies to sharding keys in a priority
+   * topic, which are not ordered across queues. It also applies to a retry that is followed by other retries of its
+   * key, because its new record would come after them.
    */
   #mayReplace({ topic }: GroupQueue, waiting: Unfinished): boolean {
     const { clock, topics } = this.#deps;
@@ -144,7 +150,8 @@ export class KeptJobs implements RetentionFloor {
     // The retry is synced first. The fact that the original is finished is saved outside the log, and could otherwise
     // survive a crash that loses the retry.
     await store.flushLog();
-    // The original must keep blocking its key or queue until pops can see the retry, which blocks it from then on.
+    // The original must keep blocking its sharding key or queue until pops can see the retry, which blocks it from then
+    // on.
     await store.whenDispatched(store.watermarks.wrote);
     if (this.#isMaster) await pending.interventions.finish(queue, offset);
   }

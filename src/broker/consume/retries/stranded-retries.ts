@@ -72,8 +72,8 @@ export class StrandedRetries {
   }
 
   /**
-   * Moves the stranded retries of all connected groups. An error in one queue is thrown only at the end, so that the
-   * other queues are still handled.
+   * For all connected groups, moves retries from retry topics that the group no longer reads to those that it reads
+   * now. An error in one queue is thrown only at the end, so that the other queues are still handled.
    */
   async #check(rounds: Rounds): Promise<void> {
     const { clock, consumers, topics } = this.#deps;
@@ -105,8 +105,8 @@ export class StrandedRetries {
   }
 
   /**
-   * Returns how a group reads a topic. Ordered pops count as 'pop', because they read the same retry topics. Pops of
-   * lite topics are the exception.
+   * Returns how a group reads a topic. Ordered pops count as 'pop', because they read the same retry topics. Only for a
+   * group of lite topics does the result stay 'ordered-pop'.
    */
   #modeOf(group: string, topic: string): string | undefined {
     const { groups, subscriptions } = this.#deps;

@@ -1,6 +1,7 @@
-// A failed job that must wait a long time is stored as a delayed retry: a new record of its message, which waits in the
-// timer or at a delay level and then goes to the retry topic. Otherwise the job would keep its log file from being
-// deleted for all that time. These functions convert such a record into its entry in a job table.
+// A popped message that has failed and must wait a long time is stored as a delayed retry: a new record of the message,
+// which waits in the timer or at a delay level and then goes to the retry topic. Otherwise the message would keep its
+// log file from being deleted for all that time. These functions convert such a record into the DelayedRetry that
+// tracks it in a JobTable.
 
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
@@ -45,8 +46,8 @@ export function failedPopOf(properties: ReadonlyMap<string, string>): FailedPop 
 }
 
 /**
- * Builds the job table's entry for a record of the timer or of a delay level. Returns undefined if the record is not
- * the delayed retry of a popped message.
+ * Builds the object with which a JobTable tracks a retry that waits in the timer or at a delay level. Returns undefined
+ * if the record is not the delayed retry of a popped message.
  */
 export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecord): DelayedEntry | undefined {
   const { bornTimestamp: bornMs, properties, queueOffset, reconsumeTimes: failures } = record;

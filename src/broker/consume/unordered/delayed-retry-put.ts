@@ -1,6 +1,6 @@
-// Decides whether a failed job becomes a delayed retry, and stores that retry. The alternative is a new check point
-// with a later deadline. A check point keeps the receipt handle valid and needs no read of the message, but it keeps
-// the message's log file from being deleted.
+// Decides whether a failed message becomes a delayed retry (a new record that waits in the timer or at a delay level),
+// and stores that retry. The alternative is a new check point with a later deadline. A check point keeps the receipt
+// handle valid and needs no read of the message, but it keeps the message's log file from being deleted.
 
 import { type Clock, isSlaveRole, type Random } from '../../../common/index.ts';
 import { PropertyName, setTimerId, type UniqueIds } from '../../../message/index.ts';
@@ -29,8 +29,8 @@ export interface FailureDependencies extends RetryDependencies, DelayServices {
 }
 
 /**
- * A failure with a shorter delay always gets a check point. For such a delay it is not worth reading the message to see
- * whether it expires soon.
+ * A failed message with a shorter retry delay than this always waits under a new check point, and is never copied into
+ * the timer. For such a delay it is not worth reading the message to see whether retention will delete it soon.
  */
 const MIN_DELAYED_MS = 60_000;
 
@@ -40,8 +40,8 @@ export function mayBeDelayed({ config, store }: FailureDependencies, { invisible
 }
 
 /**
- * Builds the delayed retry for a failure, if the delay is long or the message would expire before long. Returns
- * undefined if a check point is sufficient.
+ * Builds the retry that waits in the timer in place of a failed message, if the delay is long or retention would soon
+ * delete the message. Returns undefined if a check point with a later deadline is sufficient.
  * @throws if the message can't be read, or its retry can't be built
  */
 export async function retryOfFailure(deps: FailureDependencies, change: Change): Promise<InternalMessage | undefined> {
@@ -54,7 +54,8 @@ export async function retryOfFailure(deps: FailureDependencies, change: Change):
   const countsUnseen = late.ofRetry(message.physicalOffset) === 'unseen';
   const delivery = { group, popTime: handle.popTime, attempts: 1, lastError: reason.lastError, countsUnseen };
   const retry = await popRetryOf(deps, message, delivery);
-  // A delayed retry is assigned to its group by this property, so it can't be tracked without it.
+  // ORIGIN_GROUP names the group that a waiting retry belongs to, so the retry can't be tracked without it. The
+  // property is left out if the message's properties are too long.
   if (retry.properties.get(PropertyName.ORIGIN_GROUP) !== group)
     throw new Error('the properties of the message are too long');
   return retry;

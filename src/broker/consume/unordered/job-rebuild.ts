@@ -1,5 +1,5 @@
-// Rebuilds the job tables from the stored records when a broker becomes master. Pops are served meanwhile, but the
-// pending messages count as unknown. This class repeats a RebuildAttempt until an attempt succeeds.
+// Rebuilds the tables of jobs (popped, unfinished messages) from the stored records when a broker becomes master. Pops
+// are served meanwhile, but the jobs count as unknown. This class repeats a RebuildAttempt until an attempt succeeds.
 //
 // A job table has a size limit. If a group exceeds it, only that group's jobs count as unknown, and only they are
 // counted again later.
@@ -19,7 +19,7 @@ import { MAX_TRACKED } from './job-table.ts';
 import { RebuildAttempt, type RebuildDependencies } from './rebuild-attempt.ts';
 
 const MAX_RETRY_MS = 60_000;
-/** The jobs of a group whose table was full are counted again after this time. */
+/** If a group had more unfinished messages than a JobTable can track, its tables are rebuilt after this time. */
 const RECOUNT_MS = 60_000;
 const FINDING = 'too-many-jobs';
 
@@ -34,26 +34,27 @@ export class JobRebuild {
   #retry: Timer | undefined;
   #retryMs = RETRY_MS;
   #wasDone = false;
-  /** The groups that have had more jobs than their tables hold. */
+  /** The groups that have had more popped, unfinished messages in a queue than a JobTable can track. */
   readonly #full = new Set<string>();
   #recount: Timer | undefined;
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
-    // A truncation after a failed write may have removed acknowledgements, so the tables must be rebuilt.
+    // A truncation after a failed write may have removed acknowledgements, so the tables of unfinished messages must be
+    // rebuilt.
     deps.store.watchLog({ cut: () => this.repeat() });
   }
 
   /**
-   * Whether the job tables are complete. A broker that is not master does not build them, so there this is true only if
-   * the store can't contain any pops.
+   * Whether the tables of popped, unfinished messages are complete. A broker that is not master does not build them, so
+   * there this is true only if the store can't contain any pops.
    */
   get isKnown(): boolean {
     return this.#state === 'stopped' ? !this.#mayHavePops() : this.#state === 'done';
   }
 
-  /** Whether the tables have every job of a group. */
+  /** Whether every popped, unfinished message of a group is tracked. */
   knows(group: string): boolean {
     return this.isKnown && !this.#full.has(group);
   }
@@ -63,8 +64,8 @@ export class JobRebuild {
   }
 
   /**
-   * Whether the first rebuild since this broker became master is still running. During a later rebuild, the tables keep
-   * the pops that they already have.
+   * Whether the first rebuild of the tables of unfinished messages since this broker became master is still running.
+   * During a later rebuild, the tables keep the pops that they already have.
    */
   get isFirstUnderway(): boolean {
     return this.isUnderway && !this.#wasDone;
@@ -87,7 +88,10 @@ export class JobRebuild {
     this.#full.clear();
   }
 
-  /** Must be called if a table of the group has had no room for a job. */
+  /**
+   * Must be called when a popped message of the group could not be tracked because its JobTable is full. Raises a
+   * finding, and schedules a rebuild of the group's tables.
+   */
   overflowed(group: string): void {
     if (this.#state === 'stopped') return;
     if (this.#attempt?.covers(group)) this.#attempt.full.add(group);
@@ -117,7 +121,10 @@ export class JobRebuild {
     });
   }
 
-  /** Schedules another rebuild. The pending messages count as unknown until it has finished. */
+  /**
+   * Schedules another rebuild of the tables of popped, unfinished messages. Those messages count as unknown until it
+   * has finished.
+   */
   repeat(): void {
     if (this.#state === 'stopped' || this.#retry !== undefined || !this.#mayHavePops()) return;
     this.#wasDone ||= this.#state === 'done';
@@ -129,15 +136,18 @@ export class JobRebuild {
     });
   }
 
-  /** Calls `listener` after each rebuild, until the returned function is called. */
+  /**
+   * Calls `listener` after each rebuild of the tables of unfinished messages, until the returned function is called.
+   */
   whenDone(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
   /**
-   * Must be called whenever a delivery ends, so that a running rebuild does not add it again. `isAcknowledged` is also
-   * true if a new record has replaced the delivery, and is false if the delivery has expired.
+   * Must be called whenever the delivery of a popped message ends, so that a running rebuild does not put the message
+   * back into its JobTable. `isAcknowledged` is also true if a new record has replaced the delivery, and is false if
+   * the delivery has expired.
    */
   ended(queue: GroupQueue, handle: JobHandle, offsets: readonly number[], isAcknowledged: boolean): void {
     this.#attempt?.ended(queue, handle, offsets, isAcknowledged);
@@ -154,7 +164,7 @@ export class JobRebuild {
     this.#attempt = undefined;
   }
 
-  /** Counts the jobs of all groups, or only those of `groups`. */
+  /** Rebuilds the tables of popped, unfinished messages, for all groups or only for `groups`. */
   async #run(groups?: ReadonlySet<string>): Promise<void> {
     const attempt = new RebuildAttempt(this.#deps, groups);
     this.#attempt = attempt;

@@ -1,5 +1,5 @@
-// The unfinished jobs of one group in one queue. `change` is the only function that adds, replaces or removes an entry,
-// and `Step` lists what it allows. docs/design/delivery.md has the diagram.
+// The jobs (popped, unfinished messages) of one group in one queue. `change` is the only function that adds, replaces
+// or removes an entry, and `Step` lists what it allows. docs/design/delivery.md has the diagram.
 //
 // The stored records are authoritative: a job is redelivered because its check point has no acknowledgement, whatever
 // this table says. So a full table does not stop deliveries, and job-rebuild.ts can rebuild the table when a broker
@@ -10,8 +10,8 @@ import type { UnfinishedMessage } from '../popped/open-message.ts';
 import { type DelayedRetry, type Job, type JobHandle, Place } from './job.ts';
 
 /**
- * A table tracks at most this many popped messages, and as many delayed retries. Beyond that, the jobs of its group
- * count as unknown.
+ * A table tracks at most this many popped messages, and as many delayed retries. Beyond that, the broker reports the
+ * group's unfinished messages as unknown.
  */
 export const MAX_TRACKED = 1_000_000;
 
@@ -19,8 +19,8 @@ const { BUFFER, CHECK_POINT, DELAYED, NONE, QUEUE, ROW } = Place;
 const RECORD = CHECK_POINT | ROW;
 
 /**
- * An allowed transition of a job. `from` and `to` are bit masks of `Place` values: where the job may be recorded before
- * and after the transition.
+ * An allowed transition of a job (a popped, unfinished message). `from` and `to` are bit masks of `Place` values: where
+ * the job may be recorded before and after the transition.
  */
 export interface Step {
   readonly from: number;
@@ -29,41 +29,41 @@ export interface Step {
 
 export const Step = {
   POP: { from: NONE, to: BUFFER | QUEUE | RECORD } as Step,
-  /** A rebuild has found the job's stored record. */
+  /** While the table is being rebuilt, the stored record of an unfinished message has been found. */
   FIND: { from: NONE, to: RECORD | DELAYED } as Step,
-  /** The job's time in the merge buffer is over, so its check point is stored. */
+  /** A pop was held in memory (enablePopBufferMerge) and not acknowledged soon enough, so its check point is stored. */
   STORE: { from: BUFFER, to: RECORD } as Step,
-  /** The job gets a new record with another deadline. The table may not have known the old record. */
+  /** A popped message gets a new record with another deadline. The table may not have known the old record. */
   CHANGE: { from: NONE | BUFFER | RECORD, to: RECORD } as Step,
-  /** A job that exists only in memory, because no check point could be stored, is changed or popped again. */
+  /** A popped message for which no check point could be stored gets a new invisible time, or is popped again. */
   CHANGE_UNSTORED: { from: QUEUE, to: QUEUE } as Step,
   /**
-   * A new record, such as a delayed retry, replaces the job. A delayed retry belongs to the table of its retry queue,
-   * so this step both removes the job from one table and adds the retry to the other.
+   * A new record, such as a delayed retry, replaces a popped message. A delayed retry belongs to the table of its retry
+   * queue, so this step both removes the message from one table and adds the retry to the other.
    */
   DELAY: { from: NONE | BUFFER | RECORD, to: NONE | DELAYED } as Step,
   ACKNOWLEDGE: { from: BUFFER | QUEUE | RECORD, to: NONE } as Step,
   /** An operator has cancelled the delayed retry in the timer. */
   RECALL: { from: DELAYED, to: NONE } as Step,
   /**
-   * The job's time is over. Either its retry is now in the retry topic, or the broker has given up on the job and
-   * logged that.
+   * The message's invisible time or retry delay is over. Either its retry is now in the retry topic, or the broker has
+   * given up on the message and logged that.
    */
   EXPIRE: { from: RECORD | DELAYED, to: NONE } as Step,
   /**
-   * The job is no longer tracked here: its record was truncated or is on another broker, its topic or group was
-   * deleted, or another broker now serves the group.
+   * The popped message is no longer tracked here: its record was truncated or is on another broker, its topic or group
+   * was deleted, or another broker now serves the group.
    */
   FORGET: { from: BUFFER | QUEUE | RECORD | DELAYED, to: NONE } as Step,
 } as const;
 
 export class JobTable {
   readonly #failStop: FailStop | undefined;
-  /** The newest entry of each message, by queue offset. */
+  /** The newest delivery of each popped, unfinished message, by queue offset. */
   readonly #newest = new Map<number, Job>();
   /**
-   * The older entries of messages that were popped again after a crash or a reset, by queue offset. Empty lists are
-   * removed.
+   * The earlier, still unfinished deliveries of messages that were popped again after a crash or a reset, by queue
+   * offset. Empty lists are removed.
    */
   #older: Map<number, Job[]> | undefined;
   #delayedRetries: Map<string, DelayedRetry> | undefined;
@@ -86,14 +86,17 @@ export class JobTable {
   }
 
   /**
-   * The number of jobs that count towards popInflightMessageThreshold. Like RocketMQ's PopInflightMessageCounter, it
-   * leaves out the pops from before a restart or a reset.
+   * The number of unacknowledged messages that count towards popInflightMessageThreshold. Like RocketMQ's
+   * PopInflightMessageCounter, it leaves out the pops from before a restart or a reset.
    */
   get inFlight(): number {
     return this.#inFlight;
   }
 
-  /** The number of jobs for which no check point could be stored (`Place.QUEUE`). */
+  /**
+   * The number of popped, unfinished messages that are tracked only in memory, because no check point could be stored
+   * for them.
+   */
   get unstored(): number {
     return this.#unstored;
   }
@@ -102,15 +105,19 @@ export class JobTable {
     return this.size + count <= MAX_TRACKED;
   }
 
-  /** Resets `inFlight` to 0. The existing jobs stay in the table, but no longer count as in flight. */
+  /**
+   * Resets the number of messages that count towards popInflightMessageThreshold to 0. The popped messages stay in the
+   * table.
+   */
   forgetInFlight(): void {
     this.#epoch++;
     this.#inFlight = 0;
   }
 
   /**
-   * Replaces the entry `from` by `to`. An undefined `from` adds an entry, and an undefined `to` removes it. `key` is
-   * the queue offset of a popped message, or the id of a delayed retry. Returns false if the table is full.
+   * Changes the tracked state of a message from `from` to `to`. An undefined `from` adds the message to the table, and
+   * an undefined `to` removes it. `key` is the queue offset of a popped message, or the id of a delayed retry. Returns
+   * false if the table is full.
    */
   change(step: Step, key: number, from: Job | undefined, to: Job | undefined): boolean;
   change(step: Step, key: string, from: DelayedRetry | undefined, to: DelayedRetry | undefined): boolean;
@@ -147,9 +154,10 @@ export class JobTable {
   }
 
   /**
-   * Returns whether the message already has another entry with the same handle as `to`. That happens when a repeated
-   * request stores a second check point. One acknowledgement finishes both check points, so they share one entry. The
-   * timer must then not drop that acknowledgement together with just one of them.
+   * Returns whether the table already tracks the message under the same receipt handle as `to`. That happens when a
+   * repeated request stores a second check point. One acknowledgement finishes both check points, so they share one
+   * Job. The timer normally discards a fully acknowledged check point together with its acknowledgements. That is
+   * turned off here, because the other check point would be left unacknowledged.
    */
   #joinsTwin(offset: number, from: Job | undefined, to: Job): boolean {
     const { handle } = to;
@@ -172,7 +180,7 @@ export class JobTable {
     else this.#older.delete(offset);
   }
 
-  /** Removes every job for which `isEnded` returns true, using the transition `step`. */
+  /** Removes every popped message for which `isEnded` returns true, using the transition `step`. */
   endIf(step: Step, isEnded: (job: Job) => boolean): void {
     for (const [offset, jobs] of this.#older ?? []) {
       for (const job of jobs.filter(isEnded)) this.change(step, offset, job, undefined);
@@ -190,7 +198,7 @@ export class JobTable {
     return this.#older?.get(offset)?.find((job) => job.hasHandle(handle));
   }
 
-  /** Returns every entry of a message, the newest first. */
+  /** Returns every unfinished delivery of a message, the newest first. */
   all(offset: number): Job[] {
     const newest = this.#newest.get(offset);
     return newest === undefined ? [] : [newest, ...(this.#older?.get(offset)?.toReversed() ?? [])];
@@ -208,7 +216,7 @@ export class JobTable {
 
   /**
    * Returns the delayed retries by id. Retries that have already reached their retry topic stay in this map until the
-   * next sweep, and `deliveredRetries` recognizes them.
+   * next periodic cleanup, and `deliveredRetries` recognizes them.
    */
   delayedRetries(): ReadonlyMap<string, DelayedRetry> {
     return this.#delayedRetries ?? NO_DELAYED_RETRIES;

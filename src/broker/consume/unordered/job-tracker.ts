@@ -1,5 +1,6 @@
-// Tracks unordered pops. Each method stores a record first, and then updates the job table. The new record of a job
-// always precedes the acknowledgement of its old record, so a crash can repeat a job but can't lose it.
+// Tracks unordered pops. Each method stores a record first, and then updates the table of jobs (popped, unfinished
+// messages). The new record of a job always precedes the acknowledgement of its old record, so a crash can repeat a job
+// but can't lose it.
 //
 // A pop is remembered in one of three ways. They are tried in this order:
 //
@@ -40,7 +41,7 @@ import type { PopQueues } from './pop-queues.ts';
 import { MAX_AHEAD_MS, type PopOrigin, type RevivePut } from './revive-put.ts';
 import { MAX_UNACKNOWLEDGED, UnstoredPops } from './unstored-pops.ts';
 
-/** One record names at most this many messages, because readers reject records above 64 KiB. */
+/** One acknowledgement record lists at most this many messages, because readers reject records above 64 KiB. */
 const MAX_OFFSETS = 1024;
 
 /**
@@ -68,11 +69,14 @@ export interface JobTrackerDependencies extends BaseDependencies, ConsumptionTab
   readonly queues: PopQueues;
   readonly rebuild: JobRebuild;
   readonly revive: RevivePut;
-  /** Called when a queue's number of jobs in flight has dropped back to popInflightMessageThreshold. */
+  /**
+   * Called when a queue's number of unacknowledged messages has dropped back to popInflightMessageThreshold, so that it
+   * may be popped again.
+   */
   readonly onRelief: (queue: PopQueue) => void;
   /**
-   * Called when the invisible time of a job without a check point is over, so that its message can be popped again from
-   * its own queue.
+   * Called when the invisible time of a popped message without a check point is over, so that the message can be popped
+   * again from its own queue.
    */
   readonly onDue: (queue: PopQueue) => void;
 }
@@ -93,8 +97,8 @@ export class JobTracker implements Tracker<Taken> {
   take(taken: Taken, handout: Handout): string | undefined {
     const { offsets, revive, store, traffic } = this.#deps;
     const { distances, next, pop, queue, start } = taken;
-    // A read normally advances the offset. It can fail to do so only in a corrupt batch queue, whose entries store
-    // their own offsets.
+    // A read normally advances the offset. It can fail to do so only in a corrupt BatchConsumeQueue, whose entries
+    // store their own offsets.
     if (next <= start) return `queue ${queue.queueId} of ${queue.topic} is corrupt at offset ${start}`;
     const ck = this.checkPointOf(queue, start, handout, distances);
     offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
@@ -128,7 +132,7 @@ export class JobTracker implements Tracker<Taken> {
     return undefined;
   }
 
-  /** Returns the entry for the check point that has just been stored. */
+  /** Returns the Job that tracks the messages of the check point that has just been stored. */
   #storedJob(ck: PopCheckPoint, reviveQueueId: number): Job {
     const { revive } = this.#deps;
     const job = new Job(ck, reviveQueueId, revive.place, revive.logEnd);
@@ -197,8 +201,8 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   /**
-   * Stores an acknowledgement record. Call this before the jobs are removed from their table, because `#noteAckRecord`
-   * looks them up.
+   * Stores an acknowledgement record. Call this before the acknowledged messages are removed from their JobTable,
+   * because `#noteAckRecord` looks them up.
    */
   #storeAck(receipt: Receipt, offsets: readonly number[], isBatch: boolean): boolean {
     const { config, revive } = this.#deps;
@@ -252,9 +256,9 @@ export class JobTracker implements Tracker<Taken> {
   // --- Changes
 
   /**
-   * Returns the current handle for a change. A consumer that has missed the answer to a renewal of its lease sends the
-   * old handle again, and the result is then the handle that replaced it. Otherwise the result is the handle in the
-   * request.
+   * Returns the receipt handle to which a change of the invisible time applies. A consumer that has missed the answer
+   * to its last renewal sends the old handle again, and the result is then the handle that replaced it. Otherwise the
+   * result is the handle in the request.
    */
   latestHandle(change: Change): Change['handle'] {
     const { handle, isLease, offset } = change;
@@ -264,8 +268,8 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   /**
-   * Works like `change`, but stores a failure with a long delay as a delayed retry, so that the job does not keep its
-   * log file from being deleted.
+   * Changes the invisible time of a message. If the change reports a failure with a long retry delay, a retry is stored
+   * in the timer or at a delay level instead, so that the message does not keep its log file from being deleted.
    */
   changeOrDelay(change: Change): Changed | string | Promise<Changed | string> {
     return mayBeDelayed(this.#deps, change) ? this.#delayOrChange(change) : this.change(change);
@@ -285,8 +289,9 @@ export class JobTracker implements Tracker<Taken> {
     ck.suspend = kind === 'unseen';
     ck.lastError = isLease && kind === 'failure' ? (lastError ?? '') : lastError;
     if (kind === 'failure' && ck.lastError === undefined) ck.isFailed = true;
-    // The new pop time is recorded too, because it can be earlier than the old pop time if the clock was set back, or
-    // if the former master's clock was ahead.
+    // Pop times are compared with the time at which a group or topic was deleted, to recognize outdated check points.
+    // So `starts` must learn the new pop time too: it can be earlier than the old pop time if the clock was set back,
+    // or if the former master's clock was ahead.
     offsets.starts.popped(group, popTime);
     if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
     if (!revive.checkPoint(ck, handle.reviveQueueId)) return revive.reason;
@@ -297,8 +302,8 @@ export class JobTracker implements Tracker<Taken> {
     const old = queue?.jobs.find(offset, handle);
     const held = old?.state === MessageState.FAILED ? undefined : old;
     const job = this.#storedJob(ck, handle.reviveQueueId);
-    // The original consumer stays the holder while it is connected, because a proxy sends renewals over a connection of
-    // its own.
+    // The message stays attributed to the connection that popped it, as long as that is open, because a proxy sends
+    // renewals over a connection of its own.
     job.continues({ holder: held?.holder?.isOpen ? held.holder : asked.holder, sinceMs: held?.sinceMs ?? popTime });
     if (isLease) job.answers(asked.handle);
     const durability = this.#replace({ group, topic, queueId, handle }, queue, offset, job, job.logEnd);
@@ -325,8 +330,8 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   /**
-   * Stores the delayed retry of a failed job, and finishes the job's current delivery. Returns undefined if the job
-   * must get a new check point instead.
+   * Stores the retry of a failed message in the timer or at a delay level, and finishes the message's current delivery.
+   * Returns undefined if the message must get a new check point instead.
    * @throws if the retry can't be stored
    */
   #waitAsDelayedRetry(change: Change, retry: InternalMessage): Changed | undefined {
@@ -336,12 +341,12 @@ export class JobTracker implements Tracker<Taken> {
     const popTime = this.#nextPopTime(handle, invisibleTimeMs);
     const isKnown = rebuild.knows(group);
     if (isKnown && this.#hasEnded(change, handle, retry)) {
-      // Either the consumer is reporting the same failure again because it missed the answer, or the job has expired
-      // and already has a retry.
+      // Either the consumer is reporting the same failure again because it missed the answer, or the invisible time has
+      // ended and the message already has a retry.
       return { outcome: 'repeated', popTime, invisibleTimeMs, logEnd: store.watermarks.wrote };
     }
-    // While the job table is incomplete, a repeated report of a failure can't be recognized, and would store a second
-    // retry. So the job gets a check point instead, unless the delay is too long for that.
+    // While the table of unfinished messages is incomplete, a repeated report of a failure can't be recognized, and
+    // would store a second retry. So the message gets a check point instead, unless the delay is too long for that.
     if (!isKnown && invisibleTimeMs < config.timerMaxDelaySec * 1000) return undefined;
     const sinceMs = this.#find(change)?.jobs.find(offset, handle)?.sinceMs ?? handle.popTime;
     const entry = appendDelayed(this.#deps, retry, invisibleTimeMs, { topic, queueId, offset, sinceMs });
@@ -355,22 +360,22 @@ export class JobTracker implements Tracker<Taken> {
 
   /**
    * Returns whether the delivery for which a failure is reported has already ended, so that storing `retry` would
-   * duplicate the job.
+   * duplicate the message.
    */
   #hasEnded(change: Change, handle: Change['handle'], retry: InternalMessage): boolean {
     const { clock, leases } = this.#deps;
     const { group, offset } = change;
     if (this.#find(change)?.jobs.find(offset, handle) !== undefined) return false;
-    // A former master may have recorded the pop where this master can't see it, such as in the kvStore of a Java
-    // broker. Such a delivery counts as ended only if a delayed retry for it already exists.
+    // A former master may have recorded the pop where this master can't see it, such as in the RocksDB database
+    // (kvStore) of a Java broker. Such a delivery counts as ended only if a delayed retry for it already exists.
     const mayBeElsewhere = leases.isInherited(handle.popTime) && clock.now() < handle.popTime + handle.invisibleTimeMs;
     const waiting = this.#find({ group, topic: retry.topic, queueId: retry.queueId })?.jobs.delayedRetries();
     return !mayBeElsewhere || isAmong(waiting?.values() ?? [], retry);
   }
 
   /**
-   * Finishes a job that is replaced by the record which was last appended to the log. `onRefusal` is called if the
-   * acknowledgement of the job's old record can't be stored.
+   * Finishes a popped message that is replaced by the record which was last appended to the log, such as a retry or a
+   * dead letter. `onRefusal` is called if the acknowledgement of its check point can't be stored.
    */
   endByRecord(receipt: Receipt, offset: number, onRefusal?: (reason: string) => void): Durability {
     const { wrote } = this.#deps.store.watermarks;
@@ -378,9 +383,10 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   /**
-   * Acknowledges the old record of a job, after its new record has been appended and ends at `logEnd`. The new record
-   * is the check point of `job` or, if `job` is undefined, a retry or a dead letter. If the acknowledgement can't be
-   * stored, the error is logged and both records stay in effect, which duplicates the job.
+   * Acknowledges the old check point of a popped message, after its new record has been appended and ends at `logEnd`.
+   * The new record is the check point of `job` or, if `job` is undefined, a retry or a dead letter. If the
+   * acknowledgement can't be stored, the error is logged and both records stay in effect, which delivers the message
+   * twice.
    */
   #replace(
     receipt: Receipt,
@@ -416,8 +422,8 @@ export class JobTracker implements Tracker<Taken> {
     const now = clock.now();
     const aheadMs = handle.popTime - now;
     const popTime = aheadMs >= 0 && aheadMs < MAX_AHEAD_MS ? handle.popTime + 1 : now;
-    // In kvStore, the deadline is part of a row's key. If it stayed the same, deleting the old row would delete the new
-    // one too, so it is moved by 1 ms. RocketMQ loses the message in this case.
+    // In kvStore (RocksDB), the deadline is part of a row's key. If it stayed the same, deleting the old row would
+    // delete the new one too, so it is moved by 1 ms. RocketMQ loses the message in this case.
     const isSameRow = popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs;
     return config.popConsumerKVServiceEnable && isSameRow ? popTime + 1 : popTime;
   }
@@ -425,8 +431,8 @@ export class JobTracker implements Tracker<Taken> {
   // --- What the revive service reports
 
   /**
-   * Removes a job whose invisible time is over, and updates the group's failure statistics. `message` is given if a
-   * retry of it has just been stored.
+   * Stops tracking a popped message whose invisible time is over, and updates the group's failure statistics. `message`
+   * is given if a retry of it has just been stored.
    */
   expired(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
     const { group, popTime, suspend, topic } = ck;
@@ -476,8 +482,8 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   /**
-   * Removes the entries at `offsets` that belong to a handle, or replaces them by `next`. Returns the removed job, or
-   * undefined if the table had no such entry.
+   * Removes the messages at `offsets` from the JobTable if they were delivered under `handle`, or replaces their state
+   * by `next`. Returns their former Job, or undefined if the table had none of them.
    */
   #end(
     step: Step,
@@ -494,7 +500,8 @@ export class JobTracker implements Tracker<Taken> {
     let ended: Job | undefined;
     for (const offset of offsets) {
       const job = queue.jobs.find(offset, handle);
-      // A job without a check point (`Place.QUEUE`) is skipped, because stored records don't affect it.
+      // `Place.QUEUE` marks a message that was popped without a check point. It is skipped, because stored records
+      // don't affect it.
       if (job === undefined || (step.from & job.place) === 0 || job.place === Place.QUEUE) continue;
       queue.jobs.change(step, offset, job, next);
       ended = job;
@@ -511,5 +518,8 @@ export class JobTracker implements Tracker<Taken> {
   }
 }
 
-/** What must be durable before a change may be answered: the log up to an offset, or the writes behind a promise. */
+/**
+ * What must be durable before a change of an invisible time may be answered: the log up to an offset, or the writes
+ * behind a promise.
+ */
 export type Durability = Pick<Changed, 'logEnd' | 'synced'>;

@@ -5,13 +5,13 @@ import type { Holder } from '../../state/progress/queue-flow.ts';
 import { MessageState, OpenMessage, UnfinishedMessage } from '../popped/open-message.ts';
 
 /**
- * Where a job is recorded, which decides how it is redelivered if nobody acknowledges it. The values are bits, so that
- * a `Step` can allow several places.
+ * Where a popped, unfinished message is recorded, which decides how it is redelivered if nobody acknowledges it. The
+ * values are bits, so that a transition (`Step`) can allow several places.
  */
 export const Place = {
-  /** The job is not in the table, either not yet or no longer. */
+  /** The message is not in the JobTable, either not yet or no longer. */
   NONE: 1,
-  /** The job is only in the merge buffer, which stores a check point unless the job is acknowledged soon. */
+  /** The pop is held only in memory (enablePopBufferMerge). A check point is stored unless it is acknowledged soon. */
   BUFFER: 2,
   /**
    * No check point could be stored. The group's offset stays before the message, which is popped again from its own
@@ -19,29 +19,29 @@ export const Place = {
    */
   QUEUE: 4,
   CHECK_POINT: 8,
-  /** The job is a row of the RocksDB database kvStore. */
+  /** The popped message is recorded as a row of the RocksDB database kvStore. */
   ROW: 16,
-  /** The job is a delayed retry: a new record of its message, which waits in the timer or at a delay level. */
+  /** The message has failed, and a new record of it waits for the retry in the timer or at a delay level. */
   DELAYED: 32,
 } as const;
 export type Place = (typeof Place)[keyof typeof Place];
 
 /**
- * Identifies the check point of a job. `reviveQueueId` is optional, because the revive service does not report from
- * which queue it has read a check point.
+ * Identifies the check point of a popped message. `reviveQueueId` is optional, because the revive service does not
+ * report from which queue it has read a check point.
  */
 export type JobHandle = Pick<ReceiptHandle, 'popTime' | 'startOffset'> & { readonly reviveQueueId?: number };
 
 /**
- * The longest time span that a Job stores, so that the value fits into 32 bits. The age of a lease that is renewed for
- * even longer is capped at this value.
+ * The longest time span that a Job stores, so that the value fits into 32 bits. If a consumer holds a message for even
+ * longer, the reported duration is capped at this value.
  */
 const MAX_SPAN_MS = 2 ** 31 - 1;
 
 /**
- * The table entry for the messages of one check point. All these messages share the object, so a message whose state
- * changes gets a new object. Times are stored relative to `popTime`, because V8 allocates 16 extra bytes for each
- * number that is not a small integer.
+ * The in-memory state of the unfinished messages of one check point. All these messages share the object, so a message
+ * whose state changes gets a new object. Times are stored relative to `popTime`, because V8 allocates 16 extra bytes
+ * for each number that is not a small integer.
  */
 export class Job extends UnfinishedMessage {
   /** The start offset of the check point. */
@@ -50,19 +50,23 @@ export class Job extends UnfinishedMessage {
   readonly invisibleTimeMs: number;
   readonly reviveQueueId: number;
   readonly place: Place;
-  /** Where the job's record ends in the log. If the log is truncated before this offset, the record is lost. */
+  /** Where the check point's record ends in the log. If the log is truncated before this offset, the record is lost. */
   readonly logEnd: number;
   /** `state` and `lastError` are derived from the check point alone, so that they are the same after a restart. */
   readonly state: MessageState;
   readonly lastError: string | undefined;
   holder: Holder | undefined = undefined;
-  /** Set by the job table. The job counts as in flight only while this value equals the table's current epoch. */
+  /**
+   * The JobTable's epoch at the time of the pop. The table raises its epoch at an offset reset or a truncation, and
+   * only messages of the current epoch count towards popInflightMessageThreshold.
+   */
   epoch = 0;
   #heldMs = 0;
   #replacedMs = 0;
   /**
-   * Used after `watchAcks`. `#left` counts the check point's messages that have no stored acknowledgement yet.
-   * `#ackEnds` has the log offsets at which the stored acknowledgements end.
+   * These two fields detect when the check point is fully acknowledged (see `watchAcks`). `#left` counts the check
+   * point's messages that have no stored acknowledgement yet. `#ackEnds` has the log offsets at which the stored
+   * acknowledgements end.
    */
   #left = 0;
   #ackEnds: number[] | undefined = undefined;
@@ -106,8 +110,8 @@ export class Job extends UnfinishedMessage {
   }
 
   /**
-   * Returns whether an acknowledgement with this handle would finish the job's stored record. For a row of kvStore only
-   * the pop time is compared, because a row has neither a start offset nor a revive queue.
+   * Returns whether an acknowledgement with this handle would finish the stored record of this pop. For a row of
+   * kvStore (RocksDB) only the pop time is compared, because a row has neither a start offset nor a revive queue.
    */
   hasHandle({ popTime, reviveQueueId = this.reviveQueueId, startOffset }: JobHandle): boolean {
     if (popTime !== this.popTime) return false;
@@ -115,8 +119,8 @@ export class Job extends UnfinishedMessage {
   }
 
   /**
-   * Copies the consumer and the start of its lease from the replaced entry, so that a renewal does not reset the job's
-   * age.
+   * Copies the consumer, and the time at which it received the message, from the Job that this Job replaces. So
+   * renewing the invisible time does not reset how long the message has been held.
    */
   continues({ holder, sinceMs }: Pick<Job, 'holder' | 'sinceMs'>): this {
     this.holder = holder;
@@ -125,8 +129,8 @@ export class Job extends UnfinishedMessage {
   }
 
   /**
-   * Remembers the old handle with which the consumer requested this change. If the answer is lost, the consumer sends
-   * the old handle again, and `isAnswerTo` recognizes it.
+   * Remembers the old handle with which the consumer requested this change of the invisible time. If the answer is
+   * lost, the consumer sends the old handle again, and `isAnswerTo` recognizes it.
    */
   answers({ popTime }: JobHandle): void {
     this.#replacedMs = span(this.popTime - popTime);
@@ -137,9 +141,9 @@ export class Job extends UnfinishedMessage {
   }
 
   /**
-   * Starts to collect the acknowledgements of the check point's `count` messages, or stops if `count` is 0. This
-   * requires that the check point is in this master's own log, and that all its acknowledgements will pass through this
-   * master.
+   * Starts to collect the acknowledgements of the check point's `count` messages, or stops if `count` is 0. Once all
+   * have arrived, the timer can discard the pop's records instead of delivering them. This requires that the check
+   * point is in this master's own log, and that all its acknowledgements will pass through this master.
    */
   watchAcks(count: number): void {
     this.#left = count;
@@ -184,8 +188,8 @@ export class JobMessage extends OpenMessage {
 }
 
 /**
- * A retry of a failed job that waits in the timer or at a delay level. It is tracked in the table of the retry queue in
- * which it will arrive.
+ * A retry of a failed message that waits in the timer or at a delay level. It is tracked in the table of the retry
+ * queue in which it will arrive.
  */
 export interface DelayedRetry {
   readonly place: typeof Place.DELAYED;
@@ -195,7 +199,10 @@ export interface DelayedRetry {
    * only the id of its message.
    */
   readonly timerId: string | undefined;
-  /** The key that lists show for this job. It may be shortened, so it must not be used to select jobs. */
+  /**
+   * The message's sharding key or KEYS, as `gantry jobs` shows it. It may be shortened, so it must not be used to
+   * select messages.
+   */
   readonly key: string | undefined;
   /** A Bloom filter of the message's keys. See `keyBitsOf`. */
   readonly keyBits: number;

@@ -1,8 +1,8 @@
-// Remembers results that consumers report after an unordered lease has expired, for example because their event loop
-// was blocked. By then the retry topic may already have a retry of the message. The late result still applies as long
-// as nobody has popped that retry. After a success, the retry is skipped. If the message never reached its handler, the
-// expired delivery does not count as an attempt. These results are not saved, so after a restart the retry is simply
-// delivered.
+// Remembers results that consumers report after their lease on an unordered message (an invisible time that they keep
+// renewing) has expired, for example because their event loop was blocked. By then the retry topic may already have a
+// retry of the message. The late result still applies as long as nobody has popped that retry. After a success, the
+// retry is skipped. If the message never reached its handler, the expired delivery does not count as an attempt. These
+// results are not saved, so after a restart the retry is simply delivered.
 
 import { setNewest } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
@@ -16,7 +16,10 @@ type ExpiredLease = { result?: LateResult };
 
 export class LateResults {
   readonly #byDelivery = new Map<string, ExpiredLease>();
-  /** The expired leases, by the physical offset of the retry that was stored for each. */
+  /**
+   * The deliveries whose consumer failed to renew the invisible time, by the physical offset of the retry that was
+   * stored for each.
+   */
   readonly #byRetry = new Map<number, ExpiredLease>();
 
   constructor(store: MessageStore) {
@@ -36,8 +39,8 @@ export class LateResults {
   }
 
   /**
-   * Forgets where the retries are. After a truncation or a change of role, other records may get the same physical
-   * offsets.
+   * Forgets the physical offsets of the retries. After a truncation or a change of role, other records may get the same
+   * physical offsets.
    */
   forget(): void {
     this.#byRetry.clear();

@@ -1,15 +1,16 @@
 // Matches the check points of one revive queue with their acknowledgements, record by record. A check point adds its
 // messages, and an acknowledgement removes them. The revive service redelivers the messages that remain when the
-// invisible time is over, and a rebuild adds them to the job tables. An acknowledgement that is read before its check
-// point can wait here for that check point.
+// invisible time is over, and a rebuild adds them to the tables of unfinished messages. An acknowledgement that is read
+// before its check point can wait here for that check point.
 //
 //   revive queue   . . ck1 . ack2 . . ack1 . ck2 . . scanned
 //                      ^ position + 1: the first record that is still needed
 //   Here ack2 came before ck2, so the position stays before ack2 until ck2 is done.
 //
-// A check point arrives a second before its acknowledgements, so nearly every entry lives long enough to reach V8's old
-// generation. The size of the entries therefore decides how often the broker needs a major garbage collection. That is
-// why arrays are created at their final length: the first `push` would reserve 17 elements.
+// A check point arrives a second before its acknowledgements, so nearly every pop's entry in this class's table lives
+// long enough to reach V8's old generation. The size of the entries therefore decides how often the broker needs a
+// major garbage collection. That is why arrays are created at their final length: the first `push` would reserve 17
+// elements.
 //
 // The number of entries is limited. When the table is full, new check points are skipped. Reading continues, because
 // acknowledgements make room, and later returns to the first skipped record (`resumeAt`).
@@ -39,7 +40,7 @@ export type PopName = Omit<AckMsg, 'ackOffset'>;
 /** One check point with unfinished messages. */
 export interface OpenPoint {
   readonly ck: PopCheckPoint;
-  /** The wall-clock time in ms at which the pop's time is up. */
+  /** The wall-clock time in ms at which the pop's invisible time ends. */
   readonly reviveMs: number;
   /** The position of the check point in the CommitLog. */
   readonly physicalOffset: number;
@@ -50,9 +51,9 @@ export interface OpenPoint {
 /** The check points and acknowledgements that have the same merge key, and so belong to the same pop. */
 export interface OpenEntry {
   readonly key: string;
-  /** The offset in the revive queue of the first record that belongs to this entry. */
+  /** The offset in the revive queue of the first check point or acknowledgement of this pop. */
   readonly from: number;
-  /** The check points of this entry. There are several only if different check points have the same key. */
+  /** The check points of this pop. There are several only if different check points have the same merge key. */
   readonly points: OpenPoint[];
   /** The offsets of messages whose acknowledgements were read before their check point. */
   early: number[] | undefined;
@@ -62,9 +63,15 @@ export interface OpenEntry {
 
 /** A check point has at most this many messages, because RocketMQ counts them in a Java byte. */
 const MAX_MESSAGES = 127;
-/** One queue has at most this many entries, which is about ten seconds of heavy traffic. */
+/**
+ * At most this many unfinished pops of one revive queue are held in memory, which is about ten seconds of heavy
+ * traffic.
+ */
 const MAX_OPEN = 100_000;
-/** At most this many acknowledged offsets wait for one check point. No check point has that many messages. */
+/**
+ * Acknowledgements can be read before their check point. At most this many such offsets are remembered for one pop. No
+ * check point has that many messages.
+ */
 const MAX_EARLY = 256;
 
 /** The body of a check point or acknowledgement has at most this many bytes. RocketMQ's have at most a few hundred. */
@@ -87,9 +94,12 @@ export function decodePopRecord(tag: string | undefined, bytes: Buffer, start: n
 export class Matcher {
   readonly #brokerName: string;
   readonly #maxOpen: number;
-  /** The entries are ordered by `from`. */
+  /** The unfinished pops by merge key, in the order of their first record in the revive queue. */
   readonly #entries = new Map<string, OpenEntry>();
-  /** The offset of the first record that was skipped because the table was full. Reading must return to it later. */
+  /**
+   * The offset of the first record of the revive queue that was skipped because too many unfinished pops were in
+   * memory. Reading must return to it later.
+   */
   resumeAt: number | undefined;
 
   constructor(brokerName: string, maxOpen: number = MAX_OPEN) {
@@ -114,7 +124,10 @@ export class Matcher {
     return this.resumeAt ?? scanned;
   }
 
-  /** Adds a check point. `offset` is the offset of its record in the revive queue. */
+  /**
+   * Starts to track the messages of a check point, until they are acknowledged or revived. `offset` is the offset of
+   * its record in the revive queue.
+   */
   add(ck: PopCheckPoint, offset: number, physicalOffset: number): void {
     const key = this.#keyOf(ck);
     const entry = this.#entries.get(key);
@@ -169,7 +182,7 @@ export class Matcher {
     entry.earlyMs = Math.max(entry.earlyMs, dueMs);
   }
 
-  /** Removes an entry if it has neither unfinished messages nor acknowledgements that wait for a check point. */
+  /** Stops tracking a pop if it has neither unfinished messages nor acknowledgements that wait for a check point. */
   settle(entry: OpenEntry): void {
     if (entry.early !== undefined) return;
     for (const { pending } of entry.points) if (pending.length > 0) return;
@@ -180,7 +193,7 @@ export class Matcher {
     this.#entries.delete(entry.key);
   }
 
-  /** Returns whether the table has become half empty. */
+  /** Whether fewer than half the maximum number of pops are tracked, so that skipped records can be read again. */
   get hasRoom(): boolean {
     return this.#entries.size < this.#maxOpen / 2;
   }

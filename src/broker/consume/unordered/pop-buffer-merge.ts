@@ -1,7 +1,7 @@
-// With enablePopBufferMerge, a pop that is acknowledged within seconds is never stored. Its jobs exist only in the job
-// table, and this class stores a check point for a pop that stays unfinished for too long. The group's offset moves
-// only once the pop is fully acknowledged or stored. If the process is killed, the messages are popped again, even
-// acknowledged ones.
+// With enablePopBufferMerge, a pop that is acknowledged within seconds is never stored. Its jobs (unfinished messages)
+// are tracked only in memory, and this class stores a check point for a pop that stays unfinished for too long. The
+// group's offset moves only once the pop is fully acknowledged or stored. If the process is killed, the messages are
+// popped again, even acknowledged ones.
 //
 //   pop ─► each acknowledgement ends a job ─► none is left: the offset moves
 //          │ after popCkStayBufferTime, or popCkStayBufferTimeOut before the messages become visible again
@@ -30,11 +30,15 @@ export interface PopBufferMergeDependencies extends BaseDependencies, Pick<Consu
 }
 
 /**
- * As in RocketMQ, the acknowledgements of a buffered pop are no longer merged in memory from this long before the pop
- * must be stored.
+ * A buffered pop is held in memory only until a deadline, at which its check point is stored. As in RocketMQ,
+ * acknowledgements that arrive less than this long before that deadline are stored too, instead of being applied only
+ * in memory.
  */
 const MARGIN_MS = 1500;
-/** The time in ms between two checks for pops that must be stored. The timer runs only while there are pops. */
+/**
+ * The time in ms between two checks for pops that have been held in memory so long that their check points must be
+ * stored. The timer runs only while there are pops.
+ */
 const TICK_MS = 100;
 
 export class BufferedJob extends Job {
@@ -78,16 +82,16 @@ export class PopBufferMerge {
   }
 
   /**
-   * Keeps a pop in memory, and returns the table entry for its jobs. Returns undefined if the pop can't be buffered, so
-   * that its check point must be stored now.
+   * Keeps a pop in memory, and returns the Job that tracks its messages. Returns undefined if the pop can't be
+   * buffered, so that its check point must be stored now.
    */
   add(ck: PopCheckPoint, reviveQueueId: number, queue: PopQueue, next: number): Job | undefined {
     const { clock, config, queues } = this.#deps;
     if (!config.enablePopBufferMerge || this.#stopped) return undefined;
     if (reviveTimeOf(ck) - clock.now() < config.popCkStayBufferTimeOut + MARGIN_MS) return undefined;
     if (this.size > config.popCkMaxBufferSize || queue.uncommitted >= config.popCkOffsetMaxQueueSize) return undefined;
-    // A pop is buffered only if the job table can track all its messages, because a message that is missing from the
-    // table would count as acknowledged.
+    // A pop is buffered only if the queue's JobTable can track all its messages, because a message that is missing from
+    // the table would count as acknowledged.
     if (!queue.jobs.hasRoomFor(ck.num)) return undefined;
     if (messagesOf(ck).some((offset) => queue.jobs.find(offset, ck) !== undefined)) return undefined;
     const job = new BufferedJob(ck, reviveQueueId, queue, queues.add(queue, ck.startOffset, next, -1));
@@ -98,12 +102,12 @@ export class PopBufferMerge {
     return job;
   }
 
-  /** Returns whether a job can be acknowledged in memory, without storing a record. */
+  /** Returns whether a popped message can be acknowledged in memory, without storing a record. */
   accepts(job: Job | undefined): boolean {
     if (!(job instanceof BufferedJob)) return false;
     const { clock, config } = this.#deps;
-    // In kvStore an acknowledgement deletes a row, and a pop in memory has no row yet. So its acknowledgements must stay
-    // in memory too.
+    // In kvStore (RocksDB) an acknowledgement deletes a row, and a pop in memory has no row yet. So its
+    // acknowledgements must stay in memory too.
     if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) return true;
     const now = clock.now();
     const isNearlyDue = job.dueMs - now < config.popCkStayBufferTimeOut + MARGIN_MS;
@@ -111,8 +115,8 @@ export class PopBufferMerge {
   }
 
   /**
-   * Must be called after jobs of a buffered pop have been removed from their table. If a stored record replaces those
-   * jobs, `logEnd` is where it ends in the log, and otherwise 0.
+   * Must be called after messages of a buffered pop have been removed from their JobTable. If a stored record replaces
+   * those messages, `logEnd` is where it ends in the log, and otherwise 0.
    */
   ended(job: BufferedJob, offsets: readonly number[], logEnd: number): void {
     if (this.#deps.config.enablePopLog) this.#log(job, `acknowledged ${offsets.join()}`);
@@ -187,7 +191,7 @@ export class PopBufferMerge {
         logger.warn(`${mergeKey(job.ck)} is dropped, since the group is not there`);
         this.#forget(job);
       }
-      // If the topic or the group was deleted, the pop has no jobs left, and nothing needs to be stored.
+      // If the topic or the group was deleted, the pop has no unfinished messages left, and nothing needs to be stored.
       if (job.openOffsets.length === 0) {
         this.#finish(job);
         return true;

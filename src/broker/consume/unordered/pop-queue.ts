@@ -17,10 +17,16 @@ import { ReadLock } from '../popped/read-lock.ts';
 import { Place } from './job.ts';
 import { JobTable, Step } from './job-table.ts';
 
-/** `#joinFinished` runs each time the number of uncommitted pops has grown by this much. */
+/**
+ * Each time this many more pops of a queue are waiting for their offsets to be committed, the finished pops among them
+ * are merged to save memory (`#joinFinished`).
+ */
 const MANY_WAITING = 1024;
 
-/** The range of offsets that one pop has read. It is kept until the group's saved offset is allowed to pass it. */
+/**
+ * The range of offsets that one pop has read. It is remembered until the pop's check point is synced, because only then
+ * may an offset beyond it be saved to disk.
+ */
 export interface PoppedRange {
   /** The group's offset before this pop, assuming that earlier pops are committed. */
   readonly start: number;
@@ -28,8 +34,9 @@ export interface PoppedRange {
   /** The end of the check point in the log; 0 if none is needed, -1 if it isn't stored yet. */
   logEnd: number;
   /**
-   * For a pop in the merge buffer: where the stored records that replace some of its jobs end in the log, or 0 if there
-   * are no such records.
+   * Used for a pop that is held in memory (enablePopBufferMerge). If some of its messages have got a stored record of
+   * their own, such as a new check point or a retry, this is where the last such record ends in the log. Otherwise it
+   * is 0.
    */
   successorsEnd: number;
 }
@@ -39,7 +46,8 @@ export class PopQueue extends ReadLock {
   readonly group: string;
   readonly queueId: number;
   /**
-   * The unfinished jobs of this queue. They survive a reset of the group's offset, because their check points do too.
+   * The popped, unfinished messages of this queue. They survive a reset of the group's offset, because their check
+   * points do too.
    */
   readonly jobs: JobTable;
   /**
@@ -80,7 +88,10 @@ export class PopQueue extends ReadLock {
   #generation = 0;
   readonly #positions: ConsumerOffsetManager;
   #offsets: GroupOffsets | undefined;
-  /** Holds the pops in order. The first `#committed` of them are included in the group's offset. */
+  /**
+   * The offset ranges of the pops whose check points are not known to be synced, oldest first. The group's committed
+   * offset has passed the first `#committed` of them.
+   */
   #ranges: PoppedRange[] = [];
   #committed = 0;
 
@@ -111,19 +122,25 @@ export class PopQueue extends ReadLock {
     return this.#offsets;
   }
 
-  /** Returns the number of pops that the group's saved offset is not yet allowed to pass. */
+  /**
+   * Returns the number of pops whose check points are not known to be synced. The offset that is saved to disk must not
+   * pass these pops.
+   */
   get pending(): number {
     return this.#ranges.length;
   }
 
-  /** Returns the number of pops that wait for their check point. */
+  /**
+   * Returns the number of pops that the group's committed offset has not passed, because their check point, or that of
+   * an earlier pop, is not stored yet.
+   */
   get uncommitted(): number {
     return this.#ranges.length - this.#committed;
   }
 
   /**
-   * Returns the start of the next pop if earlier pops still wait for their check points; otherwise -1. RocketMQ calls
-   * this getLatestOffset.
+   * Returns the offset at which the next pop begins, if that is ahead of the group's committed offset because a check
+   * point is not stored yet. Otherwise returns -1. RocketMQ calls this getLatestOffset.
    */
   get latest(): number {
     return this.#offsets?.removed === true || this.uncommitted === 0 ? -1 : this.#ranges.at(-1)!.next;
@@ -185,7 +202,10 @@ export class PopQueue extends ReadLock {
     this.#positions.commitTo(offsets, 'pop', this.queueId, ranges[at - 1]!.next);
   }
 
-  /** Lets the saved offset pass the pops whose check points end at or before `flushed` in the log. */
+  /**
+   * Called when the log is synced up to `flushed`. The group's offset that is saved to disk may now pass the pops whose
+   * check points end at or before that position.
+   */
   synced(flushed: number): void {
     const offsets = this.#groupOffsets;
     const ranges = this.#ranges;
@@ -199,8 +219,8 @@ export class PopQueue extends ReadLock {
   }
 
   /**
-   * Called after the log was truncated at `end`. Rewinds the queue to the first pop that has lost its check point, or a
-   * record that replaced one of its jobs.
+   * Called after the log was truncated at `end`. Rewinds the queue to the first pop that has lost its check point, or
+   * has lost a later record for one of its messages, such as a retry.
    */
   cut(end: number): void {
     const offsets = this.#groupOffsets;
@@ -219,8 +239,8 @@ export class PopQueue extends ReadLock {
   }
 
   /**
-   * Forgets the jobs that have no check point. The group's offset alone decides whether their messages are delivered
-   * again.
+   * Forgets the popped messages that have no check point. The group's offset alone decides whether those messages are
+   * delivered again.
    */
   forgetUnstored(): void {
     if (this.jobs.unstored > 0) this.jobs.endIf(Step.FORGET, ({ place }) => place === Place.QUEUE);

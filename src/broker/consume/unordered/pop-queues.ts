@@ -26,8 +26,8 @@ const UNUSED_MS = 300_000;
 /** The time between two searches for unused queues. */
 const SWEEP_MS = 30_000;
 /**
- * A job is forgotten once the revive service has passed its deadline by this much without handling it. The job's check
- * point must then be corrupt, or on another broker.
+ * A popped message is forgotten once the revive service has passed its deadline by this much without handling it. Its
+ * check point must then be corrupt, or on another broker.
  */
 const STALE_MS = 10_000;
 /**
@@ -47,13 +47,16 @@ export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables, D
 }
 
 export class PopQueues {
-  /** The revive service has handled every pop that was due before this wall-clock time. */
+  /** The wall-clock time up to which the revive service has handled all pops whose invisible time has ended. */
   revivedToMs = 0;
   readonly #clock: Clock;
   readonly #log: OwnLog;
   readonly #options: PopQueuesOptions;
   readonly #topics = new Map<string, Map<string, PopQueue[]>>();
-  /** The queues with pops that the group's saved offset is not yet allowed to pass. */
+  /**
+   * The queues with pops whose check points are not known to be synced. The offsets that are saved to disk must not
+   * pass those pops.
+   */
   readonly #pending = new Set<PopQueue>();
   readonly #upkeep: InTurns;
   #timer: Timer | undefined;
@@ -102,14 +105,17 @@ export class PopQueues {
   }
 
   /**
-   * Returns the start of the next pop if earlier pops still wait for their check points; otherwise -1. RocketMQ calls
-   * this getLatestOffset.
+   * Returns the offset at which the next pop begins, if that is ahead of the group's committed offset because a check
+   * point is not stored yet. Otherwise returns -1. RocketMQ calls this getLatestOffset.
    */
   latestOffset(topic: string, group: string, queueId: number): number {
     return this.find(topic, group, queueId)?.latest ?? -1;
   }
 
-  /** Records a pop. PoppedRange explains `logEnd`. */
+  /**
+   * Records that a pop has read the offsets from `start` up to `next`. `logEnd` is where its check point ends in the
+   * log: 0 if none is needed, and -1 if it isn't stored yet.
+   */
   add(queue: PopQueue, start: number, next: number, logEnd: number): PoppedRange {
     assert(next > start, 'a pop moves forward in its queue', this.#options.failStop);
     const range = queue.add(start, next, logEnd);
@@ -118,7 +124,10 @@ export class PopQueues {
     return range;
   }
 
-  /** Returns the number of pops that wait for their check point. */
+  /**
+   * Returns the number of pops, in all queues, that their group's committed offset has not passed, because their check
+   * point, or that of an earlier pop, is not stored yet.
+   */
   get uncommitted(): number {
     return [...this.#pending].reduce((sum, queue) => sum + queue.uncommitted, 0);
   }
@@ -159,7 +168,8 @@ export class PopQueues {
   }
 
   /**
-   * Lets the saved offsets pass all pops whose check points are safe. Returns true if other pops still have to wait.
+   * Lets the offsets that are saved to disk pass all pops whose check points are durable. Returns true if the check
+   * points of other pops are not durable yet.
    */
   #synced(): boolean {
     const safeEnd = this.#safeEnd;
@@ -187,7 +197,7 @@ export class PopQueues {
     }
   }
 
-  /** Undoes the pops whose check points end after `end`. */
+  /** Undoes the pops whose check points lie beyond the log offset `end`, so that their messages are popped again. */
   cut(end: number): void {
     for (const queue of this.#pending) queue.cut(end);
     for (const { jobs } of this.all()) jobs.endIf(Step.FORGET, ({ logEnd }) => logEnd > end);
@@ -203,8 +213,8 @@ export class PopQueues {
       // The array has gaps if only queues with high ids are popped.
       if (queue === undefined) continue;
       queue.clear();
-      // The merge buffer still refers to this job table. The buffered jobs are removed, so that it stores no check
-      // points for them.
+      // PopBufferMerge still refers to this JobTable. The messages of its buffered pops are removed, so that it stores
+      // no check points for them.
       queue.jobs.endIf(Step.FORGET, ({ place }) => place === Place.BUFFER);
       this.#pending.delete(queue);
     }

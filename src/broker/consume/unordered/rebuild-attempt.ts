@@ -1,5 +1,5 @@
-// One attempt to rebuild the job tables. It reads the stored records in the order in which records move between these
-// places, so that a record which moves meanwhile is not missed:
+// One attempt to rebuild the tables of popped, unfinished messages. It reads the stored records in the order in which
+// records move between these places, so that a record which moves meanwhile is not missed:
 //
 //   kvStore ─► timer ─► revive topic       check points, minus their acknowledgements
 //   timer, delay levels                    delayed retries
@@ -39,31 +39,36 @@ export interface RebuildDependencies extends BaseDependencies, PopTables, DelayS
 }
 
 /**
- * The limit on one group's unfinished pops in one revive queue. It is higher than the limit of a job table, because
- * these pops may belong to several tables.
+ * A rebuild holds at most this many unfinished pops of one group from one revive queue. That is more than MAX_TRACKED,
+ * the limit for one queue of a topic, because these pops may come from several queues.
  */
 const MAX_MATCHED = 4 * MAX_TRACKED;
-/** The rows of kvStore are matched as if they were a revive queue with this id. */
+/**
+ * The pops that are recorded in RocksDB (kvStore) have no revive queue, so they are collected under this made-up queue
+ * id.
+ */
 const ROWS = -1;
 
 export class RebuildAttempt {
   isCancelled = false;
-  /** The groups that have more jobs than the tables can hold. */
+  /** The groups that have more popped, unfinished messages than the tables can hold. */
   readonly full: Set<string> = new Set();
   readonly #groups: ReadonlySet<string> | undefined;
   readonly #deps: RebuildDependencies;
   readonly #slice: TimeSlice;
-  /** The matchers, by group and then by the id of the revive queue. */
+  /**
+   * The objects that match check points with their acknowledgements, by group and then by the id of the revive queue.
+   */
   readonly #matchers = new Map<string, Map<number, Matcher>>();
   /**
    * The deliveries that have ended during this rebuild, by `deliveryKey`. Their check points may still be read, and
-   * must not become jobs again.
+   * their messages must not be tracked as unfinished again.
    */
   readonly #ended = new Set<string>();
   readonly #startMs: number;
   #phase: 'rows' | 'first pass' | 'second pass' = 'rows';
 
-  /** If `groups` is given, only the tables of those groups are rebuilt. */
+  /** If `groups` is given, only those groups' tables of unfinished messages are rebuilt. */
   constructor(deps: RebuildDependencies, groups?: ReadonlySet<string>) {
     this.#deps = deps;
     this.#groups = groups;
@@ -94,7 +99,7 @@ export class RebuildAttempt {
   }
 
   /**
-   * Reads the stored records, and fills the job tables.
+   * Reads the stored records, and fills the tables of popped, unfinished messages.
    * @throws if a record can't be read now, or if this attempt is cancelled
    */
   async run(): Promise<void> {
@@ -107,8 +112,8 @@ export class RebuildAttempt {
     const retryTopics = Array.from(topics.all(), ({ topicName }) => topicName).filter(
       (name) => isRetryTopic(name) && /[_+]/.test(name),
     );
-    // All delayed retries are forgotten and read again. A truncation may have removed some of them, and their entries
-    // have no log position by which to tell which.
+    // All delayed retries are forgotten and read again. A truncation may have removed some of them, and the JobTable
+    // has no log position by which to tell which.
     for (const { group, jobs } of queues.all())
       if (this.covers(group)) jobs.endDelayedRetriesIf(Step.FORGET, () => true);
     await rows?.scanAll((_, value) => {

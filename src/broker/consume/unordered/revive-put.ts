@@ -81,7 +81,7 @@ export class RevivePut {
     request.isOwn = true;
   }
 
-  /** Where `checkPoint` currently stores pops: in the log, or in kvStore. */
+  /** Where `checkPoint` currently stores pops: in the log, or in kvStore (RocksDB). */
   get place(): Place {
     return Place.CHECK_POINT;
   }
@@ -97,10 +97,10 @@ export class RevivePut {
   }
 
   /**
-   * Ends the old pop after a change of the invisible time, by calling `end`. A crash must not keep that acknowledgement
-   * and lose the new check point. In the log, the order of the two records prevents that, so `end` runs immediately.
-   * KvPut may have to sync first; it then returns a promise that resolves when both are durable. With `isDelayedRetry`,
-   * the old pop is replaced by a message in the log instead of a new check point.
+   * Calls `end`, which acknowledges the old check point after a change of the invisible time. A crash must not keep
+   * that acknowledgement and lose the new check point. In the log, the order of the two records prevents that, so `end`
+   * runs immediately. KvPut may have to sync first; it then returns a promise that resolves when both are durable. With
+   * `isDelayedRetry`, the old pop is replaced by a message in the log instead of a new check point.
    */
   replace(_old: Receipt['handle'], end: () => void, _isCopy: boolean): Promise<void> | undefined {
     end();
@@ -145,7 +145,8 @@ export class RevivePut {
   }
 
   /**
-   * Works like `batchAck`, but the UNIQ_KEY has the form that RocketMQ uses for acknowledgements from the merge buffer.
+   * Works like `batchAck`, but the UNIQ_KEY has the form that RocketMQ uses for acknowledgements that were first
+   * collected in memory (enablePopBufferMerge).
    */
   bufferedAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeBatchAckMsg(ack), batchAckUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
@@ -183,8 +184,8 @@ export class RevivePut {
     let properties = `TIMER_DELIVER_MS\u0001${longText(due)}\u0002UNIQ_KEY\u0001${uniqKey}\u0002TAGS\u0001${tag}\u0002`;
     const isLater = due > now;
     if (isLater) {
-      // Unlike in RocketMQ, an acknowledgement is accepted even if its timer slot is congested. Refusing it would
-      // redeliver the message, which adds to the load.
+      // Unlike in RocketMQ, an acknowledgement is accepted even if its slot of the timer wheel is congested. Refusing
+      // it would redeliver the message, which adds to the load.
       const out = tag === CK_TAG ? timerSlotOf(this.#deps, due, now) : slotHoweverFull(this.#deps.config, due, now);
       if (typeof out !== 'number') {
         result.status = out.status;

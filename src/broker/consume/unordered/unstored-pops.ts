@@ -1,6 +1,6 @@
-// A slave that acts as master can't store check points. If no other master accepts its check points either, its jobs
-// exist only in memory, and the group's offset moves past a message only when it is acknowledged. A message whose
-// invisible time is over is popped again from its own queue. So nothing is lost if the slave dies or the master
+// A slave that acts as master can't store check points. If no other master accepts its check points either, its pops
+// are recorded only in memory, and the group's offset moves past a message only when it is acknowledged. A message
+// whose invisible time is over is popped again from its own queue. So nothing is lost if the slave dies or the master
 // returns: the group goes on at its first unacknowledged message.
 //
 // This is unlike RocketMQ, which hands the messages out and loses their check points.
@@ -20,7 +20,7 @@ import type { PopQueues } from './pop-queues.ts';
  * time is over.
  */
 export const MAX_UNACKNOWLEDGED = 10_000;
-/** The time in ms between two checks for messages whose time is over. */
+/** The time in ms between two checks for messages whose invisible time is over. */
 const CHECK_INTERVAL_MS = 200;
 
 /** The pop that first delivered a message. `left` counts the messages of that pop that are not acknowledged yet. */
@@ -31,8 +31,9 @@ interface FirstPop {
 }
 
 /**
- * A job without a check point. No stored retry counts its attempts, so each message has its own entry, which counts
- * them in memory.
+ * Tracks one message that was popped without a check point. Attempts are normally counted in the message's record in
+ * the retry topic. This message is redelivered from its own queue instead, so this object counts its attempts in
+ * memory.
  */
 class UnstoredJob extends Job {
   readonly first: FirstPop;
@@ -52,8 +53,8 @@ class UnstoredJob extends Job {
   }
 
   /**
-   * Accepts the handle of any delivery of this message by this slave. An older handle is rejected, because it comes
-   * from a master whose log may have had a different message at this offset.
+   * Accepts the receipt handle of any delivery of this message by this broker, which is a slave that acts as master. An
+   * older handle is rejected, because it comes from a master whose log may have had a different message at this offset.
    */
   override hasHandle({ popTime }: Receipt['handle']): boolean {
     return popTime >= Math.min(this.first.ck.popTime, this.popTime);
@@ -65,12 +66,13 @@ export class UnstoredPops {
   readonly #queues: PopQueues;
   readonly #wake: (queue: PopQueue) => void;
   /**
-   * The queues that have jobs without a check point. The value is a time before which none of the queue's jobs is due.
+   * The queues with messages that were popped without a check point. The value is a lower bound for when the first of
+   * those messages becomes visible again.
    */
   readonly #dueMs = new Map<PopQueue, number>();
   #timer: Timer | undefined;
 
-  /** `wake` is called with each queue that has a message whose time is over. */
+  /** `wake` is called with each queue that has a message whose invisible time is over. */
   constructor(clock: Clock, queues: PopQueues, wake: (queue: PopQueue) => void) {
     this.#clock = clock;
     this.#queues = queues;

@@ -4,7 +4,10 @@
 import { type Database, type Family, isDamage } from '../../../../io/rocksdb/index.ts';
 import { timeKey } from './pop-row.ts';
 
-/** Returns the first deadline after `damagedMs` at which a scan can begin, or `toMs` if there is none before that. */
+/**
+ * Skips a corrupt block of RocksDB, whose keys are sorted by deadline. Returns the first deadline after `damagedMs` at
+ * which a scan can begin, or `toMs` if there is none before that.
+ */
 export async function readableAfter(
   database: Database,
   family: Family,

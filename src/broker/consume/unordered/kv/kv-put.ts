@@ -1,4 +1,5 @@
-// With popConsumerKVServiceEnable, a pop stores a row for each message in kvStore, and an acknowledgement deletes it.
+// With popConsumerKVServiceEnable, a pop stores a row for each message in kvStore (RocksDB), and an acknowledgement
+// deletes it.
 //
 // A receipt handle doesn't say where its pop was stored. So after the setting has changed, an acknowledgement goes to
 // every place that may hold its pop. This is unlike RocketMQ, which follows only the current setting, and so delivers
@@ -21,13 +22,13 @@ import { keysOf, rowOf } from './pop-row.ts';
 import { PopRows } from './pop-rows.ts';
 
 /**
- * `logEnd` has this value if an answer waits only for kvStore and not for the log. It can't be mistaken for a real
- * offset, since no record ends at byte 1.
+ * `logEnd` has this value if an answer waits only for kvStore (RocksDB) and not for the log. It can't be mistaken for a
+ * real offset, since no record ends at byte 1.
  */
 const ONLY_ROWS = 1;
 /**
- * The maximum length of a group name and of an attempt id. The limit is needed because clients choose both, and every
- * row repeats them.
+ * The maximum length of a group name and of an attempt id. The limit is needed because clients choose both, and the
+ * RocksDB row of every popped message repeats them.
  */
 const MAX_TEXT_LENGTH = 1024;
 
@@ -52,7 +53,7 @@ export function openKvStore(deps: KvDependencies): KvPut | undefined {
   return undefined;
 }
 
-/** Makes an answer wait until both the log and the changes to kvStore are durable. */
+/** Makes an answer wait until both the log and the changes to kvStore (RocksDB) are durable. */
 class LogAndRows extends OwnLog {
   readonly #rows: PopRows;
 
@@ -75,12 +76,15 @@ class LogAndRows extends OwnLog {
 export class KvPut extends RevivePut {
   readonly rows: PopRows;
   /**
-   * The pops up to this pop time may have been exported from kvStore to the log, so their acknowledgements must go to
-   * the log too.
+   * The pops up to this pop time may have been exported from kvStore (RocksDB) to the log, so their acknowledgements
+   * must go to the log too.
    */
   exportedMs = -1;
   readonly #deps: KvDependencies;
-  /** Pops up to this time may have their check point in the log. */
+  /**
+   * Pops up to this time may have their check point in the log rather than in RocksDB, so their acknowledgements must
+   * go to the log too.
+   */
   #loggedMs = 0;
   #recordEnd = 0;
 
@@ -91,8 +95,8 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * False on a slave that acts as master. Such a slave sends its records to other brokers, and leaves its rows
-   * alone.
+   * Whether this broker is a real master. A slave that acts as master sends its check points to other brokers instead,
+   * and does not write them to its own RocksDB.
    */
   get isMaster(): boolean {
     return this.log.sink === this.#deps.store;
@@ -106,8 +110,8 @@ export class KvPut extends RevivePut {
     const { clock, logger, store } = this.#deps;
     this.#loggedMs = clock.now();
     try {
-      // A power failure may have removed a message from the log. That message's row must not redeliver the new message
-      // that gets the same offset.
+      // A power failure may have removed a message from the log. That message's row in RocksDB is deleted, because it
+      // would redeliver the new message that gets the same offset.
       this.rows.survey((row) => this.isMaster && row.offset >= store.maxOffsetInQueue(row.topicId, row.queueId, false));
     } catch (error) {
       this.rows.latestMs = Number.POSITIVE_INFINITY;
@@ -144,8 +148,8 @@ export class KvPut extends RevivePut {
 
   /**
    * A change of the invisible time replaces an old pop by a new one. One of the two may be in the log and the other in
-   * kvStore, which are synced separately. So both are synced before the old pop is ended. If that fails, the old pop
-   * stays, and its message comes back at the old time.
+   * kvStore (RocksDB), which are synced separately. So both are synced before the old pop is ended. If that fails, the
+   * old pop stays, and its message comes back at the old time.
    */
   override replace(old: Receipt['handle'], end: () => void, isDelayedRetry: boolean): Promise<void> | undefined {
     const mayLieElsewhere =
@@ -182,8 +186,8 @@ export class KvPut extends RevivePut {
     const { generation } = queue;
     const { committed } = this.#deps.store.watermarks;
     this.rows.whenSynced(() => {
-      // The group's offset may be saved only when the popped messages are durable in the log, in addition to their
-      // rows.
+      // The group's offset may be saved only when the popped messages are durable in the log, in addition to the rows
+      // in RocksDB that record their pop.
       range.logEnd = Math.max(committed, logEnd ?? 0);
       if (queue.generation === generation) queue.advance();
     });
@@ -202,8 +206,9 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * Returns the revive queue for the check point that replaces a row in an export. The queue is computed from the
-   * message's offset, so that a later acknowledgement can find the same queue.
+   * An export replaces the row of each popped message in RocksDB by a check point in the log. Returns the revive queue
+   * for that check point. The queue is computed from the message's offset, so that a later acknowledgement can find the
+   * same queue.
    */
   exportQueueOf(offset: number): number {
     return offset % this.#deps.config.reviveQueueNum;
@@ -232,7 +237,7 @@ export class KvPut extends RevivePut {
   /**
    * Notes the result of storing an acknowledgement in the log, and returns whether the request has succeeded. The
    * request succeeds even if the timer refuses the deadline as too far away: the log can't hold such a pop, so deleting
-   * its row was enough.
+   * its row in RocksDB was enough.
    */
   #noted(isStored: boolean): boolean {
     if (isStored) this.#recordEnd = this.recordEnd;

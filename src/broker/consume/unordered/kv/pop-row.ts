@@ -1,10 +1,13 @@
-// One popped message that is not acknowledged yet, as a row of kvStore (docs/formats/pop.md). RocketMQ calls this
-// PopConsumerRecord.
+// One popped message that is not acknowledged yet, as a row of kvStore (RocksDB) (docs/formats/pop.md). RocketMQ calls
+// this PopConsumerRecord.
 
 import { attempt, viewOf, writeI64 } from '../../../../common/index.ts';
 import type { PopCheckPoint } from '../../../../message/index.ts';
 
-/** The value of a row. The fields are declared in the order in which they appear in the stored JSON. */
+/**
+ * The value of the RocksDB row that records one popped, unacknowledged message. The fields are declared in the order in
+ * which they appear in the stored JSON.
+ */
 export interface PopRow {
   popTime: number;
   groupId: string;
@@ -13,7 +16,7 @@ export interface PopRow {
   retryFlag: number;
   invisibleTime: number;
   offset: number;
-  /** How often the broker has failed to store a retry for this row. */
+  /** How often the broker has failed to store a retry of this message. */
   attemptTimes: number;
   attemptId: string | undefined;
   suspend: boolean;
@@ -24,8 +27,8 @@ export interface PopRow {
 }
 
 /**
- * Returns the smallest key with this deadline. A negative deadline counts as 0, because its key would otherwise sort
- * last and the row would never be due.
+ * Returns the smallest RocksDB key with this deadline. A negative deadline counts as 0, because its key would otherwise
+ * sort last and the row would never be due.
  */
 export function timeKey(dueMs: number): Buffer {
   const key = Buffer.allocUnsafe(8);
@@ -38,8 +41,8 @@ export function timeOfKey(key: Buffer): number {
 }
 
 /**
- * Returns a function that gives the key for each offset of one pop. It reuses one buffer, so a key is valid only until
- * the next call.
+ * Returns a function that gives the RocksDB key for each offset of one pop. It reuses one buffer, so a key is valid
+ * only until the next call.
  */
 export function keysOf(dueMs: number, group: string, topic: string, queueId: number): (offset: number) => Buffer {
   const key = Buffer.concat([timeKey(dueMs), Buffer.from(`${group}@${topic}@qqqq@oooooooo`)]);
@@ -55,7 +58,7 @@ export function dueOf(row: PopRow): number {
   return row.popTime + row.invisibleTime;
 }
 
-/** Returns undefined if the bytes are not a valid row. */
+/** Decodes the RocksDB row of a popped message. Returns undefined if the bytes are invalid. */
 export function decodeRow(value: Buffer): PopRow | undefined {
   return attempt(() => {
     const row = JSON.parse(value.toString()) as PopRow;
@@ -66,7 +69,7 @@ export function decodeRow(value: Buffer): PopRow | undefined {
   });
 }
 
-/** Returns the row of a check point's first offset. */
+/** Builds the RocksDB row that records the pop of the message at a check point's start offset. */
 export function rowOf(ck: PopCheckPoint, retryFlag: number, attemptId: string | undefined): PopRow {
   return {
     popTime: ck.popTime,

@@ -1,5 +1,6 @@
-// Reads and writes the database kvStore. Changes are collected, and written with one sync for all of them. This is
-// unlike RocketMQ's PopConsumerRocksdbStore, which syncs for each request.
+// Reads and writes the RocksDB database kvStore, which has a row for each popped, unacknowledged message. Changes are
+// collected, and written with one sync for all of them. This is unlike RocketMQ's PopConsumerRocksdbStore, which syncs
+// for each request.
 
 import {
   type Clock,
@@ -24,7 +25,7 @@ import { decodeRow, dueOf, keysOf, type PopRow, timeKey, timeOfKey } from './pop
 const SCAN_KEYS = 1000;
 const MAX_WAITING_BYTES = 64 << 20;
 
-/** `row` is undefined if the value is corrupt. */
+/** A popped message's row as read from RocksDB. `row` is undefined if the value is corrupt. */
 export interface FoundRow {
   readonly key: Buffer;
   readonly row: PopRow | undefined;
@@ -40,11 +41,11 @@ class Changes {
 
 export class PopRows {
   /**
-   * No row is due before this time, apart from those that are being revived. A scan begins here, so that RocksDB need
-   * not step over all the rows that were deleted before.
+   * A lower bound for the deadlines of the popped messages in the database, apart from those that are being revived. A
+   * scan begins here, so that RocksDB need not step over all the rows that were deleted before.
    */
   earliestMs = 0;
-  /** No row is due after this time. */
+  /** An upper bound for the deadlines of the popped messages in the database. */
   latestMs: number = Number.NEGATIVE_INFINITY;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -71,13 +72,13 @@ export class PopRows {
     this.#family = this.#database.family('popState');
   }
 
-  /** Returns why no change should be made now, or undefined if all is well. */
+  /** Returns why the database can't take changes now, or undefined if it can. */
   get refusal(): string | undefined {
     if ((this.#collected?.batch.byteLength ?? 0) > MAX_WAITING_BYTES) return 'too many changes wait for kvStore';
     return this.#failure;
   }
 
-  /** Stores one row for each of the offsets. All other fields come from `row`. */
+  /** Stores one RocksDB row for each popped message in `offsets`. All other fields come from `row`. */
   put(row: PopRow, offsets: readonly number[]): void {
     const dueMs = dueOf(row);
     const keyOf = keysOf(dueMs, row.groupId, row.topicId, row.queueId);
@@ -98,7 +99,7 @@ export class PopRows {
     return this.#database.getSync(this.#family, key);
   }
 
-  /** Yields the keys of all written rows. Rows may change meanwhile. */
+  /** Yields the keys of all rows that have been written to RocksDB. The caller may change rows during the iteration. */
   *keys(): Generator<Buffer> {
     for (let range: KeyRange = {}; ; ) {
       const keys: Buffer[] = [];
@@ -110,8 +111,8 @@ export class PopRows {
   }
 
   /**
-   * Sets the listener that gets the key of each row that has been written or deleted. It is called before the callbacks
-   * of `whenSynced`.
+   * Sets the listener that gets the key of each row that has been written to RocksDB or deleted from it. It is called
+   * before the callbacks of `whenSynced`.
    */
   whenWritten(listener: (key: Buffer) => void): void {
     this.#onWritten = listener;
@@ -121,7 +122,10 @@ export class PopRows {
     this.#batch(key).delete(this.#family, key);
   }
 
-  /** Reads all rows at a start, and deletes those that `isStale` picks. */
+  /**
+   * Reads the rows of all popped messages from RocksDB at startup, to find their latest deadline, and deletes those for
+   * which `isStale` returns true.
+   */
   survey(isStale: (row: PopRow) => boolean): void {
     const stale = new WriteBatch();
     this.#database.scanSync(this.#family, {}, (key, value) => {
@@ -135,8 +139,8 @@ export class PopRows {
   }
 
   /**
-   * Returns the first rows that are due in [fromMs, toMs). Rows in a corrupt block are skipped, and the range of their
-   * deadlines is logged.
+   * Returns the RocksDB rows of the first popped messages whose deadline is in [fromMs, toMs). Rows in a corrupt block
+   * are skipped, and the range of their deadlines is logged.
    */
   async findDue(fromMs: number, toMs: number, maxRows: number): Promise<FoundRow[]> {
     const found: FoundRow[] = [];
@@ -154,7 +158,7 @@ export class PopRows {
     return found;
   }
 
-  /** Waits until all earlier changes are written, then adds the first rows of a range to `found`. */
+  /** Waits until all earlier changes are written to RocksDB, then adds the first rows of a range of keys to `found`. */
   async find(range: KeyRange, maxRows: number, found: FoundRow[] = []): Promise<FoundRow[]> {
     await this.written();
     await this.#database.scan(
@@ -165,7 +169,10 @@ export class PopRows {
     return found;
   }
 
-  /** Waits until all earlier changes are written, then visits every row. The bytes are valid only during the call. */
+  /**
+   * Waits until all earlier changes are written to RocksDB, then calls `visit` for every row. The bytes are valid only
+   * during the call.
+   */
   async scanAll(visit: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
     await this.written();
     await this.#database.scan(this.#family, {}, (key, value) => {
@@ -174,7 +181,7 @@ export class PopRows {
     });
   }
 
-  /** Calls `done` when the changes so far are durable, or have failed. */
+  /** Calls `done` when all changes made to the database so far are durable, or have failed. */
   whenTried(done: (failure: string | undefined) => void): void {
     const last = this.#collected ?? this.#writing;
     if (last === undefined || this.#failure !== undefined) done(this.#failure);
@@ -187,7 +194,7 @@ export class PopRows {
     );
   }
 
-  /** Calls `done` when the changes so far are durable, however many tries that takes. */
+  /** Calls `done` when all changes made to the database so far are durable, however many tries that takes. */
   whenSynced(done: () => void): void {
     const last = this.#collected ?? this.#writing;
     if (last === undefined) done();
@@ -232,7 +239,8 @@ export class PopRows {
 
   /**
    * Keeps the changes of a failed write and tries them again. The pops that made these changes get an error, but the
-   * next pop still begins after their messages. So until a restart, only these rows can bring those messages back.
+   * next pop still begins after their messages. So until a restart, those messages are redelivered only if these rows
+   * reach RocksDB.
    */
   #failed(changes: Changes, failure: string): void {
     this.#failure = failure;

@@ -7,7 +7,10 @@ import { PropertyName, type StoredMessage } from '../../../../message/index.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';
 
-/** The search for earlier retries reads this many messages from the end of a retry queue. */
+/**
+ * The search for retries that were already stored before a restart reads this many messages from the end of a retry
+ * queue.
+ */
 const MAX_MESSAGES = 20_000;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
@@ -16,7 +19,7 @@ const READ_BYTES = 1024 * 1024;
  * revived twice.
  */
 const MAX_RETRIES = 400_000;
-/** The cache is dropped when it has not been needed for this long. */
+/** The cache of the retries that were stored before a restart is dropped when it has not been needed for this long. */
 const KEPT_MS = 600_000;
 /**
  * A former master's clock may have been ahead. So pops that are due up to this long after this broker's start may
@@ -30,8 +33,8 @@ export class EarlierRetries {
   readonly #deps: ReviveDependencies;
   readonly #startMs: number;
   /**
-   * Where the log ended at the start. Only retries before this offset count as earlier retries. Store times can't
-   * decide that, because a former master's clock may have been ahead.
+   * Where the log ended when the revive service started. Only retries before this offset were stored before the restart
+   * or failover. Store times can't decide that, because a former master's clock may have been ahead.
    */
   readonly #startEnd: number;
   readonly #maxRetries: number;

@@ -1,6 +1,7 @@
-// Revives the popped messages that are noted in kvStore: when the time of a row is up, its message is copied to the
-// retry topic. An operator can also export all rows, which turns each into a check point in the log. In both cases the
-// row is deleted only when the new record is synced. RocketMQ's PopConsumerService doesn't wait for that sync.
+// Revives the popped messages that are noted in kvStore (RocksDB): when the time of a row is up, its message is copied
+// to the retry topic. An operator can also export all rows, which turns each into a check point in the log. In both
+// cases the row is deleted only when the new record is synced. RocketMQ's PopConsumerService doesn't wait for that
+// sync.
 
 import { errorText, type Timer, TimeSlice, WorkQueue } from '../../../../common/index.ts';
 import { Job, Place } from '../job.ts';
@@ -12,26 +13,37 @@ import { DONE, GONE, MessageReviver } from './message-reviver.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
-/** The pause between two rounds. This and the next two values are RocketMQ's. */
+/**
+ * The pause between two scans of RocksDB for popped messages whose invisible time is over. This and the next two values
+ * are RocketMQ's.
+ */
 const ROUND_MS = 500;
-/** A row is revived only once this many ms have passed since its deadline. */
+/** A popped message is revived only once this many ms have passed since its deadline. */
 const GRACE_MS = 50;
-/** The seconds to wait after the first, second and each further failed try. */
+/** The seconds to wait after the first, second and each further failure to store the retry of a message. */
 const BACK_OFF_S = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
-/** After at most this many rows, other work of the event loop gets a turn. */
+/** After reviving or exporting at most this many popped messages, the service yields to the event loop. */
 const TURN_ROWS = 128;
 
 export class KvRevive {
-  /** Every row that was due before this wall-clock time has been handled. It is undefined unless this is a master. */
+  /**
+   * The wall-clock time up to which all expired pops in RocksDB have been handled. It is undefined unless this is a
+   * master.
+   */
   doneMs: number | undefined;
   readonly #state: ReviveState;
   readonly #put: KvPut;
   readonly #retries: RetryPut;
   readonly #reviver: MessageReviver;
-  /** These rows are deleted once the log is synced up to `end`. */
+  /**
+   * The keys of the RocksDB rows that a retry or a check point in the log has replaced. Each row is deleted once the
+   * log is synced up to `end`.
+   */
   #moved: Array<{ key: Buffer; end: number }> = [];
   #timer: Timer | undefined;
-  /** Runs the revive rounds and the exports one after the other, so that they never overlap. */
+  /**
+   * Runs the scans for expired pops and the exports of pops to the log one after the other, so that they never overlap.
+   */
   readonly #work = new WorkQueue();
 
   constructor(state: ReviveState, retries: RetryPut, put: KvPut) {
@@ -56,7 +68,10 @@ export class KvRevive {
     await this.#work.ended;
   }
 
-  /** Replaces the rows of all pops so far by check points in the log. @throws if some rows could not be replaced. */
+  /**
+   * Replaces the RocksDB rows of all pops so far by check points in the log. @throws if some rows could not be
+   * replaced.
+   */
   async export(): Promise<void> {
     const put = this.#put;
     const { clock, logger } = this.#state.deps;
@@ -64,8 +79,8 @@ export class KvRevive {
     let count = 0;
     for (let isDone = false; !isDone; ) {
       await this.#work.run(async () => {
-        // From here on, acknowledgements also go to the log. That includes those of pops that are made before the rows
-        // are read.
+        // From here on, any pop in RocksDB may get a check point in the log, so acknowledgements must go to the log
+        // too. That includes those of pops that are made before the rows are read.
         put.exportedMs = Number.POSITIVE_INFINITY;
         const found = await put.rows.find({ to }, this.#rowsPerRead);
         put.exportedMs = clock.now() + MAX_AHEAD_MS;
@@ -103,7 +118,8 @@ export class KvRevive {
     const toMs = clock.now() - GRACE_MS;
     let leftFromMs = fromMs;
     let pauseMs = ROUND_MS;
-    // `earliestMs` is raised before the scan and not after it, because a pop during the round may have to lower it.
+    // `earliestMs`, where the next scan begins, is raised before this scan and not after it, because a pop during the
+    // round may have to lower it.
     rows.earliestMs = toMs;
     try {
       const found = await rows.findDue(fromMs, toMs, this.#rowsPerRead);
@@ -120,8 +136,9 @@ export class KvRevive {
   }
 
   /**
-   * Calls `replace` for each row, syncs the log, and then deletes the replaced rows. `replace` returns where the new
-   * record ends in the log, GONE if the row needs no record, or LATER to stop. Returns whether all rows were deleted.
+   * Calls `replace` for the RocksDB row of each popped message, syncs the log, and then deletes the replaced rows.
+   * `replace` returns where the new record ends in the log, GONE if the row needs no record, or LATER to stop. Returns
+   * whether all rows were deleted.
    */
   async #move(found: readonly FoundRow[], replace: (row: PopRow) => number | Promise<number>): Promise<boolean> {
     const { clock } = this.#state.deps;
@@ -173,7 +190,7 @@ export class KvRevive {
       this.#state.logLostMessages(ck, [row.offset], 'no try has succeeded');
       return giveUp('dropped');
     }
-    // A retry topic that can't be created must not hold up the rows that go to other retry topics.
+    // A retry topic that can't be created must not hold up the messages that go to other retry topics.
     const lacksTopic = end === LATER && !this.#retries.isReady(this.#retries.retryTopicOf(ck), ck.group);
     if (end === NEVER || lacksTopic) return this.#backOff(row);
     if (end > 0) {
@@ -183,7 +200,7 @@ export class KvRevive {
     return end === DONE ? GONE : end;
   }
 
-  /** After a start, a message that was popped before may be in the log but not readable yet. */
+  /** Returns whether a popped message is in the log but not yet in its ConsumeQueue, as can happen after a restart. */
   #awaitsDispatch({ offset, queueId, topicId }: PopRow): boolean {
     const { store } = this.#state.deps;
     return (
@@ -191,7 +208,9 @@ export class KvRevive {
     );
   }
 
-  /** Stores the row again with a later deadline. */
+  /**
+   * Postpones a popped message whose retry could not be stored, by writing its RocksDB row again with a later deadline.
+   */
   #backOff(row: PopRow): number {
     const { clock, config, jobs } = this.#state.deps;
     const waitMs = 1000 * BACK_OFF_S[Math.min(row.attemptTimes, BACK_OFF_S.length - 1)]!;

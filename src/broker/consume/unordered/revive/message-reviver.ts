@@ -40,8 +40,9 @@ export class MessageReviver {
   }
 
   /**
-   * Stores the retry for one offset of a check point. Returns where the retry ends in the log, or GONE, DONE, LATER or
-   * NEVER.
+   * Stores the retry for one offset of a check point. Returns where the retry ends in the log, or else GONE (the
+   * message no longer exists), DONE (its retry was stored before a restart), LATER (the store takes nothing now) or
+   * NEVER (the message can't be read or stored).
    */
   async revive(ck: PopCheckPoint, offset: number): Promise<number> {
     const { warnings, deps } = this.#state;
@@ -68,8 +69,8 @@ export class MessageReviver {
       return NEVER;
     }
     // If a topic is deleted and created again, its offsets restart at 0. So a message that was stored after the pop is
-    // not the one that was popped. The two times may come from different clocks, so they decide only if the pop is also
-    // older than all known pops of the new topic.
+    // not the one that was popped. The store time and the pop time may come from different clocks, so they decide only
+    // if the pop is also older than all known pops of the new topic.
     const isOld = deps.offsets.starts.isBeforeFirstPop(ck, deps.store.deletedBelow(ck.topic));
     if (isOld && message.storeTimestamp > ck.popTime) return GONE;
     if (isDone) {

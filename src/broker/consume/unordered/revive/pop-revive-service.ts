@@ -30,7 +30,7 @@ import { ReviveState } from './revive-state.ts';
 
 export class PopReviveService implements RetentionFloor {
   readonly name = 'pops under way';
-  /** Revives the pops that are recorded in kvStore. Undefined unless that database is open. */
+  /** Revives the pops that are recorded in kvStore (RocksDB). Undefined unless that database is open. */
   readonly kv: KvRevive | undefined;
   readonly #state: ReviveState;
   readonly #put: RetryPut;
@@ -41,7 +41,10 @@ export class PopReviveService implements RetentionFloor {
   #round: Promise<void> = Promise.resolve();
   /** Nothing is revived before this time, in ms since 1970. */
   #startAt = 0;
-  /** Consecutive rounds with nothing to do. */
+  /**
+   * The number of consecutive passes over the revive queues that found nothing to do. It lengthens the pause between
+   * passes.
+   */
   #quiet = 0;
   /** The positions in the revive queues that will be committed once the log is synced up to `end`. */
   #pending: { readonly positions: readonly number[]; readonly end: number } | undefined;
@@ -65,7 +68,10 @@ export class PopReviveService implements RetentionFloor {
     return new MessageReviver(this.#state, this.#put).wasRevived(ck);
   }
 
-  /** Starts at the saved positions. `maxOpen` limits the unfinished pops of one queue. */
+  /**
+   * Starts to read the revive queues at their saved offsets. `maxOpen` limits the unfinished pops of one revive queue
+   * that are held in memory.
+   */
   start(maxOpen?: number): void {
     const { deps } = this.#state;
     if (!deps.config.timerWheelEnable) return;
@@ -109,8 +115,8 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /**
-   * Returns the saved position, but at most the queue's last record. The queue is shorter than the position if records
-   * were lost. New records then get the same offsets, and must not be skipped.
+   * Returns the saved position in a revive queue, but at most the offset of the queue's last record. The queue is
+   * shorter than the position if records were lost. New records then get the same offsets, and must not be skipped.
    */
   #savedPosition(queueId: number): number {
     const { deps, topic } = this.#state;
@@ -126,8 +132,8 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /**
-   * Commits the last positions, if everything is on disk. It is called after the store has closed, because only then is
-   * it known whether the store's last sync succeeded.
+   * Commits the final positions in the revive queues, if everything is on disk. It is called after the store has
+   * closed, because only then is it known whether the store's last sync succeeded.
    */
   close(): void {
     this.#commitPending();
@@ -153,8 +159,8 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /**
-   * Reports, for the runtime information, the progress of each queue with work to do, and by how many ms its oldest
-   * expired pop is overdue.
+   * Reports, for the runtime information, the progress of each revive queue with work to do, and by how many ms its
+   * oldest expired pop is overdue.
    */
   *progress(): Generator<{ queueId: number; position: number; behind: number; behindMs: number }> {
     const now = this.#state.deps.clock.now();

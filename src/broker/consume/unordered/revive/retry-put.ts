@@ -41,7 +41,10 @@ export class RetryPut {
     this.#state = state;
   }
 
-  /** Stores a retry of each message. Returns where the last retry ends in the log, or LATER or NEVER. */
+  /**
+   * Stores a retry of each message. Returns where the last retry ends in the log, or LATER if the store accepts nothing
+   * at the moment, or NEVER if it rejects the record.
+   */
   revive(ck: PopCheckPoint, messages: readonly StoredMessage[]): number {
     const { checkPoints, late, store } = this.#state.deps;
     let end = NEVER;
@@ -87,8 +90,9 @@ export class RetryPut {
 
   /**
    * Stores the check point again for some of its messages, so that the revive queue can move past the old record.
-   * Returns where the new record ends in the log, or LATER or NEVER. `failed` is true if reviving failed; the next try
-   * is then delayed by the next entry of INTERVALS_S.
+   * Returns where the new record ends in the log, or LATER if the store accepts nothing at the moment, or NEVER if it
+   * rejects the record. `failed` is true if reviving failed; the next try is then delayed by the next entry of
+   * INTERVALS_S.
    */
   putAgain(ck: PopCheckPoint, messages: readonly number[], reviveQueueId: number, failed: boolean): number {
     const now = this.#state.deps.clock.now();
@@ -122,7 +126,10 @@ export class RetryPut {
     return isLater ? LATER : NEVER;
   }
 
-  /** Returns whether all of RocketMQ's tries are used up, so that the remaining messages must be dropped. */
+  /**
+   * Returns whether reviving this check point has failed as often as RocketMQ allows, so that its remaining messages
+   * must be dropped.
+   */
   isExhausted(ck: PopCheckPoint): boolean {
     return this.#state.deps.config.skipWhenCKRePutReachMaxTimes && rePutTimesOf(ck) >= INTERVALS_S.length;
   }

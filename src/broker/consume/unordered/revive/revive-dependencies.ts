@@ -25,7 +25,7 @@ export interface ReviveDependencies extends BaseDependencies, PutDependencies, C
   readonly reach: NameServers;
 }
 
-/** RocketMQ keeps these counters in PopMetricsManager. */
+/** Counts what the revive service has done. RocketMQ keeps these counters in PopMetricsManager. */
 export class ReviveCounts {
   checkPoints = 0;
   acks = 0;

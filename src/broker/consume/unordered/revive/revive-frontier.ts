@@ -14,7 +14,10 @@ import type { ReviveDependencies } from './revive-dependencies.ts';
 
 export class ReviveFrontier {
   readonly #deps: ReviveDependencies;
-  /** If a record was both due and stored by this time (ms since 1970), it is in the revive topic. */
+  /**
+   * The time (ms since 1970) up to which the revive topic is complete: it has every check point and acknowledgement
+   * that was both stored and due by then.
+   */
   storedMs = 0;
   #mark: { readonly timeMs: number; readonly timerEnd: number; neededMs: number } | undefined;
 
@@ -28,8 +31,9 @@ export class ReviveFrontier {
   }
 
   /**
-   * Advances `storedMs` if the timer has passed the current mark. Then sets a new mark, which records the present time
-   * and the present end of the timer's queue.
+   * Advances `storedMs`, the time up to which the timer has delivered all acknowledgements. A mark notes a time, and
+   * where the timer's queue ended at that time. Once the timer has read up to that end and delivered everything due by
+   * that time, `storedMs` moves there, and a new mark is set.
    */
   check(): void {
     const { clock, store, timer } = this.#deps;
@@ -39,7 +43,8 @@ export class ReviveFrontier {
     if (mark !== undefined) {
       const { precisionMs, queueOffset, readMs, slotMs } = position;
       if (mark.neededMs < 0 && queueOffset >= mark.timerEnd) {
-        // A message for a slot that is already being delivered goes into the next slot.
+        // A message for a slot of the timer wheel that is already being delivered goes into the next slot, so that slot
+        // must be delivered too.
         const last = Math.max(
           Math.floor(mark.timeMs / precisionMs) * precisionMs,
           slotMs < 0 ? 0 : slotMs + precisionMs,
@@ -51,7 +56,8 @@ export class ReviveFrontier {
     }
     // The end of the timer's queue must include the messages that are not dispatched yet.
     const timerEnd = store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
-    // The later of the two times is used, because the clock may be set back, whereas the timer's time never decreases.
+    // The later of the wall clock and the timer's position is used, because the clock may be set back, whereas the
+    // timer's time never decreases.
     this.#mark = { timeMs: Math.max(clock.now(), position.readMs), timerEnd, neededMs: -1 };
   }
 }

@@ -26,13 +26,16 @@ import type { ReviveState } from './revive-state.ts';
 const READ_RECORDS = 64;
 const READ_BYTES = 1024 * 1024;
 /**
- * A check point normally arrives one second before its time is up. If it has more than this many ms left, it goes back
- * into the timer.
+ * A check point normally arrives in the revive topic one second before the pop's invisible time ends. If it has more
+ * than this many ms left, it goes back into the timer.
  */
 const FAR_MS = 5000;
-/** A time slice revives at most this many messages, since writing and dispatching them follows in the same turn. */
+/**
+ * At most this many messages are revived before the service yields to the event loop, because their retries are also
+ * written and dispatched in the same turn of the loop.
+ */
 const SLICE_MESSAGES = 256;
-/** Larger read buffers are not kept for the next read. */
+/** A read buffer up to this size is reused for the next read. A larger buffer is freed. */
 const MAX_KEPT_BYTES = 256 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 const { TAGS, TIMER_DELIVER_MS: DELIVER_MS } = PropertyBytes;
@@ -45,9 +48,12 @@ export class ReviveQueue {
   readonly #state: ReviveState;
   readonly #put: RetryPut;
   readonly #reviver: MessageReviver;
-  /** All acknowledgements that were due by this time, in ms since 1970, have been read. */
+  /** The time, in ms since 1970, up to which all due acknowledgements have been read from this revive queue. */
   #knownMs = 0;
-  /** When the queue has been read up to `end`, `#knownMs` becomes `timeMs`. */
+  /**
+   * The next goal of reading: once the revive queue has been read up to the offset `end`, all acknowledgements that
+   * were due by `timeMs` are known.
+   */
   #target: { readonly timeMs: number; readonly end: number } | undefined;
   readonly #result = new GetResult();
   /** This buffer is reused for every read. */
@@ -56,7 +62,10 @@ export class ReviveQueue {
   readonly #properties = new PropertyTable();
   readonly #slice: TimeSlice;
 
-  /** `position` is the last finished record, or -1 if there is none. `maxOpen` limits the unfinished pops. */
+  /**
+   * `position` is the offset of the last record in the revive queue that has been fully handled, or -1 if there is
+   * none. `maxOpen` limits the unfinished pops that are held in memory.
+   */
   constructor(state: ReviveState, put: RetryPut, queueId: number, position: number, maxOpen?: number) {
     this.#state = state;
     this.#put = put;
@@ -67,7 +76,10 @@ export class ReviveQueue {
     this.open = new Matcher(state.deps.config.brokerName, maxOpen);
   }
 
-  /** Returns the last record that is no longer needed, as RocketMQ saves it, or -1 if there is none. */
+  /**
+   * Returns the offset up to which all records of this revive queue have been handled, or -1 if none has. RocketMQ
+   * saves its progress in the same form.
+   */
   get position(): number {
     return this.open.neededFrom(this.scanned) - 1;
   }
@@ -86,7 +98,7 @@ export class ReviveQueue {
     return oldest;
   }
 
-  /** Every pop that was due before this wall-clock time has been handled. */
+  /** The wall-clock time up to which all expired pops of this revive queue have been handled. */
   get doneMs(): number {
     return this.open.resumeAt === undefined ? this.oldestMs(this.#knownMs) : 0;
   }
@@ -96,7 +108,10 @@ export class ReviveQueue {
     return this.open.size === 0 && this.open.resumeAt === undefined && this.scanned >= this.end;
   }
 
-  /** Runs one round. Everything due by `storedMs` is in the revive topic. Returns whether there was anything to do. */
+  /**
+   * Reads the queue's new records, and revives the expired pops. The caller guarantees that all check points and
+   * acknowledgements that were due by `storedMs` are in the revive topic. Returns whether there was anything to do.
+   */
   async round(storedMs: number): Promise<boolean> {
     const end = this.end;
     if (this.#target === undefined && storedMs > this.#knownMs) this.#target = { timeMs: storedMs, end };
@@ -247,15 +262,15 @@ export class ReviveQueue {
     return true;
   }
 
-  /** Revives the expired messages of one entry. Returns false if the entry can't be finished yet. */
+  /** Revives the expired messages of one pop. Returns false if the pop can't be finished yet. */
   async #reviveEntry(entry: OpenEntry, puts: Put[]): Promise<boolean> {
     const { clock } = this.#state.deps;
     const farMs = Math.max(clock.now(), this.#knownMs) + FAR_MS;
     for (const point of entry.points) {
       if (point.pending.length === 0) continue;
       if (point.reviveMs > this.#knownMs) {
-        // A check point that is due soon ends this round. A check point that is due far in the future is stored in the
-        // timer again, so that it does not block the check points behind it.
+        // A check point that is due soon is left for the next pass, together with those behind it. A check point that
+        // is due far in the future is stored in the timer again, so that it does not block the check points behind it.
         if (point.reviveMs <= farMs || !this.#putLater(point, [...point.pending], false, puts)) return false;
         continue;
       }
@@ -365,7 +380,10 @@ export class ReviveQueue {
     }
   }
 
-  /** Returns to records that were skipped because the table was full. */
+  /**
+   * Moves the read position back to the records that were skipped because too many unfinished pops were in memory, once
+   * there is room again.
+   */
   #rewind(): void {
     const { resumeAt } = this.open;
     if (resumeAt === undefined || !this.open.hasRoom) return;
