@@ -1,6 +1,7 @@
 // Keeps track of cancellations. When a client recalls a timed message, or an operator cancels it, a cancellation is
-// stored: a record in the timer's topic that names the message in TIMER_DEL_UNIQKEY and goes into the same slot. The
-// cancellation is also noted here in memory, so that it takes effect even before the timer has read that record.
+// stored: a record in the timer's topic that names the message in TIMER_DEL_UNIQKEY and goes into the same slot of the
+// timer wheel. The cancellation is also noted here in memory, so that it takes effect even before the timer has read
+// that record.
 
 import { innerMap } from '../../../common/index.ts';
 import { PropertyBytes } from '../../../message/index.ts';
@@ -14,12 +15,12 @@ const { TIMER_DEL_UNIQKEY, TIMER_OUT_MS } = PropertyBytes;
 
 export interface SlotCancellations {
   /**
-   * The indexes of the cancellations among the slot's units. A cancellation that only passes through this slot on its
-   * way to a later slot is not included.
+   * The indexes of the cancellations among the entries of one slot of the timer wheel. A cancellation that is due
+   * beyond the wheel's range, and only waits here to be stored again, is not included.
    */
   readonly units: ReadonlySet<number>;
   readonly keys: ReadonlySet<string>;
-  /** The real topic of each cancellation that could be read. */
+  /** For each cancellation that could be read, the destination topic of the message that it cancels. */
   readonly topics: readonly string[];
   /**
    * The physical offset of the last cancellation that can't be read from the cold tier at the moment, or -1. Any
@@ -27,7 +28,8 @@ export interface SlotCancellations {
    */
   readonly unreadAt: number;
   /**
-   * Whether an unreadable cancellation was on its way to a later slot. Its target may already have moved to that slot.
+   * Whether an unreadable cancellation is due in a later slot of the timer wheel. The message that it cancels may
+   * already have moved to that slot.
    */
   readonly hasUnreadRoll: boolean;
 }
@@ -36,8 +38,8 @@ export class Cancellations {
   readonly #state: TimerState;
   readonly #fetch: RecordFetch;
   /**
-   * The keys of cancelled messages that are not due yet, by slot. The value is the log offset at which the cancellation
-   * ends.
+   * The keys of cancelled messages that are not due yet, by slot of the timer wheel. The value is the log offset at
+   * which the cancellation ends.
    */
   readonly #cancelled = new Map<number, Map<string, number>>();
 
@@ -46,7 +48,10 @@ export class Cancellations {
     this.#fetch = fetch;
   }
 
-  /** Notes a cancellation whose record is in the log before the physical offset `logEnd`. */
+  /**
+   * Notes that the message with `key`, in the timer wheel's slot `slotMs`, is cancelled. The cancellation's record is
+   * in the log before the physical offset `logEnd`.
+   */
   note(slotMs: number, key: string, logEnd: number): void {
     const keys = innerMap(this.#cancelled, slotMs);
     if (!keys.has(key)) keys.set(key, logEnd);
@@ -57,19 +62,19 @@ export class Cancellations {
     for (const keys of this.#cancelled.values()) for (const [key, end] of keys) if (end > logEnd) keys.delete(key);
   }
 
-  /** Returns the keys of a slot's messages whose cancellations have been noted in memory. */
+  /** Returns the keys of the messages in a slot of the timer wheel whose cancellations have been noted in memory. */
   cancelledIn(slotMs: number): ReadonlyMap<string, number> | undefined {
     return this.#cancelled.get(slotMs);
   }
 
-  /** Forgets the cancellations of a slot after the slot has been delivered. */
+  /** Forgets the cancellations of a slot of the timer wheel after the slot has been delivered. */
   forget(slotMs: number): void {
     this.#cancelled.delete(slotMs);
   }
 
   /**
-   * Reads the cancellations among the units of a slot, and returns the keys that they cancel. Returns undefined if the
-   * slot has no cancellations.
+   * Reads the cancellations among the entries of a slot of the timer wheel, and returns the keys of the messages that
+   * they cancel. Returns undefined if the slot has no cancellations.
    */
   async keysOf(due: DueUnits): Promise<SlotCancellations | undefined> {
     const only = due.having(TimerMagic.DELETE);
@@ -104,9 +109,9 @@ export class Cancellations {
 }
 
 /**
- * Returns whether a message or a cancellation must be stored again, because it is due in a later slot. That is not done
- * for a record that was postponed past its due time: the new record would be overdue and bypass the wheel, so no
- * cancellation could stop it.
+ * Returns whether a message or a cancellation must be stored again, because it is due in a later slot of the timer
+ * wheel. That is not done for a record that was postponed past its due time: the new record would be overdue and bypass
+ * the wheel, so no cancellation could stop it.
  */
 export function rollsOn(state: TimerState, magic: number, record: TimerRecord): boolean {
   return (magic & TimerMagic.ROLL) !== 0 && !(record.number(TIMER_OUT_MS) < state.openFrom);

@@ -1,12 +1,12 @@
-// Holds the units of one slot of the timer wheel, oldest first. Each unit points to one waiting message. They are kept
-// in typed arrays, one for each field, because a slot may have a million.
+// Holds the units of one slot of the timer wheel, oldest first. A unit is an entry of the timer log, and points to one
+// waiting message. They are kept in typed arrays, one for each field, because a slot may have a million.
 
 import type { TimeSlice } from '../../../common/index.ts';
 import { type TimerLog, TimerMagic, TimerSlot, TimerUnit, type TimerWheel } from '../../../store/index.ts';
 
 /**
- * The time slice is checked after this many units of a slot's chain. Following each link may need a read of the timer
- * log.
+ * The entries of one slot of the timer wheel form a linked list in the timer log. After following this many links, the
+ * reader checks whether it should yield to the event loop, because each link may need a read of the file.
  */
 const STEP_UNITS = 64;
 
@@ -14,7 +14,7 @@ const FIRST_CAPACITY = 64;
 
 export class DueUnits {
   count = 0;
-  /** The first `rows` entries come from rows in RocksDB, not from the timer log. */
+  /** The number of messages at the start of the arrays that waited in RocksDB. The rest come from the timer log. */
   rows = 0;
   positions: Float64Array = new Float64Array(FIRST_CAPACITY);
   offsets: Float64Array = new Float64Array(FIRST_CAPACITY);
@@ -48,12 +48,12 @@ export class DueUnits {
     this.count += other.count;
   }
 
-  /** Returns the units that have the given `TimerMagic` flag. */
+  /** Returns the entries of the timer log whose `magic` field has a given flag, such as `TimerMagic.DELETE`. */
   having(bit: number): DueUnits {
     return this.where((i) => (this.magics[i]! & bit) !== 0);
   }
 
-  /** Returns the units at the indexes that `isWanted` picks. */
+  /** Returns a copy that has only the waiting messages for whose index `isWanted` returns true. */
   where(isWanted: (index: number) => boolean): DueUnits {
     const some = new DueUnits();
     const unit = new TimerUnit();
@@ -90,8 +90,8 @@ export class DueUnits {
 }
 
 /**
- * Reads the units of the slot at `timeMs`, by following their chain through the timer log. If the chain is broken,
- * calls `broken` with the position, and searches the log from the slot's first unit on.
+ * Reads the entries of the timer wheel's slot at `timeMs`, which form a linked list in the timer log. If the list is
+ * broken, calls `broken` with the position, and searches the timer log from the slot's first entry on.
  * @throws GantryError IO.
  */
 export async function dueUnits(

@@ -17,19 +17,20 @@ import type { BrokerEvents, OfPop } from '../../base/broker-events.ts';
 import type { DueUnits } from './due-units.ts';
 
 /**
- * Limits the memory for finished pops. A pop with one acknowledgement takes four numbers of 8 bytes. Beyond the limit,
- * the records of further pops are forwarded to the revive topic as usual.
+ * Limits the memory for remembering fully acknowledged pops, whose records the timer can drop. A pop with one
+ * acknowledgement takes four numbers of 8 bytes. Beyond the limit, the records of further pops are forwarded to the
+ * revive topic as usual.
  */
 const MAX_NUMBERS = 2_700_000;
 /**
- * A pop that is due more than this far ahead is not remembered. It would occupy memory that many shorter pops could use
- * in that time.
+ * A fully acknowledged pop is remembered so that the timer can drop its records, unless they are due more than this far
+ * ahead. Such a pop would occupy memory that many shorter pops could use in that time.
  */
 const MAX_WAIT_MS = 3_600_000;
 
 /**
- * The finished pops whose check points wait in one slot. They are packed into flat arrays, since a slot may have very
- * many pops.
+ * The fully acknowledged pops whose check points wait in one slot of the timer wheel. They are packed into flat arrays,
+ * since a slot may have very many pops.
  */
 interface SlotPops {
   /**
@@ -43,24 +44,27 @@ interface SlotPops {
 export class FinishedPops {
   readonly #waiting = new Map<number, SlotPops>();
   /**
-   * The end offsets of the records to drop, by slot. They are kept until the slot is finished, because a failed
-   * delivery of the slot is repeated.
+   * The log offsets at which the records of fully acknowledged pops end, by slot of the timer wheel. The timer drops
+   * these records. The offsets are remembered until the slot is finished, because a failed delivery of the slot is
+   * repeated.
    */
   readonly #dropped = new Map<number, Set<number>>();
   #numbers = 0;
   /**
-   * Check points up to this log offset are never dropped, because a truncation may have removed their acknowledgements.
+   * Check points up to this log offset are always forwarded to the revive topic, even if they seem fully acknowledged,
+   * because a truncation may have removed their acknowledgements.
    */
   #intactFrom = 0;
   /**
-   * The last slot whose delivery has begun. No pops are added to it even if that delivery fails and is repeated,
-   * because some of its check points may already have been forwarded.
+   * The last slot of the timer wheel whose delivery has begun. No further pop in it is marked for dropping, even if
+   * that delivery fails and is repeated, because some of its check points may already be in the revive topic.
    */
   #begunMs = 0;
 
   /**
-   * Remembers a fully acknowledged pop whose check point waits in the slot `slotMs`. `ackEnds` must be ascending.
-   * `openFromMs` is the first slot whose delivery has not begun, and a pop in an earlier slot is ignored.
+   * Remembers a fully acknowledged pop whose check point waits in the timer wheel's slot `slotMs`, so that the timer
+   * can drop its records. `ackEnds` must be ascending. `openFromMs` is the first slot whose delivery has not begun, and
+   * a pop in an earlier slot is ignored.
    */
   add(
     slotMs: number,
@@ -80,9 +84,9 @@ export class FinishedPops {
   }
 
   /**
-   * Called when the delivery of a slot begins. Returns the end offsets of the slot's records that can be dropped.
-   * Dropped records are reported to `events` as read, because alerts compare the number of revive records that were
-   * read with the number that were written.
+   * Called when the delivery of a slot of the timer wheel begins. Returns the end offsets of the slot's records that
+   * can be dropped, because they belong to fully acknowledged pops. Dropped records are reported to `events` as read,
+   * because alerts compare the number of revive records that were read with the number that were written.
    */
   begin(slotMs: number, due: DueUnits, safeEnd: number, events?: BrokerEvents): ReadonlySet<number> | undefined {
     this.#begunMs = slotMs;
@@ -90,8 +94,8 @@ export class FinishedPops {
     const pops = this.#take(slotMs);
     if (pops === undefined) return this.#dropped.get(slotMs);
     const { numbers, owners } = pops;
-    // Only pops whose check point is really in this slot are dropped. If the timer read a check point after its due
-    // time, it has already forwarded it, so the acknowledgements must follow.
+    // Only pops whose check point is really in this slot of the timer wheel are dropped. If the timer read a check
+    // point after its due time, it has already forwarded it to the revive topic, so the acknowledgements must follow.
     const present = new Set<number>();
     for (let i = 0; i < due.count; i++) present.add(due.offsets[i]! + due.sizes[i]!);
     const checkPoints = this.#droppedIn(slotMs);
@@ -111,8 +115,8 @@ export class FinishedPops {
   }
 
   /**
-   * Forgets all finished pops. Must be called at a change of role, and after a truncation, because new records may then
-   * end at the same offsets.
+   * Forgets all fully acknowledged pops. Must be called at a change of role, and after a truncation, because new
+   * records may then end at the same offsets.
    */
   forget(logEnd: number): void {
     this.#waiting.clear();
@@ -122,8 +126,9 @@ export class FinishedPops {
   }
 
   /**
-   * Removes and returns the pops of a slot, and discards those of earlier slots. An earlier slot can be left over if
-   * all its records were read late and bypassed the wheel, so that the timer skipped the slot.
+   * Removes and returns the fully acknowledged pops of a slot of the timer wheel, and discards those of earlier slots.
+   * An earlier slot can be left over if all its records were read late and bypassed the wheel, so that the timer
+   * skipped the slot.
    */
   #take(slotMs: number): SlotPops | undefined {
     const own = this.#waiting.get(slotMs);

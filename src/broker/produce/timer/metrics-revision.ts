@@ -14,7 +14,7 @@ export class MetricsRevision {
     this.#state = state;
   }
 
-  /** Recounts once a day, in the hours of `timerCheckMetricsWhen`. */
+  /** Recounts the waiting timed messages of each topic once a day, in the hours of `timerCheckMetricsWhen`. */
   reviseIfDue(): void {
     const { config, clock } = this.#state;
     const date = new Date(clock.now());
@@ -31,7 +31,8 @@ export class MetricsRevision {
   }
 
   /**
-   * Recounts topics with fewer messages than `timerMetricSmallThreshold`, between other work.
+   * Recounts the waiting timed messages of the topics that have fewer than `timerMetricSmallThreshold`. It yields to
+   * the event loop regularly.
    * @throws GantryError IO.
    */
   async revise(): Promise<void> {

@@ -2,7 +2,10 @@
 
 import type { TimerState } from './timer-state.ts';
 
-/** Work may get this many ms ahead of its rate before it has to pause. */
+/**
+ * The size of a burst, in ms: a rate-limited task of the timer may handle as many messages as its rate allows in this
+ * time, before it has to pause.
+ */
 const BURST_MS = 100;
 
 export class Pace {

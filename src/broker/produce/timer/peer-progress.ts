@@ -20,16 +20,17 @@ export interface PeerProgress {
 export function encodeProgress(state: TimerState): Uint8Array {
   const bytes = state.checkpoint.encode();
   const view = viewOf(bytes);
-  // A master reports only what is on its disk. A slave delivers nothing, so it reports its position in memory.
-  // A slave that has acted as master may still hold postponed messages, which its returning master must not skip.
+  // A master reports only the timer progress that is on its disk. A slave delivers nothing, so it reports its position
+  // in memory. A slave that has acted as master may still hold messages that it has moved to a later slot, which its
+  // returning master must not skip.
   writeI64(view, READ_TIME_AT, state.follows ? state.appendedMs() : state.deliveredMs());
   if (state.follows) writeI64(view, MASTER_OFFSET_AT, state.queueOffset);
   return bytes;
 }
 
 /**
- * Encodes the current progress, including what is not saved yet. A slave may adopt this progress only after it has
- * replicated the log up to the log's current end.
+ * Encodes the timer's current progress, including what is not saved yet. A slave may adopt this progress only after it
+ * has replicated the log up to the log's current end.
  */
 export function encodeLiveProgress(state: TimerState, isRecovering: boolean): Uint8Array {
   const bytes = encodeProgress(state);

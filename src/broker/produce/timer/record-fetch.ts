@@ -1,4 +1,4 @@
-// Reads the messages that units of the timer log point to, many in one read.
+// Reads the messages that entries of the timer log point to, many in one read.
 
 import { type Clock, errorText, within } from '../../../common/index.ts';
 import { GetResult, type MessageStore } from '../../../store/index.ts';
@@ -11,9 +11,9 @@ const MAX_MESSAGES = 128;
 const MAX_BYTES = 1024 * 1024;
 const KEPT_BYTES = 4 * MAX_BYTES;
 /**
- * How long the delivery of a slot waits for a message from the cold tier. After that the message is postponed, so that
- * it does not delay the messages on the local disk. All other messages in the cold tier are postponed too, until the
- * slow read has ended.
+ * How long the delivery of a slot of the timer wheel waits for a message from the cold tier. After that the message is
+ * postponed, so that it does not delay the messages on the local disk. All other messages in the cold tier are
+ * postponed too, until the slow read has ended.
  */
 const OLDER_MS = 3000;
 const MAX_LATE_READS = 8 * MAX_MESSAGES;
@@ -21,8 +21,8 @@ const NO_ANSWER: Missing = { isLater: true, isCold: true, reason: 'the bucket do
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Why the message of a unit could not be read. If `isLater` is true, the problem is temporary. Otherwise the message is
- * gone for good.
+ * Why a message that waits in the timer could not be read. If `isLater` is true, the problem is temporary. Otherwise
+ * the message is gone for good.
  */
 export interface Missing {
   readonly isLater: boolean;
@@ -31,10 +31,13 @@ export interface Missing {
   readonly reason: string;
 }
 
-/** Holds the result of one read, in the order of the units. It is valid until the next read. */
+/**
+ * Holds the timed messages that one read has fetched from the log, in the order of `due`. It is valid until the next
+ * read.
+ */
 export class Fetched {
   readonly due: DueUnits;
-  /** The index of the first unit in `due`. */
+  /** The index in `due` of the first message of this read. */
   readonly from: number;
   readonly #missing: Array<Missing | undefined> = [];
   readonly #bytes: Uint8Array[] = [];
@@ -49,7 +52,7 @@ export class Fetched {
     return this.#missing.length;
   }
 
-  /** Adds an entry without a message for the next unit. */
+  /** Appends a placeholder for the next message, with the reason why its record is not available. */
   push(missing: Missing): void {
     this.#missing.push(missing);
     this.#bytes.push(NO_BYTES);
@@ -60,14 +63,14 @@ export class Fetched {
     this.#missing[k] = missing;
   }
 
-  /** Sets the record of unit `k`, at `start` in `bytes`. */
+  /** Notes that the record of this read's message number `k` begins at `start` in `bytes`. */
   lies(k: number, bytes: Uint8Array, start: number): void {
     this.#missing[k] = undefined;
     this.#bytes[k] = bytes;
     this.#starts[k] = start;
   }
 
-  /** Opens the message of unit `k`. Returns the reason if there is none. */
+  /** Loads this read's message number `k` into `message`. Returns the reason if its record is not available. */
   open(k: number, message: TimerRecord): Missing | undefined {
     const missing = this.#missing[k];
     if (missing !== undefined) return missing;
@@ -102,7 +105,7 @@ export class RecordFetch {
     this.#store = store;
   }
 
-  /** Reads the messages of the units from `from` on, in order, as many as fit into one read. */
+  /** Reads the timed messages that `due` points to, beginning at the index `from`, as many as fit into one read. */
   async read(due: DueUnits, from: number, maxCount: number = MAX_MESSAGES): Promise<Fetched> {
     const { minimum, committed } = this.#store.watermarks;
     const fetched = new Fetched(due, from);
@@ -138,7 +141,8 @@ export class RecordFetch {
       const alone = await this.#fetch([i], fetched, new Uint8Array(size), size);
       if (alone === undefined) continue;
       // If retention has removed the file meanwhile, the record is read from the cold tier right away. Postponing it
-      // could put a message and its cancellation into different slots.
+      // could put a message and its cancellation into different slots of the timer wheel, where the cancellation would
+      // have no effect.
       if (due.offsets[i]! < this.#store.watermarks.minimum && this.#store.older.isUsed) {
         await this.#fetchOlder(due.offsets[i]!, fetched, i - from);
       } else {
@@ -148,7 +152,10 @@ export class RecordFetch {
     return fetched;
   }
 
-  /** Reads the record of unit `k` from the cold tier, because retention has removed it from the local log. */
+  /**
+   * Fetches a message from the cold tier into position `k` of `fetched`, because retention has removed it from the
+   * local log.
+   */
   async #fetchOlder(offset: number, fetched: Fetched, k: number): Promise<void> {
     if (this.#unanswered > 0) return fetched.lacks(k, NO_ANSWER);
     const read =

@@ -18,12 +18,13 @@ import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
 /**
- * A slave that is applying its master's state waits at most this long for a check. After that, the check continues in
- * the background.
+ * A slave that is applying its master's timer progress waits at most this long for the check that it may skip the same
+ * slots of the timer wheel. After that, the check continues in the background.
  */
 const WAIT_MS = 50;
 /**
- * The master usually rolls a message within this many ticks of the slot that is computed from the message's store time.
+ * A message that is due beyond the timer wheel's range is stored again ("rolled") at a time that follows from its store
+ * time. The master usually does that within this many ticks of that time.
  */
 const NEAR_TICKS = 3;
 const MAX_ROLLED = 100_000;
@@ -31,20 +32,23 @@ const MAX_ROLLED = 100_000;
 type Progress = Pick<PeerProgress, 'readMs' | 'queueOffset'>;
 
 /**
- * The results of a RollCheck become invalid after a truncation or a change of role, so the timer then creates a new
- * instance.
+ * Checks which slots of the timer wheel a slave may skip without losing a message. The results become invalid after a
+ * truncation or a change of role, so the timer then creates a new instance.
  */
 export class RollCheck {
   readonly #state: TimerState;
   readonly #slot = new TimerSlot();
   /**
-   * The slots that have been checked and may be skipped. The value is the position of the slot's last unit at the time
-   * of the check, which shows whether units were added since.
+   * The slots of the timer wheel that this slave has checked and may skip. The value is the position of the slot's last
+   * entry in the timer log at the time of the check, which shows whether entries were added since.
    */
   readonly #checked = new Map<number, number>();
   readonly #rolled: RolledRecords;
   #master: Progress = { readMs: 0, queueOffset: 0 };
-  /** The check in progress. It yields whenever it must wait for the master. */
+  /**
+   * The running check of which slots of the timer wheel this slave may skip. The generator yields whenever it needs
+   * more progress from the master.
+   */
   #steps: AsyncGenerator<void> | undefined;
   #step: Promise<void> | undefined;
   #fetch: RecordFetch | undefined;
@@ -54,13 +58,19 @@ export class RollCheck {
     this.#rolled = new RolledRecords(state);
   }
 
-  /** Returns the time, at most `readMs`, before which the slave may skip all slots. */
+  /**
+   * Returns the time, at most `readMs`, before which the slave may skip all slots of the timer wheel without losing a
+   * message.
+   */
   limit(readMs: number): number {
     for (const slotMs of this.#checked.keys()) if (slotMs < this.#state.readMs) this.#checked.delete(slotMs);
     return this.#unchecked(this.#state.readMs, readMs) ?? readMs;
   }
 
-  /** Checks whether the slave may skip the slots that the master has passed. The promise never rejects. */
+  /**
+   * Checks whether the slave may skip the slots of the timer wheel that the master has delivered. The promise never
+   * rejects.
+   */
   async run(master: Progress): Promise<void> {
     this.#master = master;
     if (this.#step !== undefined || this.limit(master.readMs) === master.readMs) return;
@@ -78,7 +88,10 @@ export class RollCheck {
     this.#step = undefined;
   }
 
-  /** Returns the first slot in [fromMs, toMs) that needs a check. */
+  /**
+   * Returns the first slot of the timer wheel in [fromMs, toMs) that a slave may not skip yet: it may hold messages
+   * that are due later, and the slave has not verified that the master has stored those again.
+   */
   #unchecked(fromMs: number, toMs: number): number | undefined {
     const { wheel, slots, precisionMs } = this.#state;
     for (let at = wheel.next(fromMs, toMs); at >= 0; at = wheel.next(at + precisionMs, toMs)) {
@@ -111,7 +124,10 @@ export class RollCheck {
     }
   }
 
-  /** Yields until the master has either stored the message again for another round, or delivered it. */
+  /**
+   * Waits, by yielding, for a message that was due beyond the timer wheel's range, until the master has either stored
+   * it again in the timer's queue or delivered it.
+   */
   async *#untilRolled(message: TimerRecord, slotMs: number): AsyncGenerator<void> {
     const state = this.#state;
     const dueMs = state.tick(message.number(PropertyBytes.TIMER_OUT_MS));
@@ -122,14 +138,14 @@ export class RollCheck {
     const usual = await state.store.offsetInQueueByTime(TIMER_TOPIC, 0, usualMs - nearMs, 'LOWER');
     this.#rolled.cover(Math.max(usual, message.queueOffset));
     for (let isWide = false; !isDone(); ) {
-      // The search stops at the master's position in the queue, because a rolled record beyond it may not be durable on
-      // this slave.
+      // The search for the message's newer record stops at the master's position in the timer's queue, because a record
+      // beyond it may not be durable on this slave.
       if (this.#isFollowing && (await this.#rolled.readOn(this.#master.queueOffset, MAX_ROLLED))) continue;
       if (isWide) this.#warn(`the master has not rolled the message ${message.messageId} yet`);
       if (isWide || this.#master.readMs <= slotMs + nearMs) yield;
       else {
-        // The master may have rolled the message earlier than usual, so the search is widened to begin at the message
-        // itself.
+        // The master may have stored the message's newer record earlier than usual, so the search for that record is
+        // widened to begin at the message itself.
         isWide = true;
         this.#rolled.cover(message.queueOffset);
       }

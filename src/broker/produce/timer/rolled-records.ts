@@ -15,12 +15,16 @@ const { REAL_QID, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, UNIQ_KEY } = PropertyName;
 const IDENTITY = [UNIQ_KEY, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, REAL_QID].map(nameBytes);
 
 export class RolledRecords {
-  /** The queue offsets [#from, to) have been read. */
+  /**
+   * The offsets [#from, to) of the timer's queue have been searched for long-delayed messages that were stored again.
+   */
   to = 0;
   #from = 0;
   readonly #state: TimerState;
   readonly #slice: TimeSlice;
-  /** The queue offset of the newest rolled record of each message. */
+  /**
+   * For each message that the timer has stored again because of its long delay, the queue offset of its newest record.
+   */
   readonly #rolled = new Map<string, number>();
 
   constructor(state: TimerState) {
@@ -28,14 +32,17 @@ export class RolledRecords {
     this.#slice = new TimeSlice(state.clock, READ_MESSAGES);
   }
 
-  /** Returns whether the part of the queue that has been read contains a later, rolled record of this message. */
+  /**
+   * Returns whether the part of the timer's queue that has been searched contains a newer record of this message, which
+   * the timer has stored because of the message's long delay.
+   */
   has(message: TimerRecord): boolean {
     return (this.#rolled.get(identityOf(message)) ?? -1) > message.queueOffset;
   }
 
   /**
-   * Prepares a search from `offset` on. If that offset is outside the range that has been read, the range starts again
-   * there, empty.
+   * Prepares to search the timer's queue from `offset` on. If that offset is outside the range that has been searched
+   * so far, the earlier results are discarded and the range starts again there.
    */
   cover(offset: number): void {
     if (offset >= this.#from && offset <= this.to) return;
@@ -45,8 +52,9 @@ export class RolledRecords {
   }
 
   /**
-   * Reads the next batch of the queue, but not beyond `end`. Returns false if there is nothing to read. If `maxRecords`
-   * rolled records are already remembered, they are forgotten first.
+   * Searches the next batch of the timer's queue, up to `end` at most, for long-delayed messages that the timer has
+   * stored again. Returns false if there is nothing to read. If `maxRecords` such records are already remembered, they
+   * are forgotten first.
    * @throws GantryError IO
    */
   async readOn(end: number, maxRecords: number = Number.POSITIVE_INFINITY): Promise<boolean> {
@@ -77,8 +85,8 @@ export class RolledRecords {
 }
 
 /**
- * Returns a string that is the same for a message and all its rolled records. UNIQ_KEY alone is not enough, because
- * some clients don't set it and others reuse it.
+ * Returns a string that is the same for a message and all records in which the timer has stored it again. UNIQ_KEY
+ * alone is not enough, because some clients don't set it and others reuse it.
  */
 function identityOf({ properties, realTopic, record }: TimerRecord): string {
   return `${IDENTITY.map((name) => properties.get(name))} ${realTopic.name} ${record.bornTimestamp} ${record.bodyCrc}`;

@@ -16,7 +16,10 @@ const PAGE_ROWS = 1024;
 export class RowRolling {
   readonly #state: TimerState;
   readonly #delivery: TimerDelivery;
-  /** When the last run over the rows ended, by the monotonic clock. It is Infinity while a run is in progress. */
+  /**
+   * Messages that wait long in RocksDB are regularly stored again in the log. This is the monotonic time at which that
+   * was last finished, or Infinity while it is in progress.
+   */
   #lastMs: number;
 
   constructor(state: TimerState, delivery: TimerDelivery) {
@@ -38,8 +41,9 @@ export class RowRolling {
   }
 
   /**
-   * Whether waiting messages may be stored again now. Only a real master may do that. A slave that acts as master would
-   * send the new records to other brokers and keep its own rows, so the messages would be delivered twice.
+   * Whether the timed messages that wait in RocksDB may be stored again at the end of the log now. Only a real master
+   * may do that. A slave that acts as master would send the new records to other brokers and keep its own rows in
+   * RocksDB, so the messages would be delivered twice.
    */
   get #mayRoll(): boolean {
     const { running, isOnSlave, catchingUp, config, timeline } = this.#state;
@@ -61,7 +65,7 @@ export class RowRolling {
 }
 
 /**
- * Yields the messages whose rows are due from `fromMs` on and whose records are stored before `offset` in the log.
+ * Yields the timed messages that wait in RocksDB, are due from `fromMs` on, and are stored before `offset` in the log.
  * Unreadable ones are left out. One object is reused, so each message is valid only until the next is yielded.
  */
 export async function* messagesOfRows(
@@ -81,7 +85,7 @@ export async function* messagesOfRows(
 }
 
 /**
- * Yields, page by page, the log positions of the messages whose rows are due from `fromMs` on and whose records are
+ * Yields, page by page, the log positions of the timed messages that wait in RocksDB, are due from `fromMs` on, and are
  * stored before `offset`.
  */
 export async function* pagesOfRows(

@@ -1,12 +1,12 @@
-// Knows which slots have rows in RocksDB, and how many. So the timer can sleep until the next such slot without asking
-// the database.
+// Counts the timed messages that wait in RocksDB, for each slot (tick of the timer) in which any are due. So the timer
+// can sleep until the next such slot without asking the database.
 
 import { firstReached, sumBy } from '../../../common/index.ts';
 export interface RowSlot {
   count: number;
   /**
    * The ids of cancelled messages. row-rolling.ts may have stored such a message again just before the cancellation,
-   * and that newer record must not get a new row.
+   * and that newer record must not get a new row in RocksDB, which would undo the cancellation.
    */
   recalled: Set<string> | undefined;
 }
@@ -31,7 +31,7 @@ export class RowSlots {
     return slot;
   }
 
-  /** Returns the first slot from `fromMs` on, or Infinity. */
+  /** Returns the first tick from `fromMs` on in which messages that wait in RocksDB are due, or Infinity. */
   next(fromMs: number): number {
     return this.#times[firstFrom(this.#times, fromMs)] ?? Number.POSITIVE_INFINITY;
   }

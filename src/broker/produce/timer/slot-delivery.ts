@@ -1,5 +1,5 @@
-// Delivers the messages of a slot whose time is over, oldest first. A message is left out if a cancellation in the same
-// slot names it.
+// When the time of a slot of the timer wheel is over, delivers its messages, oldest first. A message is left out if a
+// cancellation in the same slot names it.
 
 import { errorText, RETRY_MS, TimeSlice } from '../../../common/index.ts';
 import { PropertyBytes, reviveTopic } from '../../../message/index.ts';
@@ -15,9 +15,13 @@ import type { TimerQueue } from './timer-queue.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** A shutdown waits at most this long for the slot that is being delivered. */
+/** A shutdown waits at most this long for the slot of the timer wheel that is being delivered. */
 const STOP_MS = 1500;
-/** An acting master postpones a message in steps of this length, so that it soon rolls the message after a promotion. */
+/**
+ * A slave that acts as master can't store a long-delayed message again in its log, and moves it to a later slot of the
+ * timer wheel instead. Each move is at most this long, so that the message is soon stored again if the slave is
+ * promoted.
+ */
 const ACTING_POSTPONE_MS = 300_000;
 const { UNIQ_KEY, REAL_QID, TIMER_OUT_MS, TIMER_ROLL_TIMES } = PropertyBytes;
 const MAY_BE_RECALLED: Missing = {
@@ -37,20 +41,26 @@ export interface SlotDependencies {
 export class SlotDelivery {
   readonly #deps: SlotDependencies;
   readonly #record = new TimerRecord();
-  /** The slot whose delivery was interrupted by a shutdown, and how many of its units were done. */
+  /**
+   * The slot of the timer wheel whose delivery was interrupted by a shutdown, and how many of its messages had been
+   * handled.
+   */
   #partial: { slotMs: number; due: DueUnits; done: number } | undefined;
   readonly #pace: Pace;
   /**
-   * The slot to which unreadable messages are postponed. All of them go to the same slot, so that their cancellations
-   * can be moved there too.
+   * The slot of the timer wheel to which unreadable messages are postponed. All of them go to the same slot, so that
+   * their cancellations can be moved there too.
    */
   #laterMs: number | undefined;
   /**
-   * The slot in which a cancellation for a later slot was first found to be unreadable. Its target may be any older
-   * message that has been rolled, so such messages are postponed while this is set.
+   * The slot of the timer wheel in which the cancellation of a long-delayed message was first found to be unreadable.
+   * It may cancel any older message that the timer has stored again, so such messages are postponed while this is set.
    */
   #unreadRollMs: number | undefined;
-  /** Identifies the messages of the current slot that were delivered from rows in RocksDB. `#isRepeat` uses it. */
+  /**
+   * The identities of the messages in the current tick that were delivered from RocksDB. `#isRepeat` uses them to avoid
+   * delivering the same messages from the timer wheel too.
+   */
   readonly #ofRows = new Set<string>();
 
   constructor(deps: SlotDependencies) {
@@ -59,7 +69,7 @@ export class SlotDelivery {
   }
 
   /**
-   * Delivers the messages of a slot. Returns false if a shutdown has interrupted that.
+   * Delivers the messages of a slot of the timer wheel. Returns false if a shutdown has interrupted that.
    * @throws GantryError IO, after which the caller must try the slot again.
    */
   async deliver(slotMs: number): Promise<boolean> {
@@ -128,11 +138,12 @@ export class SlotDelivery {
     const topic = reviveTopic(config.brokerClusterName);
     figures.finished += count;
     metrics.add(topic, -count);
-    // The dropped records are reported as delivered, so that the metrics for the wheel's input and output stay equal.
+    // The dropped records of fully acknowledged pops are reported as delivered, so that the metrics for the timer
+    // wheel's input and output stay equal.
     for (let i = 0; i < count; i++) stats.events?.timerDelivered(topic);
   }
 
-  /** Opens the record of unit `k`. Returns the reason if its message can't be delivered. */
+  /** Loads message number `k` of a batch into `#record`. Returns the reason if the message can't be delivered. */
   #open(batch: Fetched, k: number): Missing | undefined {
     const message = this.#record;
     const missing = batch.open(k, message);
@@ -142,8 +153,8 @@ export class SlotDelivery {
   }
 
   /**
-   * Handles the cancellations of a slot after its messages. A cancellation applies only within its own slot. So if any
-   * messages are currently postponed, the cancellations are moved to the same later slot.
+   * Handles the cancellations of a slot of the timer wheel after its messages. A cancellation applies only within its
+   * own slot. So if any messages are currently postponed, the cancellations are moved to the same later slot.
    */
   #finishCancellations(due: DueUnits, { topics, units }: SlotCancellations): void {
     const { state } = this.#deps;
@@ -169,8 +180,9 @@ export class SlotDelivery {
   }
 
   /**
-   * Delivers, rolls, postpones or drops the message of unit `i`, which must be loaded in `#record`. Returns where the
-   * delivered message ends in the CommitLog, DROPPED, or RETRY.
+   * Handles message number `i` of a slot of the timer wheel, which must be loaded in `#record`. The message is
+   * delivered, stored again if it is due later, postponed if it is unreadable, or dropped if it is cancelled. Returns
+   * where its new record ends in the CommitLog, DROPPED if no record was stored, or RETRY if the caller must try again.
    */
   #handleUnit(
     due: DueUnits,
@@ -219,10 +231,11 @@ export class SlotDelivery {
   }
 
   /**
-   * A slave that acts as master cannot store a message for another round in its own log. It must not hand the message to
-   * another broker group either, because a later recall comes to this group. So it postpones the message, and likewise
-   * its cancellation, until the due time. Meanwhile the progress that it reports stays at the original slot, so that a
-   * returning master stores the message for the next round itself.
+   * A message that is due beyond the timer wheel's range is normally stored again in the log. A slave that acts as
+   * master cannot do that. It must not hand the message to another broker group either, because a later cancellation
+   * comes to this group. So it moves the message, and likewise its cancellation, to later slots until the due time.
+   * Meanwhile the progress that it reports stays at the original slot, so that a returning master stores the message
+   * again itself.
    */
   #keepUntilDue(due: DueUnits, i: number): number {
     const { state } = this.#deps;
@@ -233,7 +246,7 @@ export class SlotDelivery {
 
   /**
    * Returns whether the current message was already delivered from its row in RocksDB. After a loss of files, it can be
-   * both in a row and in the wheel.
+   * both in RocksDB and in the timer wheel.
    */
   #isRepeat(isRow: boolean): boolean {
     const { properties, realTopic, record } = this.#record;
@@ -244,8 +257,9 @@ export class SlotDelivery {
   }
 
   /**
-   * Remembers where a shutdown has interrupted a slot, so that the next start can continue there. A slot with
-   * cancellations is repeated from its beginning instead, because the cancellations apply to the whole slot.
+   * Remembers where a shutdown has interrupted the delivery of a slot of the timer wheel, so that the next start can
+   * continue there. A slot with cancellations is repeated from its beginning instead, because the cancellations apply
+   * to the whole slot.
    */
   #leaveRest(
     deletes: ReadonlySet<string> | undefined,
@@ -255,8 +269,9 @@ export class SlotDelivery {
     count: number,
   ): boolean {
     if (count === 0 || deletes !== undefined) return false;
-    // `count` is an index into `due`, which lacks the records of finished pops. It is converted into an index into
-    // `all`, the slot's full chain. Finished pops after that index stay in the chain, and the next start forwards them.
+    // `count` is an index into `due`, which lacks the records of fully acknowledged pops. It is converted into an index
+    // into `all`, which has every entry of the slot. Such records after that index stay in the slot, and go to the
+    // revive topic after the next start.
     let done = count;
     while (all.offsets[done] !== due.offsets[count] || all.positions[done] !== due.positions[count]) done++;
     this.#countFinishedPops(done - count);
@@ -265,14 +280,17 @@ export class SlotDelivery {
   }
 
   /**
-   * Forgets where a slot was interrupted. If the timer restarts within the same process, that slot is delivered from
-   * its beginning.
+   * Forgets where the delivery of a slot of the timer wheel was interrupted. If the timer restarts within the same
+   * process, that slot is delivered from its beginning.
    */
   forgetRest(): void {
     this.#partial = undefined;
   }
 
-  /** Removes delivered messages from the chain of an interrupted slot, so that the next start continues after them. */
+  /**
+   * If a shutdown has interrupted the delivery of a slot of the timer wheel, removes the delivered messages from that
+   * slot, so that the next start continues after them.
+   */
   async shortenSlot(): Promise<void> {
     if (this.#partial === undefined) return;
     const { wheel, log, logger, timeline } = this.#deps.state;

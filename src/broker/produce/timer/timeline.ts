@@ -14,31 +14,34 @@ import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
 const { UNIQ_KEY, TIMER_DEL_UNIQKEY, TIMER_ROLL_LABEL } = PropertyBytes;
-/** With this many unwritten rows, the reader of the queue waits for the database. */
+/**
+ * Once this many of the timer's rows have yet to be written to RocksDB, reading the timer's queue pauses until they are
+ * written.
+ */
 const MAX_UNWRITTEN = 8192;
 
 export class Timeline {
   readonly rows: MessageRows;
   readonly slots: RowSlots = new RowSlots();
-  /** Whether a delivery waits for the database. */
+  /** Whether the delivery of due messages is currently waiting for RocksDB. */
   isReading = false;
   readonly #state: TimerState;
   /**
-   * Rows before this time are delivered. A Java broker runs two separate timers, so in a store that was last used by a
-   * Java broker, this time can differ from the wheel's.
+   * The time before which all timed messages in RocksDB have been delivered. A Java broker runs separate timers for
+   * RocksDB and for the wheel, so in a store that it used last, this time can differ from the wheel's progress.
    */
   #fromMs: number;
-  /** Messages before this queue offset were already read before the last restart. */
+  /** The offset up to which the timer's queue had already been read before the last restart. */
   readonly #knownOffset: number;
   /**
-   * The sorted physical offsets of the messages that were put into the wheel before the last restart. When they are
-   * read again, they must not get a row as well.
+   * The sorted physical offsets of the messages that were put into the timer wheel before the last restart. When they
+   * are read again, they must not be put into RocksDB as well.
    */
   readonly #inWheel: number[] = [];
 
   /**
-   * Opens the timeline, or returns undefined if no message can be waiting in RocksDB. `isCut` says that the log was
-   * truncated while the timer ran.
+   * Opens the timer's rows in RocksDB, or returns undefined if no message can be waiting there. `isCut` says that the
+   * log was truncated while the timer ran.
    */
   static open(state: TimerState, recovered: RecoveredTimer, isCut: boolean): Timeline | undefined {
     const { rows, config } = state.store;
@@ -50,7 +53,10 @@ export class Timeline {
     return timeline;
   }
 
-  /** Also sets `state.queueOffset` back to the first message that may be missing from the rows or the wheel. */
+  /**
+   * Also moves the read position in the timer's queue (`state.queueOffset`) back to the first message that may be
+   * missing from RocksDB or from the timer wheel.
+   */
   private constructor(state: TimerState, rows: MessageRows, recovered: RecoveredTimer, isCut: boolean) {
     const { counts, doneMs, queueOffset: saved = 0 } = rows.timer;
     this.rows = rows;
@@ -76,7 +82,7 @@ export class Timeline {
     this.#inWheel.sort((a, b) => a - b);
   }
 
-  /** Whether new messages are stored as rows in RocksDB, instead of in the wheel. */
+  /** Whether new timed messages are stored as rows in RocksDB, instead of in the timer wheel. */
   get isChosen(): boolean {
     const { timerRocksDBEnable, timerRocksDBStopScan } = this.#state.store.config;
     return timerRocksDBEnable && !timerRocksDBStopScan;
@@ -86,19 +92,22 @@ export class Timeline {
     return this.rows.timer.unwritten >= MAX_UNWRITTEN;
   }
 
-  /** Returns the first slot that has undelivered rows, or Infinity. It may be earlier than `state.readMs`. */
+  /**
+   * Returns the first tick in which undelivered messages in RocksDB are due, or Infinity. It may be earlier than the
+   * timer wheel's progress, `state.readMs`.
+   */
   get nextMs(): number {
     return this.slots.next(this.#state.tick(this.#fromMs));
   }
 
-  /** All rows before this time are delivered. */
+  /** The due time before which all timed messages in RocksDB have been delivered. */
   get doneMs(): number {
     return Math.max(this.#fromMs, Math.min(this.nextMs, this.#state.readMs));
   }
 
   /**
-   * Offers the timeline a message that is not due yet. Returns false if the caller must put the message into the wheel
-   * instead.
+   * Tries to record a timed message that is not due yet in RocksDB, or to apply a cancellation there. Returns true if
+   * nothing more needs to be done, and false if the caller must put the record into the timer wheel.
    */
   take(message: TimerRecord, dueMs: number): boolean {
     const isKnown = message.queueOffset < this.#knownOffset;
@@ -117,8 +126,8 @@ export class Timeline {
     const isRolled = message.properties.find(TIMER_ROLL_LABEL) >= 0;
     const present = this.#find(dueMs, id);
     if (present >= message.physicalOffset || (isRolled && this.slots.find(slotMs)?.recalled?.has(id))) return true;
-    // A second message with the same id and due time goes into the wheel, because its row would overwrite the row of
-    // the first message.
+    // A second message with the same id and due time goes into the timer wheel, because its row in RocksDB would
+    // overwrite the row of the first message.
     if (!isRolled && (present >= 0 || !(this.isChosen || isKnown))) return false;
     this.rows.timer.put(dueMs, id, message);
     if (present >= 0) return true;
@@ -128,7 +137,10 @@ export class Timeline {
     return true;
   }
 
-  /** Applies a cancellation to the rows. Returns false if the cancellation must also be put into the wheel. */
+  /**
+   * Deletes a cancelled message from the timer's rows in RocksDB. Returns false if the cancellation must also be put
+   * into the timer wheel.
+   */
   #recall(cancellation: TimerRecord, dueMs: number, isKnown: boolean): boolean {
     const state = this.#state;
     const { timerRecallToTimelineEnable, timerRecallToTimeWheelEnable } = state.store.config;
@@ -136,11 +148,13 @@ export class Timeline {
     const key = cancellation.properties.get(TIMER_DEL_UNIQKEY) ?? '';
     const id = key.slice(key.indexOf('+') + 1);
     if (this.#find(dueMs, id) < 0) return this.isChosen && !timerRecallToTimeWheelEnable;
-    // A second message with the same id and due time would be in the wheel, in its due slot or in an earlier,
-    // intermediate slot. That is ruled out only if all those slots are empty.
+    // The cancellation also applies to any second message with the same id and due time. That message would be in the
+    // timer wheel, in the slot of its due time or, if its delay is long, in an earlier slot. It is ruled out only if
+    // all those slots are empty.
     const isAlone = state.wheel.next(state.readMs, dueMs + state.precisionMs) < 0;
-    // A row doesn't record its topic, so it may belong to another topic's message with the same id. The cancellation is
-    // left to the delivery of the slot, which compares topics and applies cancellations to rows too.
+    // A row in RocksDB doesn't record its topic, so it may belong to another topic's message with the same id. The
+    // cancellation therefore goes into the timer wheel. When it is due, it is applied to the messages from RocksDB too,
+    // and their topics are compared.
     if (!isAlone && state.config.appendTopicForTimerDeleteKey) return false;
     const slot = this.slots.at(state.tick(dueMs));
     this.rows.timer.remove(dueMs, id, cancellation);
@@ -160,7 +174,10 @@ export class Timeline {
     return this.slots.find(this.#state.tick(dueMs)) === undefined ? -1 : this.rows.timer.find(dueMs, id);
   }
 
-  /** Returns the rows that are due by the end of a slot, oldest first, followed by the wheel's units. */
+  /**
+   * Returns all messages to deliver in one slot of the timer wheel: first those in RocksDB that are due by the slot's
+   * end, oldest first, and then the wheel's own entries, `units`.
+   */
   async withRows(slotMs: number, units: DueUnits): Promise<DueUnits> {
     if (this.nextMs > slotMs) return units;
     const found = new DueUnits();
@@ -185,21 +202,24 @@ export class Timeline {
     return due;
   }
 
-  /** Records that all slots before `readMs` have been delivered. */
+  /** Records that all messages in RocksDB that were due before `readMs` have been delivered. */
   pass(readMs: number): void {
     this.#fromMs = Math.max(this.#fromMs, readMs);
   }
 
   /**
-   * Takes over the progress of another broker of the group. If that broker has made less progress, the rows between the
-   * two times count as undelivered again.
+   * Adopts the timer progress of another replica, which has delivered the messages due before `readMs`. If this broker
+   * had come further, its messages in RocksDB that are due from `readMs` on count as undelivered again.
    */
   adopt(readMs: number): void {
     if (readMs < this.#fromMs) this.slots.at(this.#state.tick(this.#fromMs - 1));
     this.#fromMs = readMs;
   }
 
-  /** Removes the delivered rows of an interrupted slot, which are those whose records are before `offset`. */
+  /**
+   * After a shutdown has interrupted the delivery of one tick's messages, deletes the RocksDB rows of those already
+   * delivered. They are the messages before the log offset `offset`.
+   */
   shorten(slotMs: number, offset: number): Promise<void> {
     return this.rows.timer.removeBefore(this.#fromMs, slotMs + this.#state.precisionMs, offset);
   }

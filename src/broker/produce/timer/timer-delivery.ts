@@ -13,7 +13,7 @@ import type { TimerState } from './timer-state.ts';
 export const DROPPED = 0;
 /** `deliver` returns this if the message must be tried again. */
 export const RETRY = -1;
-/** A queue id and a time have at most this many digits. */
+/** The maximum number of decimal digits in a queue id, and in a timestamp. */
 const QUEUE_DIGITS = 9;
 const TIME_DIGITS = 20;
 const {
@@ -65,8 +65,9 @@ export class TimerDelivery {
   }
 
   /**
-   * Delivers a message. Returns where its record ends in the CommitLog, DROPPED, or RETRY. Changes the properties of
-   * `message`. `enqueueMs` is undefined for a message that has waited in RocksDB.
+   * Stores a due message in its real topic or, with `roll`, again in the timer's topic. Returns where the new record
+   * ends in the CommitLog, DROPPED if the message is discarded, or RETRY if the caller must try again. Changes the
+   * properties of `message`. `enqueueMs` is undefined for a message that has waited in RocksDB.
    */
   deliver(message: TimerRecord, enqueueMs: string | undefined, roll: boolean): number {
     const state = this.#state;
@@ -113,9 +114,9 @@ export class TimerDelivery {
           state.figures.delivered++;
           state.stats.events?.timerDelivered(realTopic.name);
         }
-        // After a downtime, the slot in which the rolled record is due may already be over. Delivery must pause until
-        // that record has been read into its slot. Otherwise it would bypass the wheel, and miss a cancellation that
-        // waits in the slot.
+        // After a downtime, a message that has just been stored again in the timer's topic may already be due. Delivery
+        // must pause until that record has been read into its slot of the timer wheel. Otherwise it would bypass the
+        // wheel, and miss a cancellation that waits in the slot.
         if (roll && enqueueMs !== undefined) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
         state.deliveredEnd = result.wroteOffset + result.wroteBytes;
         return state.deliveredEnd;
@@ -133,7 +134,7 @@ export class TimerDelivery {
     }
   }
 
-  /** Writes the properties, including those of this delivery, into the request. */
+  /** Writes the message's properties, with the timer's changes to them, into the put request. */
   #stamp(message: TimerRecord, enqueueMs: string | undefined, roll: boolean): void {
     const request = this.#request;
     const { properties } = message;
@@ -149,7 +150,8 @@ export class TimerDelivery {
   }
 
   /**
-   * Adds the properties of a message that has waited in the wheel. As in RocketMQ, it keeps REAL_TOPIC and REAL_QID.
+   * Adds the timer's timestamp properties to a message that has waited in the timer wheel. As in RocketMQ, the message
+   * keeps REAL_TOPIC and REAL_QID.
    */
   #stampTimes(message: TimerRecord, enqueueMs: string, roll: boolean): void {
     const enqueued = this.#enqueued;
@@ -183,8 +185,8 @@ export class TimerDelivery {
 }
 
 /**
- * Replaces the timer id of a delayed retry by the id of its original message (src/message/timer-id.ts). Calling this
- * twice is harmless.
+ * A retry waits in the timer under an id of its own. This restores the id of its original message
+ * (src/message/timer-id.ts). Calling this twice is harmless.
  */
 function restoreId({ properties }: TimerRecord): void {
   properties.removeNamed(FAILED_POP);

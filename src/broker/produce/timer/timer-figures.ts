@@ -11,7 +11,7 @@ export class TimerFigures {
   finished = 0;
   /** Invalid timer messages that were left out. */
   setAside = 0;
-  /** The time in ms between the end of a slot and the delivery of its messages. */
+  /** The time in ms between the end of a slot of the timer wheel and the delivery of its messages. */
   readonly lateness: Histogram = new Histogram();
   #at = { ms: 0, enqueued: 0, delivered: 0 };
   #enqueueTps = 0;
@@ -26,12 +26,12 @@ export class TimerFigures {
     this.#at = { ms: nowMs, enqueued: this.enqueued, delivered: this.delivered };
   }
 
-  /** Returns the rates for the runtime information, under RocketMQ's names. */
+  /** Returns the timer's input and output rates for the broker's runtime information, under RocketMQ's names. */
   rates(): Record<string, string> {
     return { timerEnqueueTps: this.#enqueueTps.toFixed(1), timerDequeueTps: this.#dequeueTps.toFixed(1) };
   }
 
-  /** Returns Gantry's additional figures for the runtime information. */
+  /** Returns Gantry's additional timer statistics for the broker's runtime information. */
   own(): Record<string, string> {
     const { lateness } = this;
     return {

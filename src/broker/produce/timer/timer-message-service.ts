@@ -50,7 +50,7 @@ import { TimerSaving } from './timer-saving.ts';
 import { type TimerDependencies, TimerState } from './timer-state.ts';
 import { undeliveredMessages } from './undelivered-messages.ts';
 
-/** This many ticks are searched for the next slot with messages. */
+/** How many ticks ahead the timer wheel is searched for the next slot with messages, before the timer sleeps. */
 const HORIZON_TICKS = 4096;
 /** A new replica waits at most this many ms for its timer wheel to be filled, before it counts as in sync. */
 const ADOPTION_MS = 2000;
@@ -71,11 +71,14 @@ interface Cut {
 
 /** The timer's progress. */
 export interface TimerPosition {
-  /** All messages before this queue offset are in the wheel, or were late and are delivered. */
+  /**
+   * The offset up to which the timer's queue has been read. The earlier messages are scheduled, or were overdue and
+   * have been delivered.
+   */
   readonly queueOffset: number;
-  /** All slots before this time, in ms since 1970, are delivered. */
+  /** The time, in ms since 1970, before which all slots of the timer wheel have been delivered. */
   readonly readMs: number;
-  /** The slot that is being delivered, or -1. New messages for it go into the next slot. */
+  /** The slot of the timer wheel that is being delivered, or -1. New messages for it go into the next slot. */
   readonly slotMs: number;
   readonly precisionMs: number;
 }
@@ -93,7 +96,10 @@ export class TimerMessageService implements RetentionFloor {
   #retention: TimerRetention | undefined;
   #rollCheck: RollCheck | undefined;
   #slotDone: Promise<void> = Promise.resolve();
-  /** Before the slot `#drainFor` is delivered, the queue must be read up to `#drainTo`. */
+  /**
+   * Before the timer wheel's slot at the time `#drainFor` is delivered, the timer's queue must be read up to the offset
+   * `#drainTo`, because it may still contain messages and cancellations for that slot.
+   */
   #drainFor = -1;
   #drainTo = 0;
   /** Nothing is delivered before this time, in ms since 1970. */
@@ -123,13 +129,14 @@ export class TimerMessageService implements RetentionFloor {
     if (this.#work === undefined) return undefined;
     const { state } = this.#work;
     const appendedMs = state.appendedMs();
-    // The messages that an acting master has postponed are not due yet, so they don't make its timer late.
+    // A slave that acts as master moves long-delayed messages to later slots, which holds `appendedMs` back. Those
+    // messages are not due yet, so they must not make its timer look late.
     const readMs = state.isOnSlave ? state.readMs : appendedMs;
     const { queueOffset, slotMs } = state;
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
 
-  /** Returns whether a delivery waits for RocksDB. */
+  /** Whether the delivery of due messages is currently waiting for RocksDB. */
   get readsRows(): boolean {
     return this.#work?.state.timeline?.isReading === true;
   }
@@ -158,7 +165,10 @@ export class TimerMessageService implements RetentionFloor {
     });
   }
 
-  /** Returns when the next slot with messages is over, or `limitMs` if that is earlier. @internal */
+  /**
+   * Returns the time at which the timer next has messages to deliver, or `limitMs` if that is earlier.
+   * @internal
+   */
   nextDueMs(limitMs: number): number {
     const slotMs = this.#work?.state.next(this.#work.state.readMs, limitMs) ?? -1;
     return slotMs < 0 ? limitMs : Math.min(limitMs, slotMs + this.precisionMs);
@@ -180,8 +190,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Works like `checkpoint`, but includes progress that is not saved yet. A slave may use the result only once it has
-   * copied the log up to where it ends now.
+   * Encodes the timer's progress for a slave, including progress that is not saved yet. A slave may use the result only
+   * once it has copied the log up to where it ends now.
    */
   liveProgress(): Uint8Array | undefined {
     return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isRecovering);
@@ -191,7 +201,7 @@ export class TimerMessageService implements RetentionFloor {
     return this.#work?.state.checkpoint;
   }
 
-  /** Returns the figures for the runtime information, under RocketMQ's names. */
+  /** Returns the timer statistics for the broker's runtime information, under RocketMQ's names. */
   runtime(): Record<string, string> {
     const rates = this.figures.rates();
     if (this.#work === undefined) {
@@ -278,8 +288,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Returns the progress of a timer that is switched off. If its files are unreadable, retention doesn't wait for the
-   * messages in them.
+   * Returns the object that keeps retention from deleting waiting messages while the timer is switched off. Returns
+   * undefined if the timer's files are unreadable, and retention may then delete those messages.
    */
   #retentionOfIdle(): TimerRetention | undefined {
     const { clock, fs, logger } = this.#configDeps;
@@ -301,8 +311,8 @@ export class TimerMessageService implements RetentionFloor {
 
   async #queueOffsetOf(offset: number, size: number): Promise<number | undefined> {
     const { store } = this.#deps;
-    // A start must not depend on the bucket. So a record before the start of the local log is not fetched, and reading
-    // resumes where the checkpoint says.
+    // A start must not depend on the cold tier's bucket. So a record before the start of the local log is not fetched,
+    // and reading resumes where the checkpoint says.
     const record = offset < store.watermarks.minimum ? undefined : await store.recordAt(offset);
     if (record === undefined || record.length !== size) return undefined;
     const [message] = decodeMessages(record);
@@ -315,8 +325,8 @@ export class TimerMessageService implements RetentionFloor {
   start(): void {
     if (this.#work === undefined) return;
     const { state } = this.#work;
-    // A slave that becomes master first reads the rest of the queue, before it delivers anything. That rest may hold
-    // cancellations for messages that are already due.
+    // A slave that becomes master first reads the rest of the timer's queue, before it delivers anything. That rest may
+    // hold cancellations for messages that are already due.
     if (state.follows) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
     state.follows = false;
     this.#run(this.#work);
@@ -333,8 +343,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Checks how much of its master's progress a slave can safely adopt (roll-check.ts). Returns false if a truncation or
-   * a change of role during the check has made that progress invalid.
+   * Checks how much of its master's timer progress a slave can safely adopt (roll-check.ts). Returns false if a
+   * truncation or a change of role during the check has made that progress invalid.
    * @internal
    * @throws GantryError RESPONSE.
    */
@@ -361,8 +371,8 @@ export class TimerMessageService implements RetentionFloor {
     const passedMs = state.tick(Math.min(progress.readMs, state.clock.now()));
     const readMs = what === 'all' ? (this.#rollCheck?.limit(passedMs) ?? passedMs) : passedMs;
     if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;
-    // If the other broker has read less of the timer's queue, it has never seen some messages of this wheel. Adopting
-    // its time would skip those messages.
+    // If the other broker has read less of the timer's queue, it has never seen some messages in this broker's timer
+    // wheel. Adopting its delivery progress would skip those messages.
     if (what === 'further' && progress.queueOffset < state.queueOffset) return;
     if (metrics !== undefined) this.metrics.replace(metrics);
     if (readMs === state.readMs && progress.queueOffset === state.queueOffset) return;
@@ -375,9 +385,9 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Saves the progress that a new replica has adopted. Otherwise a start after a crash would deliver all timed messages
-   * in the log again. This waits only briefly for the timer's queue to be read, and leaves the rest of a long queue to
-   * the regular saves.
+   * Saves the timer progress that a new replica has copied from its master. Otherwise a start after a crash would
+   * deliver all timed messages in the log again. This waits only briefly for the timer's queue to be read, and leaves
+   * the rest of a long queue to the regular saves.
    * @throws GantryError IO, DISK_FULL
    */
   async saveAdopted(): Promise<void> {
@@ -431,8 +441,8 @@ export class TimerMessageService implements RetentionFloor {
   async #reopen({ saving }: Work, cut?: Cut): Promise<void> {
     await saving.close();
     this.release();
-    // The rows must be counted again. The timeline looks for rows only in slots for which it has a count, and the
-    // counts were discarded with the old timer state.
+    // The timer's rows in RocksDB must be counted again. The timer queries RocksDB only for the ticks in which it has
+    // counted rows, and those counts were discarded with the old timer state.
     const { store } = this.#deps;
     const queueMax = cut?.queueMax ?? store.maxOffsetInQueue(TIMER_TOPIC, 0);
     await store.rows?.timer.load(cut?.logEnd ?? store.watermarks.wrote, queueMax);
@@ -454,7 +464,10 @@ export class TimerMessageService implements RetentionFloor {
     queue.noted(0);
   }
 
-  /** Stops reading and delivering. Resolves when the current slot is finished or interrupted. */
+  /**
+   * Stops reading and delivering. Resolves when the delivery of the timer wheel's current slot is finished or
+   * interrupted.
+   */
   async stop(): Promise<void> {
     if (this.#work === undefined) return;
     this.#work.state.running = false;
@@ -466,7 +479,7 @@ export class TimerMessageService implements RetentionFloor {
     await this.#slotDone;
   }
 
-  /** Saves the exact progress. It is called after the store has closed, when all deliveries are on disk. */
+  /** Saves the timer's exact progress. It is called after the store has closed, when all deliveries are on disk. */
   async close(): Promise<void> {
     if (this.#work === undefined) return;
     const { state, saving, slotDelivery } = this.#work;
@@ -490,7 +503,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Returns whether a message in this slot can still be cancelled, which is true until the delivery of the slot begins.
+   * Returns whether a message in this slot of the timer wheel can still be cancelled, which is true until the delivery
+   * of the slot begins.
    * @internal
    */
   mayRecall(slotMs: number): boolean {
@@ -506,7 +520,7 @@ export class TimerMessageService implements RetentionFloor {
     this.noted();
   }
 
-  /** Whether a cancellation for this key is known to wait in a slot. @internal */
+  /** Whether a cancellation for this key is known to wait in a slot of the timer wheel. @internal */
   isRecalled(slotMs: number, key: string): boolean {
     return this.#work?.cancellations.cancelledIn(slotMs)?.has(key) ?? false;
   }
@@ -535,14 +549,17 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Counts the waiting messages of a log file in advance, in time slices, so that `needed` can answer without blocking
-   * the event loop.
+   * Counts the timed messages that still wait in a CommitLog file which retention wants to delete. Doing that in
+   * advance, with pauses for other work, lets `needed` answer without blocking the event loop.
    */
   async prepare(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
     await this.#retention?.prepare(file);
   }
 
-  /** Returns how many of the messages that a removal would delete are still in the wheel or not read yet. */
+  /**
+   * Returns how many of the messages that retention wants to delete are still in the timer wheel, or not yet read from
+   * the timer's queue.
+   */
   needed(removal: Removal): number {
     return this.#retention?.needed(removal) ?? 0;
   }
@@ -565,7 +582,7 @@ export class TimerMessageService implements RetentionFloor {
     });
   }
 
-  /** Delivers the next slot whose time is over, or sleeps until a slot with messages is due. */
+  /** Delivers the timer wheel's next slot whose time is over, or sleeps until a slot with messages is due. */
   #wake(): void {
     const work = this.#work;
     if (work === undefined) return;
@@ -588,8 +605,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Returns whether the next slot may be delivered. First the queue must be read up to where it ended when the slot's
-   * time was over, because it may still contain messages and cancellations for this slot.
+   * Returns whether the next slot of the timer wheel may be delivered. First the timer's queue must be read up to where
+   * it ended when the slot's time was over, because it may still contain messages and cancellations for this slot.
    */
   #drained({ state, queue }: Work): boolean {
     if (this.#drainFor !== state.readMs) {

@@ -32,8 +32,9 @@ export function timerPrecision(config: BrokerConfig): number {
 }
 
 /**
- * Redirects a message with a timer property. Leaves other messages unchanged, as well as those that are already due. A
- * delay level takes precedence (`applyDelayLevel`). After the put, `TimerMessageService.noted` must be called.
+ * Redirects a message with a timer property to the timer's topic. Leaves other messages unchanged, as well as those
+ * that are already due. A delay level takes precedence (`applyDelayLevel`). After the put, `TimerMessageService.noted`
+ * must be called.
  */
 export function applyTimer(deps: TimerPutDependencies, message: Destination): TimerRefusal | undefined {
   const { properties } = message;
@@ -58,7 +59,8 @@ export function applyTimer(deps: TimerPutDependencies, message: Destination): Ti
 }
 
 /**
- * Returns the slot for a message that is due at `deliver`, which must be later than `now`, or the reason for a refusal.
+ * Returns the slot of the timer wheel for a message that is due at `deliver`, which must be later than `now`, or the
+ * reason for a refusal.
  */
 export function timerSlotOf(
   deps: TimerPutDependencies,
@@ -84,12 +86,12 @@ export function slotHoweverFull(
   return slotOf(deliver, timerPrecision(config));
 }
 
-/** Returns the slot at whose end a message is delivered. */
+/** Returns the slot of the timer wheel at whose end a message is delivered. */
 export function slotOf(deliverMs: number, precisionMs: number): number {
   return deliverMs % precisionMs === 0 ? deliverMs - precisionMs : Math.floor(deliverMs / precisionMs) * precisionMs;
 }
 
-/** Redirects a message to the timer's topic, with the slot `out`. */
+/** Redirects a message to the timer's topic, and records `out`, the time of its slot in the timer wheel. */
 export function toTimerTopic(message: Destination, out: number): void {
   const { properties } = message;
   properties.set(TIMER_OUT_MS, String(out));
@@ -105,8 +107,9 @@ export function deleteKey(config: BrokerConfig, topic: string, uniqKey: string):
 }
 
 /**
- * Refuses some messages, chosen at random, when a slot has more than the limit, and all messages once it has twice the
- * limit. The formula is that of RocketMQ's isReject: between the two bounds, the refused share falls as the slot fills.
+ * Refuses some messages, chosen at random, when a slot of the timer wheel has more than timerCongestNumEachSlot
+ * messages, and all messages once it has twice the limit. The formula is that of RocketMQ's isReject: between the two
+ * bounds, the refused share falls as the slot fills.
  */
 function congested({ config, random }: TimerPutDependencies, pending: number): TimerRefusal | undefined {
   const limit = config.timerCongestNumEachSlot;

@@ -17,15 +17,15 @@ const POLL_MESSAGES = 256;
 const POLL_BYTES = 1024 * 1024;
 /** As in RocketMQ, TIMER_ENQUEUE_MS has this value for a message that was never in the wheel. */
 const NEVER_ENQUEUED = '9223372036854775807';
-/** Larger read buffers are not kept for the next read. */
+/** A read buffer up to this size is reused for the next read. A larger buffer is freed. */
 const KEPT_BYTES = 256 * 1024;
 const { TIMER_OUT_MS, UNIQ_KEY } = PropertyBytes;
 const NO_BYTES = Buffer.alloc(0);
 
 export class TimerQueue {
   /**
-   * The messages at the queue offsets [from, to) are read again after a start, but are already in the wheel and must
-   * not be added twice.
+   * The messages at the queue offsets [from, to) are read again after a start, but are already in the timer wheel and
+   * must not be added twice.
    */
   readonly linked: { readonly from: number; readonly to: number };
   readonly #state: TimerState;
@@ -33,17 +33,16 @@ export class TimerQueue {
   readonly #wake: () => void;
   readonly #result = new GetResult();
   /**
-   * Messages before this offset have been read once already, before the last restart or by the master. Those whose slot
-   * is before `#handledMs` were also delivered, and are skipped now.
+   * Messages before this offset of the timer's queue have been read once already, before the last restart or by the
+   * master. Those whose slot of the timer wheel is before `#handledMs` were also delivered, and are skipped now.
    */
   #knownOffset: number;
   #handledMs: number;
   /**
-   * Finds rolled records, for messages that the master has already read or that are read again after a start. A message
-   * that was due beyond the wheel's range may since have been rolled, that is, stored again later in the queue. Only
-   * the newer record may go into the wheel. So the first such message starts a search for rolled records. No message is
-   * added to the wheel until the search has ended, because retention, recovery and RocketMQ rely on the units being in
-   * the order of the queue.
+   * A message that is due beyond the timer wheel's range is "rolled": stored again later in the timer's queue. When the
+   * queue is read again after a restart, or behind a master, only the newest record of such a message may go into the
+   * wheel. This object searches ahead for those records. No message is added to the wheel until the search has ended,
+   * because retention, recovery and RocketMQ rely on the timer log being in the order of the queue.
    */
   #rolled: RolledRecords;
   #isRecovering: boolean;
@@ -56,11 +55,11 @@ export class TimerQueue {
   readonly #record = new TimerRecord();
   /** This buffer is reused for every read. */
   #bytes: Buffer = NO_BYTES;
-  /** Messages of the current read that were already late, and where their deliveries end in the CommitLog. */
+  /** Messages of the current read that were already overdue, and where their deliveries end in the CommitLog. */
   #late: Uint8Array[] = [];
   #lateEnds: number[] = [];
 
-  /** `wake` is called when slots may be delivered. */
+  /** `wake` is called after the timer's queue has been read further, because due messages may then be delivered. */
   constructor(state: TimerState, delivery: TimerDelivery, recovered: RecoveredTimer, wake: () => void) {
     this.#state = state;
     this.#delivery = delivery;
@@ -80,7 +79,10 @@ export class TimerQueue {
     return this.#blocked;
   }
 
-  /** Whether the queue is being read up to where it ended at the start. The saved progress stays as it is meanwhile. */
+  /**
+   * Whether the timer's queue is being read up to where it ended at startup. The timer's saved progress stays as it is
+   * meanwhile.
+   */
   get isRecovering(): boolean {
     return this.#isRecovering;
   }
@@ -95,7 +97,7 @@ export class TimerQueue {
     return queueOffset < this.#knownOffset && slotMs < this.#handledMs;
   }
 
-  /** Reads the queue after a delay of `ms`, unless a read is in progress or planned. */
+  /** Reads the timer's queue after a delay of `ms`, unless a read is in progress or planned. */
   noted(ms: number = POLL_INTERVAL_MS): void {
     if (this.#state.running && this.#timer === undefined && !this.#polling) this.#pollSoon(ms);
   }
@@ -105,8 +107,8 @@ export class TimerQueue {
    * before `readMs`.
    */
   adopt(offset: number, readMs: number): void {
-    // If the offset has moved back, the rolled records that were found beyond it may have been truncated, so they are
-    // forgotten.
+    // If the offset has moved back, the queue may have been truncated. So the results of the search for long-delayed
+    // messages that were stored again are forgotten.
     if (offset < Math.max(this.#knownOffset, this.#rolled.to)) this.#rolled = new RolledRecords(this.#state);
     if (offset < this.#readingTo) this.#readingTo = -1;
     this.#knownOffset = offset;
@@ -132,8 +134,9 @@ export class TimerQueue {
     if (!state.running || this.#polling) return;
     if (state.takesNothing) {
       state.catchUpTo = 0;
-      // No progress is saved during a recovery. Since reading is switched off, the recovery must end here, instead of
-      // waiting for messages that have never been read.
+      // No progress is saved during the recovery, in which the timer's queue is read up to where it ended at startup.
+      // Since reading is switched off, the recovery must end here, instead of waiting for messages that have never been
+      // read.
       if (state.queueOffset >= this.#knownOffset) this.#caughtUp();
       return this.#wake();
     }
@@ -200,7 +203,7 @@ export class TimerQueue {
     } else {
       state.queueOffset = next;
       this.#polling = false;
-      // The queue may have further messages that are stored but not dispatched yet.
+      // The timer's queue may have further messages that are stored but not dispatched yet.
       const hasMore = store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset;
       if (!hasMore || !state.catchingUp) this.#caughtUp();
       if (hasMore) this.#pollSoon(POLL_INTERVAL_MS);
@@ -220,8 +223,8 @@ export class TimerQueue {
   }
 
   /**
-   * Ends a read that has handled all messages before `offset`. If `whole` is false, the next message must be tried
-   * again.
+   * Ends a read of the timer's queue that has handled all messages before `offset`. If `whole` is false, the next
+   * message must be tried again.
    */
   #taken(offset: number, whole: boolean): void {
     const state = this.#state;
@@ -241,13 +244,14 @@ export class TimerQueue {
   #caughtUp(): void {
     this.#state.catchUpTo = 0;
     this.#isRecovering = false;
-    // This frees the remembered rolled records, once reading has passed all of them.
+    // This frees the results of the search for long-delayed messages that were stored again, once reading has passed
+    // all of them.
     this.#rolled.cover(this.#state.queueOffset + 1);
   }
 
   /**
-   * Handles the messages of a read in order. Returns the next offset, or that of a message that must be tried again.
-   * Invalid messages don't stop the others.
+   * Schedules or delivers the messages that were read from the timer's queue, in order. Returns the next offset, or
+   * that of a message that must be tried again. Invalid messages don't stop the others.
    */
   #take(bytes: Uint8Array, next: number): number {
     const { count, sizes, positions } = this.#result;
@@ -288,7 +292,7 @@ export class TimerQueue {
     if (slotMs < state.openFrom) {
       if (message.isCancellation) return true;
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
-      // The message's own slot is currently being delivered, so the message goes into the next slot.
+      // The message's own slot of the timer wheel is currently being delivered, so the message goes into the next slot.
       state.slots.link(message, slotMs + state.precisionMs);
       state.noteMove(slotMs + state.precisionMs, true);
       return true;
@@ -303,7 +307,10 @@ export class TimerQueue {
     return true;
   }
 
-  /** Delivers a late message without the wheel. Returns false if it must be tried again. */
+  /**
+   * Delivers an overdue message directly, without putting it into the timer wheel. Returns false if it must be tried
+   * again.
+   */
   #deliverLate(message: TimerRecord): boolean {
     const end = this.#delivery.deliver(message, NEVER_ENQUEUED, false);
     if (end > 0) {
@@ -315,7 +322,7 @@ export class TimerQueue {
 
   /**
    * Waits until the overdue messages of the last read are written to their topics, and delivers them again if the write
-   * has failed. The queue is read further only afterwards. Returns false if the timer has stopped meanwhile.
+   * has failed. The timer's queue is read further only afterwards. Returns false if the timer has stopped meanwhile.
    */
   async #settleLate(): Promise<boolean> {
     for (const again: Uint8Array[] = []; ; ) {
@@ -336,9 +343,9 @@ export class TimerQueue {
   }
 
   /**
-   * Returns whether a message was due so far ahead that it may have been stored again for another round. A message
-   * without an id can't be told from an identical message. It is treated as not rolled, which at worst delivers it
-   * twice.
+   * Returns whether a message was due so far ahead that the timer may since have stored it again in its queue. A
+   * message without an id can't be told from an identical message. It is treated as not stored again, which at worst
+   * delivers it twice.
    */
   #mayBeRolled({ properties, storeTimestamp }: TimerRecord, slotMs: number): boolean {
     const { precisionMs, slots } = this.#state;
@@ -346,15 +353,15 @@ export class TimerQueue {
   }
 
   /**
-   * The queue offset at which the search for rolled records ends. A slave searches only as far as its master has read,
-   * because later records may still be truncated.
+   * The offset up to which the timer's queue is searched for newer records of long-delayed messages. A slave searches
+   * only as far as its master has read, because later records may still be truncated.
    */
   get #searchEnd(): number {
     const { catchUpTo, follows } = this.#state;
     return follows || !this.#isRecovering ? this.#knownOffset : catchUpTo;
   }
 
-  /** Reads the next batch in the search for rolled records. */
+  /** Searches the next batch of the timer's queue for newer records of long-delayed messages. */
   async #search(rolled: RolledRecords): Promise<void> {
     const end = this.#searchEnd;
     rolled.cover(this.#state.queueOffset);

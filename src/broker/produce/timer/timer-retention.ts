@@ -1,5 +1,6 @@
-// Tells retention which messages the timer still needs: those in the wheel, and those not read yet. They are kept even
-// while the timer is switched off, since a later start may switch it on again.
+// Tells retention which messages the timer still needs: those in the timer wheel, and those not yet read from the
+// timer's queue. They are protected from deletion even while the timer is switched off, since a later start may switch
+// it on again.
 
 import { type Clock, errorText, type RateLimitedWarning, sumBy, TimeSlice } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
@@ -11,22 +12,22 @@ const COUNT_MS = 60_000;
 /** The progress of a timer that is running or switched off. */
 export interface TimerProgress {
   readonly log: TimerLog;
-  /** Messages of the queue before this offset are in the timer log. */
+  /** The offset up to which the messages of the timer's queue have been entered into the timer log. */
   readonly queueOffset: number;
   /**
-   * Slots before this time, in ms since 1970, are done, with their deliveries on disk. Later ones may have to be
-   * delivered again.
+   * The time, in ms since 1970, before which all due messages are delivered, with their deliveries on disk. Later
+   * messages may have to be delivered again.
    */
   readonly doneMs: number;
 }
 
-/** Waiting messages in one file of the CommitLog. */
+/** The result of counting the timed messages that still wait in one file of the CommitLog. */
 interface Count {
   readonly start: number;
   readonly end: number;
   readonly atMs: number;
   waiting: number;
-  /** Units of the timer log before this position are counted; -1 if the log is unreadable. */
+  /** The position up to which the timer log has been read for this count, or -1 if the timer log is unreadable. */
   position: number;
 }
 
@@ -43,8 +44,8 @@ export class TimerRetention {
   }
 
   /**
-   * Counts the waiting messages of a log file in advance, in time slices, so that `needed` can answer without blocking
-   * the event loop.
+   * Counts the timed messages that still wait in a CommitLog file which retention wants to delete. Doing that in
+   * advance, with pauses for other work, lets `needed` answer without blocking the event loop.
    */
   async prepare({ start, end, forced }: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
     if (this.#isFresh(start) && !forced) return;
@@ -87,7 +88,10 @@ export class TimerRetention {
     };
   }
 
-  /** Adds units that the timer log has received since the last count. */
+  /**
+   * Brings `count`, the number of timed messages that still wait in one CommitLog file, up to date. It reads the
+   * entries of the timer log from where the last count stopped.
+   */
   #countOn(count: Count): void {
     const { log } = this.#progress;
     const unit = new TimerUnit();
@@ -107,13 +111,14 @@ export class TimerRetention {
     count.position = -1;
   }
 
-  /** Returns the start of the first timer log file that may have units for CommitLog records at or after `offset`. */
+  /** Returns the start of the first timer log file that may have entries for CommitLog records at or after `offset`. */
   #fileBefore(offset: number): number {
     const { log } = this.#progress;
     const unit = new TimerUnit();
     let base = log.first;
-    // Units are normally in the order of their records. A postponed unit is out of order, so if a file begins with such
-    // a unit, the earlier files can't be skipped on that evidence.
+    // The entries of the timer log are normally in the order of their CommitLog records. The entry of a postponed
+    // message is out of order, so if a file begins with such an entry, that does not show that the earlier files can be
+    // skipped.
     for (
       let at = base + log.fileSize;
       at < log.end && log.read(at, unit) && unit.offset <= offset;

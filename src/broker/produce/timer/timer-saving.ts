@@ -1,5 +1,5 @@
 // Saves the timer's progress: first the timer log, then the wheel, then the checkpoint. Each is on disk before the next
-// one refers to it, and none is ahead of the CommitLog (I5).
+// one refers to it, and none is ahead of the CommitLog (invariant I5 in ARCHITECTURE.md).
 
 import { saveFailed, saveSucceeded } from '../../../common/index.ts';
 import { type RecoveredTimer, type TimerLog, TimerUnit } from '../../../store/index.ts';
@@ -14,7 +14,7 @@ interface Mark {
   readonly end: number;
   /** The end of the timer log. */
   readonly logEnd: number;
-  /** The rows in RocksDB before this time are delivered. */
+  /** The due time before which all timed messages in RocksDB have been delivered. */
   readonly rowsMs: number;
 }
 
@@ -29,9 +29,11 @@ export class TimerSaving implements TimerProgress {
   /** The time of the last snapshot of the wheel, and the end of the timer log at that time. */
   #snapshotMs: number;
   #snapshotEnd: number;
-  /** The checkpoint could not be written at startup and must be written first. */
+  /**
+   * Whether writing the timer's checkpoint file failed at startup. The next save must then write it before the wheel.
+   */
   #checkpointWaits: boolean;
-  /** True until the wheel has been written in place for the first time. */
+  /** True until the timer wheel's own file has been saved once. That first save removes any snapshots of the wheel. */
   #isFirst = true;
   #safe: Mark;
   #pending: Mark | undefined;
@@ -48,7 +50,7 @@ export class TimerSaving implements TimerProgress {
     this.#safe = { ...this.#mark(0), readMs, queueOffset: Math.max(queueOffset, knownOffset) };
   }
 
-  /** All slots before this time are done, with their deliveries on disk. */
+  /** The time before which all due messages are delivered, with their deliveries on disk. */
   get doneMs(): number {
     return this.#state.beforeMoves(Math.min(this.#safe.readMs, this.#state.readMs));
   }
@@ -61,7 +63,7 @@ export class TimerSaving implements TimerProgress {
     return this.#state.queueOffset;
   }
 
-  /** Saves changes, unless a save is in progress. */
+  /** Starts to save the timer's files if anything has changed, unless a save is in progress. */
   begin(): void {
     if (this.#flushing === undefined && (this.#state.changed || this.#isSnapshotDue)) this.#track(this.#save());
   }
@@ -85,9 +87,9 @@ export class TimerSaving implements TimerProgress {
   }
 
   /**
-   * Immediately saves the progress that a slave has adopted. That is safe because the slave's log is already durable
-   * and confirmed as far as this progress requires. A regular save would also wait for the records that have arrived
-   * since.
+   * Immediately saves the timer progress that a slave has copied from its master. That is safe because the slave's log
+   * is already durable and confirmed as far as this progress requires. A regular save would also wait for the records
+   * that have arrived since.
    * @throws GantryError IO, DISK_FULL
    */
   async saveNow(): Promise<void> {
@@ -100,13 +102,17 @@ export class TimerSaving implements TimerProgress {
     await save;
   }
 
-  /** Saves the exact progress, after all deliveries are on disk. `leave` first cleans up an interrupted slot. */
+  /**
+   * Saves the timer's exact progress, after all deliveries are on disk. `leave` is called first, to remove the
+   * delivered messages from a slot whose delivery was interrupted.
+   */
   async close(leave?: () => Promise<void>): Promise<void> {
     const state = this.#state;
     await this.#flushing;
     this.#settlePending();
     this.#pending = undefined;
-    // If the last sync failed, or the queue is still being read after a loss, the last safe positions are saved.
+    // If the last sync failed, or the timer's queue is still being read after the start, the current progress can't be
+    // trusted. The last progress that was known to be durable is saved instead.
     if (state.sink.isSafe && !this.#queue.isRecovering) {
       await leave?.();
       state.advance();
@@ -139,8 +145,8 @@ export class TimerSaving implements TimerProgress {
   }
 
   /**
-   * Drops the positions that wait for a sync. It is called after a truncation or a change of role, when the offset that
-   * they wait for may belong to other records.
+   * Discards the timer progress that was to be saved once the CommitLog is synced up to a certain offset. It is called
+   * after a truncation or a change of role, when that offset may belong to other records.
    */
   forgetPending(): void {
     this.#pending = undefined;
@@ -181,8 +187,8 @@ export class TimerSaving implements TimerProgress {
     checkpoint.lastTimerQueueOffset = safe.queueOffset;
     checkpoint.masterTimerQueueOffset = safe.queueOffset;
     await checkpoint.flush();
-    // A start doesn't read the messages before `rowsOffset` again. Some of them went into the wheel, so this offset is
-    // saved only after the wheel.
+    // `rowsOffset` is the position in the timer's queue that is saved in RocksDB, and a start doesn't read the messages
+    // before it again. Some of them went into the timer wheel, so this offset is saved only after the wheel.
     await timeline?.save(safe.rowsMs, rowsOffset);
   }
 
@@ -217,8 +223,8 @@ export class TimerSaving implements TimerProgress {
   }
 
   /**
-   * Returns whether there are changes and the last snapshot is old enough. `Math.abs` keeps a clock that was set back
-   * from delaying the next snapshot.
+   * Returns whether the timer wheel has changed and its last snapshot is old enough. `Math.abs` keeps a clock that was
+   * set back from delaying the next snapshot.
    */
   get #isSnapshotDue(): boolean {
     const { log, clock, config, wheel } = this.#state;

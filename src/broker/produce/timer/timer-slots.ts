@@ -1,12 +1,15 @@
-// Chooses the slot of the timer wheel for a message, and links the message to it through a unit in the timer log.
-// RocketMQ calls this TimerMessageStore#doEnqueue.
+// Chooses the slot of the timer wheel for a message, and links the message to it through an entry ("unit") in the timer
+// log. RocketMQ calls this TimerMessageStore#doEnqueue.
 
 import { rollSlot, rollWindow, TimerMagic, TimerSlot, TimerUnit } from '../../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** Messages that are overdue by more than this (seven days) all go into one slot. */
+/**
+ * A message that is overdue by more than this (seven days) is put into the timer wheel as if it were overdue by exactly
+ * this much, because an entry of the timer log stores its delay in 32 bits.
+ */
 const MAX_LATE_MS = 604_800_000;
 /** A store time is accepted up to this far in the future, because the clock of the master that set it may be ahead. */
 const MAX_SKEW_MS = 60_000;
@@ -15,8 +18,8 @@ const POSTPONE_TICKS = 10;
 
 export class TimerSlots {
   /**
-   * The position in the timer log after the last unit that may need another round. All later units are in the slots of
-   * their due times.
+   * The position in the timer log after the last entry whose message may be due beyond the wheel's range, and so may
+   * have to be stored again. All later entries are in the slots of their due times.
    */
   rollsEnd: number;
   readonly #state: TimerState;
@@ -25,7 +28,7 @@ export class TimerSlots {
   readonly #unit = new TimerUnit();
   #rolls = false;
 
-  /** `wakeBy` is called for each new message, with the time at which its slot is over. */
+  /** `wakeBy` is called for each new message, with the time at which the timer must wake up to deliver it. */
   constructor(state: TimerState, wakeBy: (timeMs: number) => void) {
     this.#state = state;
     this.#wakeBy = wakeBy;
@@ -38,14 +41,17 @@ export class TimerSlots {
     return (wheel.read(timeMs, this.#slot) ? this.#slot.num : 0) + (timeline?.slots.find(timeMs)?.count ?? 0);
   }
 
-  /** Returns the range of the wheel in ms. Messages due later need another round. */
+  /**
+   * Returns how far ahead the timer wheel reaches, in ms. A message that is due later waits in an earlier slot, and is
+   * then stored again.
+   */
   get windowMs(): number {
     return rollWindow(this.#state.config.timerRollWindowSlot, this.#state.precisionMs);
   }
 
   /**
-   * Returns the slot for a due time. If that time is beyond the wheel's range, the result is an intermediate slot, and
-   * `#rolls` is set.
+   * Returns the slot of the timer wheel for a due time. If that time is beyond the wheel's range, the result is an
+   * intermediate slot, from which the message will be stored again, and `#rolls` is set.
    *
    * A slave whose intermediate slot is earlier than its master's can't advance past that slot for a while
    * (roll-check.ts). Any replica may become master. So all replicas compute the intermediate slot from the message's
@@ -54,8 +60,8 @@ export class TimerSlots {
   #slotOf(dueMs: number, storeMs: number): number {
     const state = this.#state;
     const { writeMs, precisionMs } = state;
-    // Very old due times are raised to this slot, because a unit stores its delay in 32 bits. That matters only after a
-    // long downtime.
+    // Very old due times are raised to `firstMs`, because an entry of the timer log stores its delay in 32 bits. That
+    // matters only after a long downtime.
     const firstMs = writeMs - MAX_LATE_MS;
     const fromMs = Math.min(state.tick(storeMs), writeMs + MAX_SKEW_MS);
     const shared = rollSlot(dueMs, fromMs, this.windowMs, precisionMs);
@@ -64,12 +70,16 @@ export class TimerSlots {
     const onTheWay = shared < 0 ? -1 : rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
     this.#rolls = onTheWay >= 0;
     if (!this.#rolls) return Math.max(dueMs, firstMs);
-    // A slave does not know which intermediate slot its master has chosen. It takes the last slot of the wheel's range,
-    // because the master's slot can't be later.
+    // A message that is due beyond the timer wheel's range first waits in an intermediate slot. A slave does not know
+    // which slot its master has chosen. It takes the last slot of the wheel's range, because the master's slot can't be
+    // later.
     return state.follows ? writeMs + this.windowMs : onTheWay;
   }
 
-  /** Returns whether the slot for a due time still holds undelivered messages from the wheel's previous revolution. */
+  /**
+   * Returns whether the timer wheel's slot for a due time still holds undelivered messages from the wheel's previous
+   * revolution.
+   */
   isOccupied({ storeTimestamp }: TimerRecord, dueMs: number): boolean {
     const { wheel, readMs, writeMs } = this.#state;
     const slotMs = this.#slotOf(dueMs, storeTimestamp);
@@ -86,7 +96,10 @@ export class TimerSlots {
     this.count(realTopic.name, slotMs, count);
   }
 
-  /** Counts a message that has come into a slot, and makes sure that the timer wakes for it. */
+  /**
+   * Updates the statistics for a message that has come into a slot of the timer wheel, and makes sure that the timer
+   * wakes for it.
+   */
   count(topic: string, slotMs: number, count: number): void {
     const { metrics, figures, precisionMs } = this.#state;
     if (!this.#state.follows) metrics.add(topic, count);
@@ -94,14 +107,17 @@ export class TimerSlots {
     this.#wakeBy(slotMs + precisionMs);
   }
 
-  /** Returns the slot, some ticks later, for messages that can't be read now. */
+  /** Returns the slot of the timer wheel, some ticks from now, to which currently unreadable messages are postponed. */
   laterSlot(): number {
     const state = this.#state;
     state.advance();
     return Math.max(state.openFrom, state.writeMs) + POSTPONE_TICKS * state.precisionMs;
   }
 
-  /** Moves a unit to a later slot. `count` is 1 for a message, and -1 for a cancellation. */
+  /**
+   * Moves entry number `i` of `due` to a later slot of the timer wheel. `count` is added to that slot's number of
+   * messages: it is 1 for a message, and -1 for a cancellation.
+   */
   postpone(due: DueUnits, i: number, slotMs: number, count: number): void {
     this.#state.noteMove(slotMs, false);
     this.#append(slotMs, due.magics[i]!, due.offsets[i]!, due.sizes[i]!, 0, count);

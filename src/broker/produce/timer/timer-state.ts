@@ -45,23 +45,24 @@ export class TimerState {
   readonly checkpoint: RecoveredTimer['checkpoint'];
   /** Where due messages are stored. */
   readonly sink: OwnLog;
-  /** Undefined unless messages can wait in RocksDB. */
+  /** The timed messages that wait in RocksDB instead of the timer wheel. Undefined if no message can wait there. */
   readonly timeline: Timeline | undefined;
   /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
   /**
-   * Whether the master runs Java or an older Gantry. Such a master derives the intermediate slot of a long wait from
-   * the time at which it reads the message, so a slave can't compute that slot.
+   * Whether the master runs Java or an older Gantry. A message that is due beyond the timer wheel's range first waits
+   * in an intermediate slot. Such a master derives that slot from the time at which it reads the message, so a slave
+   * can't compute that slot.
    */
   hasForeignMaster = false;
   /**
-   * A message is moved to a later slot if it can't be read now, or if it arrives while its own slot is being delivered.
-   * The keys are the slots that have received such messages. Each value is the earliest slot that one of them came
-   * from.
+   * A message is moved to a later slot of the timer wheel if it can't be read now, or if it arrives while its own slot
+   * is being delivered. The keys are the slots that have received such messages. Each value is the earliest slot that
+   * one of them came from.
    */
   readonly #moves: Map<number, number>;
   readonly #startMs: number;
-  /** The offset in `sink` at which the last delivered message ends. */
+  /** The log offset at which the record of the last delivered message ends. */
   deliveredEnd = 0;
   /** Whether messages are read and delivered. */
   running = false;
@@ -69,11 +70,14 @@ export class TimerState {
   changed = false;
   /** The offset of the next message to read from the timer's queue. */
   queueOffset: number;
-  /** Nothing is delivered until the queue has been read up to this offset. */
+  /**
+   * The offset up to which the timer's queue must be read before anything is delivered, because its unread part may
+   * hold cancellations of due messages.
+   */
   catchUpTo: number;
-  /** The start time of the first slot that has not been completely delivered. */
+  /** The start time of the first slot of the timer wheel that has not been completely delivered. */
   readMs: number;
-  /** The slot that is being delivered, or -1. */
+  /** The slot of the timer wheel that is being delivered, or -1. */
   slotMs = -1;
   /** The start of the current tick. It never goes back, even if the clock does. */
   writeMs: number;
@@ -108,8 +112,8 @@ export class TimerState {
     this.#moves = new Map(recovered.moves);
     this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());
-    // `slots` and `timeline` are created last, because they use the other fields of this object. Opening the timeline
-    // may move `queueOffset` back.
+    // `slots` and `timeline` are created last, because they use the other fields of this object. Opening `timeline`
+    // (the timer's rows in RocksDB) may move `queueOffset` back.
     this.slots = new TimerSlots(this, wakeBy);
     this.timeline = Timeline.open(this, recovered, isCut);
   }
@@ -123,27 +127,29 @@ export class TimerState {
     return this.wheel.precisionMs;
   }
 
-  /** Returns whether the messages that were in the queue at startup are still being read. */
+  /** Returns whether the messages that were in the timer's queue at startup are still being read. */
   get catchingUp(): boolean {
     return this.queueOffset < this.catchUpTo;
   }
 
-  /** Returns the first slot that still accepts messages. */
+  /**
+   * Returns the first slot of the timer wheel whose delivery has not begun, so that messages can still be added to it.
+   */
   get openFrom(): number {
     return this.slotMs >= 0 ? this.slotMs + this.precisionMs : this.readMs;
   }
 
   /**
-   * Returns whether reading the queue is switched off. `timerStopEnqueue` does that only while new messages go into the
-   * wheel, not into RocksDB.
+   * Returns whether reading the timer's queue is switched off. `timerStopEnqueue` does that only while new messages go
+   * into the wheel, not into RocksDB.
    */
   get takesNothing(): boolean {
     return this.config.timerStopEnqueue && this.timeline?.isChosen !== true;
   }
 
   /**
-   * Returns the first slot in [fromMs, toMs) that has messages, or -1. Overdue rows in RocksDB are treated as part of
-   * the slot `readMs`.
+   * Returns the first slot of the timer wheel in [fromMs, toMs) that has messages, or -1. Messages that wait in RocksDB
+   * count too, and if they are overdue, they belong to the first undelivered slot, `readMs`.
    */
   next(fromMs: number, toMs: number): number {
     const { timeline } = this;
@@ -157,7 +163,7 @@ export class TimerState {
     return Math.floor(timeMs / this.precisionMs) * this.precisionMs;
   }
 
-  /** Notes that a message of the slot in progress is delivered with the slot `toMs` instead. */
+  /** Notes that a message is moved from the timer wheel's slot that is being delivered to the later slot `toMs`. */
   noteMove(toMs: number, isFirstMove: boolean): void {
     const fromMs = isFirstMove ? this.slotMs : this.beforeMoves(this.slotMs);
     this.#moves.set(toMs, Math.min(fromMs, this.#moves.get(toMs) ?? fromMs));
@@ -165,8 +171,9 @@ export class TimerState {
   }
 
   /**
-   * Lowers a time that is reported as delivered. Slaves, retention and pops don't know that a message was moved to a
-   * later slot. So while such a message waits, the reported time must not pass its original slot.
+   * Returns the time up to which the timer may report all messages as delivered, which is at most `readMs`. Slaves,
+   * retention and pops don't know that a message was moved to a later slot of the wheel. So while such a message waits,
+   * the reported time must not pass its original slot.
    */
   beforeMoves(readMs: number): number {
     let timeMs = readMs;
@@ -183,13 +190,19 @@ export class TimerState {
     return this.beforeMoves(next < 0 ? this.readMs : next);
   }
 
-  /** Works like `deliveredMs`, but also counts deliveries that are not synced yet. */
+  /**
+   * Returns a time such that all messages that were due before it are delivered, even if the deliveries are not synced
+   * yet.
+   */
   appendedMs(): number {
     this.advance();
     return this.beforeMoves(this.readMs);
   }
 
-  /** Updates `writeMs` to the current tick, and moves `readMs` past the slots that are over and empty. */
+  /**
+   * Updates `writeMs` to the current tick, and moves the delivery position `readMs` past the timer wheel's slots that
+   * are over and empty.
+   */
   advance(): void {
     this.writeMs = Math.max(this.writeMs, this.tick(this.clock.now()));
     if (this.slotMs >= 0 || this.catchingUp || this.follows) return;

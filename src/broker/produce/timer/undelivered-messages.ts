@@ -1,5 +1,5 @@
 // Lists the messages for some topics that the timer has yet to deliver, without pausing the timer. For messages of
-// other topics in the wheel, only their units in the timer log are read, and not their records.
+// other topics in the wheel, only their entries in the timer log are read, and not their records.
 
 import { GantryError, getOrCreate, javaStringHash, TimeSlice } from '../../../common/index.ts';
 import { batchDecoder, PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -31,22 +31,23 @@ export async function* undeliveredMessages({ queue, state }: SlotDependencies, t
   const isPending = (message: StoredMessage): boolean =>
     topics.has(message.properties.get(PropertyName.REAL_TOPIC) ?? '') &&
     !queue.wasHandled(message.queueOffset, state.tick(dueOf(message)));
-  // The unread part of the queue is read last, so that it includes the messages that were stored again for another
-  // round in the meantime.
+  // The unread part of the timer's queue is read last, so that it includes the long-delayed messages that the timer has
+  // stored again in the meantime.
   for await (const batch of batchesFrom(store, TIMER_TOPIC, 0, queueOffset)) yield batch.filter(isPending);
 }
 
 /**
- * Yields the messages in the wheel, roughly by due time. A message waits either in its due slot, or in an intermediate
- * slot that is half a window or a whole window ahead (`rollSlot`). So two messages with the same due time can be in
- * slots that are a day apart. Within each of these three kinds, messages with the same delay are sorted by due time. So
- * the kinds are read as three streams, and merged.
+ * Yields the messages in the timer wheel, roughly by due time. A message waits either in its due slot, or, if it is due
+ * beyond the wheel's range, in an intermediate slot that is half that range or the whole range ahead (`rollSlot`). So
+ * two messages with the same due time can be in slots that are a day apart. Within each of these three kinds, messages
+ * with the same delay are sorted by due time. So the kinds are read as three streams, and merged.
  */
 async function* inWheel(state: TimerState, topics: ReadonlySet<string>): Batches {
   const hashes = new Set(Array.from(topics, (topic) => javaStringHash(topic)));
   const { windowMs } = state.slots;
   const kindOf = ({ delay, magic, topicHash }: TimerUnit): string | undefined => {
-    // A postponed unit has the topic hash 0. It may belong to any topic, so it is not filtered out here.
+    // The timer log's entry for a postponed message has the topic hash 0. It may belong to any topic, so it is not
+    // filtered out here.
     if (topicHash !== 0 && !hashes.has(topicHash)) return undefined;
     if ((magic & TimerMagic.ROLL) === 0) return 'own slot';
     return delay < 0.75 * windowMs ? 'half a window' : 'a window';
@@ -59,8 +60,8 @@ async function* inWheel(state: TimerState, topics: ReadonlySet<string>): Batches
 }
 
 /**
- * Walks the whole wheel once, and returns for each kind of unit the slots that contain such units, in ascending order
- * of time.
+ * Walks the whole timer wheel once, and classifies its entries with `kindOf`. Returns, for each kind, the slots that
+ * contain such entries, in ascending order of time.
  */
 async function slotsByKind(
   state: TimerState,
@@ -101,7 +102,8 @@ async function* unitsIn(
   for (const slotMs of slots) {
     if (slice.step()) await slice.next();
     if (!state.running) return;
-    // A broken chain of units is not reported here, because the delivery of the slot will report it.
+    // A broken link between a slot's entries in the timer log is not reported here, because the delivery of the slot
+    // will report it.
     yield await dueUnits(state, slice, slotMs, () => {}, isWanted);
   }
 }
