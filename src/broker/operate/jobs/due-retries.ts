@@ -1,5 +1,5 @@
 // Counts and skips the retries that are due. Such a retry is already in a queue of a retry topic, where the next pop
-// will find it. No job table tracks it, so it can't be changed individually. It can only be skipped together with all
+// will find it. No JobTable tracks it, so it can't be changed individually. It can only be skipped together with all
 // retries before it, by moving the group's offset.
 
 import { countOf } from '../../../common/index.ts';
@@ -72,9 +72,9 @@ export async function readyRetriesWithId(
 }
 
 /**
- * After a reset of `topic`, moves the group's offsets in the retry topics past the due retries from before the reset.
- * Returns how many were skipped. If the group has popped the topic since the reset, retries that were stored after the
- * reset are kept, because they may come from new failures.
+ * After a reset of the group's offsets in `topic`, moves its offsets in the retry topics past the due retries from
+ * before the reset. Returns how many were skipped. If the group has popped the topic since the reset, retries that were
+ * stored after the reset are not skipped, because they may come from new failures.
  */
 export async function skipDueRetries(
   context: SkipContext,

@@ -1,4 +1,5 @@
-// Reads the message of a job, whether the job waits in its own queue, in the timer or at a delay level.
+// Reads the stored record of a job (a popped, unfinished message), whether the job waits in its own queue, in the timer
+// or at a delay level.
 
 import { decodeMessages, normalTopicOf, type StoredMessage, withRealId } from '../../../message/index.ts';
 import { type JobRecord, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
@@ -21,8 +22,8 @@ export function originOf({ group, topic }: GroupQueue): string {
 }
 
 /**
- * Returns the message of a job, or undefined if the message is deleted or corrupt. A delayed retry is returned with the
- * topic and the id that it will have in its retry topic.
+ * Returns the stored record of a job (a popped, unfinished message), or undefined if the message is deleted or corrupt.
+ * A delayed retry is returned with the topic and the id that it will have in its retry topic.
  * @throws if the message can't be read now
  */
 export async function messageOf(context: ReadContext, job: FoundJob): Promise<StoredMessage | undefined> {
@@ -31,7 +32,10 @@ export async function messageOf(context: ReadContext, job: FoundJob): Promise<St
   return record && { ...withRealId(record), topic: job.queue.topic, queueId: job.queue.queueId };
 }
 
-/** Returns where the message of a job is stored, unless it is deleted or corrupt. @throws if it can't be read now */
+/**
+ * Returns where a job (a popped, unfinished message) is stored, unless it is deleted or corrupt. @throws if it can't be
+ * read now
+ */
 export async function recordOf(context: ReadContext, job: FoundJob): Promise<JobRecord | undefined> {
   const message = await (job.kind === 'delayed' ? recordOfRetry(context, job) : messageOf(context, job));
   if (message === undefined) return undefined;
@@ -47,8 +51,8 @@ async function recordOfRetry(context: ReadContext, { retry, id }: DelayedJob): P
     retry.level === 0 ? { topic: TIMER_TOPIC, queueId: 0 } : { topic: SCHEDULE_TOPIC, queueId: retry.level - 1 };
   const first = await messageInQueue(store, queue, retry.queueOffset);
   if (first !== undefined && isOwn(first)) return first;
-  // Retention may have removed the record to which the job table points. During a long wait the timer stores the retry
-  // again from time to time, so a newer record is looked up by its id.
+  // Retention may have removed the record at the remembered offset. During a long wait the timer stores the retry again
+  // from time to time, so a newer record is looked up by its id.
   const recordId = retry.level === 0 ? recordIdOf(retry) : undefined;
   const rounds =
     recordId === undefined ? [] : await recordsWithId(store, TIMER_TOPIC, recordId, store.config.maxMsgsNumBatch);

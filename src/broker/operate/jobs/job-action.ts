@@ -1,13 +1,14 @@
-// Carries out an operator's action on waiting jobs: retry now, drop or dead-letter. The record that replaces a job is
-// stored before the job is finished, so a crash can duplicate a job but can't lose it.
+// Carries out an operator's action on waiting jobs (popped messages that wait for a retry): retry now, drop or
+// dead-letter. The record that replaces a job is stored before the job is finished, so a crash can duplicate a job but
+// can't lose it.
 //
 //   the job waits as   what is stored first       what finishes the job
 //   a check point      its retry or dead letter   an acknowledgement, which follows in the log
 //   a delayed retry    its retry or dead letter   a cancellation for the timer, which follows in the log
 //   an ordered head    its dead letter            the saved state of its key or queue, once the log is durable
 //
-// An ordered head is the first unfinished message of a key or queue. To retry it now, only its due time is changed, so
-// it keeps its place in the order.
+// An ordered head is the first unfinished message of a sharding key or queue. To retry it now, only its due time is
+// changed, so it keeps its place in the order.
 
 import { countOf, errorText, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -38,9 +39,14 @@ export type ActionContext = RetryDependencies &
 export interface AskedAction {
   readonly action: JobAction;
   readonly by: string;
-  /** Whether the jobs that a simple consumer holds are changed too. */
+  /**
+   * Whether the action also applies to invisible messages that a SimpleConsumer has received. Such a consumer reports
+   * no failures, so it may still be processing them.
+   */
   readonly withHeld: boolean;
-  /** The request changes at most this many jobs, and only counts the others. */
+  /**
+   * The request retries, drops or dead-letters at most this many messages. Further matching messages are only counted.
+   */
   readonly limit: number;
 }
 
@@ -59,12 +65,15 @@ export class JobActionRun {
   readonly #asked: AskedAction;
   readonly #slice: TimeSlice;
   /**
-   * `#batchIds` has the message ids of the jobs that the current batch has changed. `#firstIds` has the first few
-   * changed ids of the whole request, for the recorded event.
+   * `#batchIds` has the ids of the messages that the current batch has retried, dropped or dead-lettered. `#firstIds`
+   * has the first few such ids of the whole request, for the entry in the broker's history.
    */
   #batchIds: string[] = [];
   readonly #firstIds: string[] = [];
-  /** The topics to which the changed jobs were sent, and those from which they were popped. */
+  /**
+   * The topics to which the messages affected by the action were originally sent, and those from which they were
+   * popped.
+   */
   readonly #topics = new Set<string>();
   readonly #poppedTopics = new Set<string>();
   #failure: string | undefined;
@@ -102,8 +111,8 @@ export class JobActionRun {
   }
 
   /**
-   * Makes the changes survive a crash and a failover. That includes the group's offsets, because with an older offset
-   * the message of a dropped job would be popped again. The answer to the request waits until the offsets are saved and
+   * Makes the action's changes survive a crash and a failover. That includes the group's offsets, because with an older
+   * offset a dropped message would be popped again. The answer to the request waits until the offsets are saved and
    * replicated.
    */
   async commit(): Promise<void> {
@@ -120,8 +129,8 @@ export class JobActionRun {
   }
 
   /**
-   * Logs the action and records it in the broker's history. This must be called even if the action has failed, since
-   * some jobs may have been changed.
+   * Logs the action and records it in the broker's history. This must be called even if the action has failed, since it
+   * may already have affected some messages.
    */
   recordEvent(): void {
     const { logger, recordEvent } = this.#context;
@@ -153,8 +162,8 @@ export class JobActionRun {
     const message = await messageOf(this.#context, found);
     const successors = await this.#successorsOf(found, message, job.attempts, job.lastError);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, message?.messageId);
-    // There is no `await` below, so neither a consumer nor the revive service can change the job between this check and
-    // the action.
+    // There is no `await` below, so neither a consumer nor the revive service can change the message's state between
+    // this check and the action.
     const meant = queries.jobsAt(queue, offset).filter((one) => {
       const now = poppedJobOf(this.#context, queue, 'popped', offset, one);
       return this.#isMeant(now) && this.#scan.selector.matchesStatus(now) && one.dueMs > clock.now();
@@ -198,8 +207,9 @@ export class JobActionRun {
   }
 
   /**
-   * Counts a changed unordered job as `repeated` if its message is delivered again regardless of the action. That
-   * happens when a crash or a reset has moved the group's offset back before the message.
+   * After an operator has retried, dropped or dead-lettered an unordered message, counts it as `repeated` if its
+   * original is delivered again regardless. That happens when a crash or a reset has moved the group's offset back
+   * before the message.
    */
   #countIfRepeated(queue: GroupQueue, offset: number): void {
     const { clock, offsets, pop } = this.#context;
@@ -245,8 +255,9 @@ export class JobActionRun {
   }
 
   /**
-   * Returns whether an ordered job is still the delivery that the scan found, and is still eligible for the action. The
-   * offset and the pop time are compared because a key reuses one object for all its messages.
+   * Returns whether an ordered message has not been finished or redelivered since it was selected, and is still
+   * eligible for the action. The offset and the pop time are compared because one object is reused for all messages of
+   * a sharding key.
    */
   #isUnchanged({ offset, popTime, queue }: PoppedJob, now: PoppedJob['job']): boolean {
     const isSame = now.offset === offset && now.popTime === popTime;
@@ -256,9 +267,9 @@ export class JobActionRun {
   // --- Records
 
   /**
-   * Builds the retry or the dead letter that replaces a job. For a drop, the list is empty. `attempts` is the number of
-   * attempts that the stored message does not count yet. Returns undefined if the message is needed but could not be
-   * read.
+   * Builds the retry or the dead letter that replaces a waiting message. If the operator drops the message, the list is
+   * empty. `attempts` is the number of attempts that the stored message does not count yet. Returns undefined if the
+   * message is needed but could not be read.
    */
   async #successorsOf(
     { queue, sinceMs }: FoundJob,
@@ -281,16 +292,16 @@ export class JobActionRun {
   }
 
   /**
-   * Appends the records that replace a job. Returns false if a record is too large for the store, so that the caller
-   * can skip this job and continue with the others.
+   * Appends to the log the retry or dead letter that replaces a waiting message. Returns false if a record is too large
+   * for the store, so that the caller can skip this message and continue with the others.
    */
   #appendSuccessors(successors: readonly InternalMessage[]): boolean {
     return successors.every((one) => this.#append(one, TOO_LARGE).status === PutMessageStatus.PUT_OK);
   }
 
   /**
-   * Refuses the request if the group's jobs are no longer fully known. A change of role or a failed write can cause
-   * that during any `await`.
+   * Refuses the request if the broker no longer knows all of the group's popped, unfinished messages. A change of role
+   * or a failed write can cause that during any `await`.
    */
   #expectKnownJobs(): void {
     if (this.#context.pop.pending.queries.knows(this.#scan.group)) return;
@@ -349,11 +360,12 @@ export class JobActionRun {
     const { action, by } = this.#asked;
     const msgIds = this.#batchIds;
     this.#batchIds = [];
-    // No drop is noted after a failed write. Some of these jobs may still be waiting, and a trace must not report them
-    // as dropped.
+    // Dropped messages are noted in the log, so that `gantry trace` can report them. That is skipped after a failed
+    // write, because some of these messages may still be waiting for their retry.
     if (action !== 'drop' || this.#failure !== undefined) return;
-    // A drop that is part of a reset applies only to the deliveries before the reset, so its note is dated just before
-    // then. The same messages may have been delivered again since.
+    // Dropping retries as part of an offset reset applies only to the deliveries before the reset. So the note that
+    // records the drop for `gantry trace` is dated just before the reset. The same messages may have been delivered
+    // again since.
     const { resetMs } = this.#scan.selector;
     const atMs = resetMs === undefined ? this.#context.clock.now() : resetMs - 1;
     for (const note of dropNotes(this.#context, queue, by, msgIds, atMs)) this.#append(note);

@@ -1,6 +1,6 @@
-// Collects one page of a list of jobs. Jobs are sorted by their rank, a string that begins with the due time. A page
-// starts after the rank of the previous page's last job, so jobs that finish between two requests don't shift the
-// pages.
+// Collects one page of a list of jobs (popped, unfinished messages). Jobs are sorted by their rank, a string that
+// begins with the due time. A page starts after the rank of the previous page's last job, so jobs that finish between
+// two requests don't shift the pages.
 
 import type { BrokerJobs } from '../../../protocol/index.ts';
 import { detailsOf, type FoundJob } from '../../consume/pending/job-list.ts';
@@ -19,7 +19,10 @@ export class JobPage {
   readonly #after: string;
   readonly #afterMs: number;
   #first: Ranked[] = [];
-  /** Once the page is full, this is the due time of its last job. Jobs that are due later can be ignored. */
+  /**
+   * Once the page is full, this is the due time of its last message. The list is sorted by due time, so messages that
+   * are due later can be ignored.
+   */
   #lastMs: number = Number.POSITIVE_INFINITY;
 
   constructor(brokerName: string, size: number, after: string) {
@@ -33,7 +36,8 @@ export class JobPage {
     const dueMs = Math.max(0, job.dueMs);
     if (this.#size === 0 || dueMs < this.#afterMs || dueMs > this.#lastMs) return;
     const { offset, queue } = job;
-    // Clients send a rank back, possibly to a broker of another release, so its spelling must not change.
+    // `rank` is the sort key and the paging cursor. Clients send it back, possibly to a broker of another release, so
+    // its format must not change.
     const place = job.kind === 'delayed' ? `copy${job.retry.level}` : job.kind;
     const time = String(dueMs).padStart(TIME_DIGITS, '0');
     const rank = `${time},${this.#brokerName},${queue.topic},${queue.queueId},${place},${offset}`;

@@ -1,5 +1,5 @@
-// Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS, which select jobs in the same way. They are separate requests
-// because listing needs neither the Update permission nor a confirmation from replicas.
+// Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS, which select jobs (popped, unfinished messages) in the same way.
+// They are separate requests because listing needs neither the Update permission nor a confirmation from replicas.
 
 import { countText, errorText, sumBy } from '../../../common/index.ts';
 import { type BrokerJobs, isRetryTopic, JOB_ACTIONS, MAX_JOB_PAGE } from '../../../protocol/index.ts';
@@ -26,12 +26,15 @@ import { whyNotAlone } from './retry-cancellation.ts';
 
 type Context = ActionContext & SelectorContext & SkipContext & Pick<BrokerContext, 'groups' | 'subscriptions'>;
 
-/** How long a request waits for a new master to rebuild its job tables. That is usually enough. */
+/**
+ * How long a request waits for a new master to rebuild its tables of popped, unfinished messages. After that, the
+ * request is refused as busy.
+ */
 const MAX_REBUILD_WAIT_MS = 1000;
 
 export function registerJobs(registry: HandlerRegistry, context: Context): void {
-  // Only one action may run on a group at a time. Two concurrent actions could each store a dead letter for the same
-  // ordered job before either has finished the job.
+  // Only one action (retry, drop or dead-letter) may run on a group at a time. Two concurrent actions could each store
+  // a dead letter for the same ordered message before either has finished that message.
   const changing = new Set<string>();
   registry.register(RequestCode.GANTRY_LIST_JOBS, (request) => listJobs(context, request));
   registry.register(RequestCode.GANTRY_CHANGE_JOBS, (request) => changeJobs(context, request, changing));
@@ -40,7 +43,7 @@ export function registerJobs(registry: HandlerRegistry, context: Context): void 
 function listJobs(context: Context, request: Request): void {
   const { header } = request;
   const size = header.intOr('count', 0);
-  // A client may ask for one job more than the page size, to learn whether another page follows.
+  // A client may ask for one item more than the page size, to learn whether another page follows.
   if (size < 0 || size > MAX_JOB_PAGE + 1)
     refuse(ResponseCode.INVALID_PARAMETER, `count may be at most ${MAX_JOB_PAGE}`);
   const page = new JobPage(context.config.brokerName, size, header.get('after') ?? '');
@@ -54,8 +57,9 @@ function listJobs(context: Context, request: Request): void {
         tally.count(job);
         page.offer(job);
         let obstacle = job.state === 'waiting' ? obstacleOf(job, selector, context.clock.now()) : undefined;
-        // This check needs an index lookup for each delayed retry that an earlier release has stored. So it runs only
-        // for the preview of an action, and not for a plain list.
+        // Checking whether a retry can be cancelled without affecting another message needs an index lookup for each
+        // delayed retry that an earlier release has stored. So it runs only for the preview of an action, and not for a
+        // plain list.
         if (isPreview && job.kind === 'delayed') obstacle ??= await whyNotAlone(context, job);
         if (obstacle !== undefined) tally.leave(obstacle, job.kind === 'delayed' ? job.retry.msgId : undefined);
       }
@@ -96,15 +100,16 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
     changing.add(scan.group);
     const run = new JobActionRun(context, scan, tally, asked);
     try {
-      // `ready` counts the due retries that the action does not touch. A retry action creates more due retries, so they
-      // are counted before it runs. For the other actions they are counted afterwards.
+      // `ready` counts the retries that are already in the retry topic, which the action does not touch. The action
+      // `retry` adds more such retries, so they are counted before it runs. For the other actions they are counted
+      // afterwards.
       if (action === 'retry' && scan.isFirst) tally.ready = readyIn(context, scan);
       if (resetMs !== undefined) tally.ready += await skipDue();
       for await (const batch of scan.batches()) {
         for (const job of batch) tally.count(job);
         await run.change(batch);
       }
-      // More retries may have become due during the scan, and must be skipped too.
+      // More retries may have reached the retry topic during the loop above, and the offset reset must skip those too.
       if (resetMs !== undefined) tally.ready += await skipDue();
       await leaveReadyRetries(context, scan, tally);
       await run.commit();
@@ -131,8 +136,8 @@ function readyIn(context: Context, scan: JobScan): number {
 }
 
 /**
- * Looks in the retry topics for the selected ids that have matched no job. A retry that is found there is reported as
- * due and unchanged, so that the operator does not conclude that its job is finished.
+ * Looks in the retry topics for the requested message ids that have matched no popped or waiting message. A retry that
+ * is found there is reported as due and unchanged, so that the operator does not conclude that its message is finished.
  */
 async function leaveReadyRetries(context: Context, scan: JobScan, tally: JobTally): Promise<void> {
   const { group, selector } = scan;

@@ -1,10 +1,11 @@
-// Iterates over the selected jobs of a group: by queue, then by kind of job, then by offset. A request scans only for a
-// limited time, and the next request resumes at its position. So a large backlog needs no long-running request.
+// Iterates over the selected jobs (popped, unfinished messages) of a group: by queue, then by kind of job, then by
+// offset. A request scans only for a limited time, and the next request resumes at its position. So a large backlog
+// needs no long-running request.
 //
 // A job that is retried now may fail again while the scan is still running. Its message is then a new record, and the
 // scan considers only the records that were in the log when the command began. So one command never changes a job
 // twice. For a similar reason, the scan ignores ordered messages that were delivered after the command began: dropping
-// the first message of a key lets the next message run, which may fail too.
+// the first message of a sharding key lets the next message run, which may fail too.
 
 import { attempt, endsWithin, TimeSlice } from '../../../common/index.ts';
 import { compareText, isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
@@ -21,7 +22,10 @@ export type ScanContext = Pick<BrokerContext, 'clock' | 'consumers' | 'peerClock
 
 const KINDS = ['popped', 'head', 'delayed'] as const;
 
-/** Where a scan continues. `logEnd` and `startMs` record the end of the log and the time when the command began. */
+/**
+ * Where the next request continues the scan of a group's unfinished messages. `logEnd` and `startMs` record the end of
+ * the log and the time when the command began.
+ */
 interface Position {
   readonly logEnd: number;
   readonly startMs: number;
@@ -32,14 +36,15 @@ interface Position {
 }
 
 /**
- * A request stops scanning after this time or this number of jobs. The second limit also works on a simulated clock
- * that does not advance.
+ * A request stops going through a group's unfinished messages after this time or this number of messages. The second
+ * limit also works on a simulated clock that does not advance.
  */
 const MAX_REQUEST_MS = 2000;
 const MAX_REQUEST_JOBS = 50_000;
 const BATCH_JOBS = 128;
 /**
- * The scan takes this many jobs from a queue at a time, so that it need not sort the queue's offsets for every batch.
+ * The scan takes this many unfinished messages from a queue at a time, so that it need not sort the queue's offsets for
+ * every batch.
  */
 const WINDOW_JOBS = 8192;
 const MAX_DISPATCH_MS = 1500;
@@ -85,8 +90,8 @@ export class JobScan {
   }
 
   /**
-   * Yields the selected jobs in batches. All jobs of a batch have the same kind and queue. A job may have changed by
-   * the time the caller gets it.
+   * Yields the unfinished messages that match the request, in batches. All messages of a batch have the same `kind` and
+   * queue. A message may have been finished or redelivered by the time the caller gets it.
    */
   async *batches(): AsyncGenerator<FoundJob[]> {
     const { peerClock, store } = this.#context;
@@ -133,7 +138,7 @@ export class JobScan {
     }
   }
 
-  /** Returns the next jobs of a queue, by ascending offset. */
+  /** Returns a queue's next unfinished messages of one kind, from the scan's position on, by ascending offset. */
   async #window(queue: GroupQueue, kind: FoundJob['kind']): Promise<FoundJob[]> {
     const { clock, pop, store } = this.#context;
     const { queries } = pop.pending;

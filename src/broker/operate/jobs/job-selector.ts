@@ -1,5 +1,5 @@
-// Decides which jobs a request selects. Every list, preview and action uses this class, whichever tool has sent the
-// request.
+// Decides which jobs (popped, unfinished messages) a request selects. Every list, preview and action uses this class,
+// whichever tool has sent the request.
 //
 // A job must be in a topic that the user may see, and match every field of the selection. Ids and keys are compared
 // with the message itself, and never with the shortened label that a list shows.
@@ -20,7 +20,10 @@ import { messageOf, originOf, type ReadContext } from './found-job.ts';
 
 export type SelectorContext = ReadContext & Pick<BrokerContext, 'clock' | 'rights'>;
 
-/** One id that the request selects. If it is an offset id, `record` is a message that is stored at that offset. */
+/**
+ * One message id that the request selects. If it is an offsetMsgId, which encodes a position in the log, `record` is a
+ * message that is stored at that offset.
+ */
 interface NamedId {
   readonly text: string;
   readonly record?: StoredMessage & { readonly sentTo: string };
@@ -30,9 +33,7 @@ export class JobSelector {
   readonly group: string;
   readonly topic: string | undefined;
   readonly state: 'running' | 'waiting' | undefined;
-  /**
-   * Set if the request drops retries as part of an offset reset, or previews such a drop. It is the time of the reset.
-   */
+  /** The time of the offset reset, if the request drops retries as part of such a reset, or previews that drop. */
   readonly resetMs: number | undefined;
   /** Whether a topic of the group was left out, because the user lacks the right to it. */
   hasHiddenTopics = false;
@@ -42,12 +43,18 @@ export class JobSelector {
   readonly #keys: ReadonlySet<string>;
   readonly #keyBits: readonly number[];
   readonly #allows: (topic: string) => boolean;
-  /** The selected ids, by the message id that the producer has assigned, normalized with `comparable`. */
+  /**
+   * The ids that the request asks for, keyed by the message id that the producer has assigned, normalized with
+   * `comparable`.
+   */
   readonly #byId = new Map<string, NamedId[]>();
   readonly #matchedIds = new Set<string>();
   readonly #matchedKeys = new Set<string>();
 
-  /** Reads the selection of a request. `isChange` is also true for the preview of an action. */
+  /**
+   * Parses the criteria by which a request selects messages. `isChange` is true for an action (retry, drop or
+   * dead-letter) and for its preview, and false for a plain list.
+   */
   constructor(context: SelectorContext, request: Request, isChange: boolean) {
     const { clock, rights } = context;
     const { code, header } = request;
@@ -68,14 +75,14 @@ export class JobSelector {
     this.#keyBits = [...new Set(keys.map((key) => keyBitsOf([key])))];
 
     // Access control applies the most specific rule that mentions any of these actions. Update is included for a
-    // change, so that a user who is denied Update on a topic can't change its jobs.
+    // change, so that a user who is denied Update on a topic can't retry, drop or dead-letter its messages.
     const actions = isChange ? (['Sub', 'Get', 'Update'] as const) : (['Sub', 'Get'] as const);
     const caller = rights.callerOf(request);
     if (this.topic !== undefined) rights.expect(caller, code, this.topic, actions, this.group);
     this.#allows = (topic) => rights.permits(caller, topic, actions, this.group);
   }
 
-  /** Looks up the messages to which the selected offset ids refer. Must be called once before `select`. */
+  /** Looks up the messages to which the request's offsetMsgIds refer. Must be called once before `select`. */
   async resolveIds(): Promise<void> {
     const add = (id: string, named: NamedId): void => void innerList(this.#byId, comparable(id)).push(named);
     for (const text of this.#msgIds) {
@@ -91,14 +98,14 @@ export class JobSelector {
     return this.#msgIds.length + this.#keys.size > 0;
   }
 
-  /** The ids and keys that have matched a job so far. */
+  /** The requested message ids and keys that have matched an unfinished message so far. */
   get matched(): JobNames {
     return { msgIds: [...this.#matchedIds], keys: [...this.#matchedKeys] };
   }
 
   /**
-   * The selected ids that have matched no job so far. For an offset id, the list also has the id that the producer gave
-   * the message.
+   * The requested ids that have matched no unfinished message so far. For an offsetMsgId, the list also has the id that
+   * the producer gave the message.
    */
   get unmatchedIds(): string[] {
     const open = [...this.#byId.values()].flat().filter(({ text }) => !this.#matchedIds.has(text));
@@ -114,7 +121,8 @@ export class JobSelector {
   }
 
   /**
-   * Returns the jobs that match the selection. Their queues must already have passed `includesQueue`.
+   * Returns the unfinished messages that match the request's criteria. Their queues must already have passed
+   * `includesQueue`.
    * @throws if a message can't be read now
    */
   async select(jobs: readonly FoundJob[]): Promise<FoundJob[]> {
@@ -126,8 +134,8 @@ export class JobSelector {
   }
 
   /**
-   * Checks a job's state, last error and delivery time against the selection. Unlike ids and keys, these can change, so
-   * an action checks them again just before it changes the job.
+   * Checks an unfinished message's state, last error and delivery time against the request's criteria. Unlike ids and
+   * keys, these can change, so an action checks them again just before it acts on the message.
    */
   matchesStatus(job: Pick<FoundJob, 'kind' | 'lastError' | 'sinceMs' | 'state'>): boolean {
     if (this.state !== undefined && (this.state === 'waiting') !== (job.state === 'waiting')) return false;
@@ -135,8 +143,9 @@ export class JobSelector {
   }
 
   /**
-   * Returns whether a job's last error contains the selected text. Lists group errors that differ only in their
-   * numbers, and print "#" for each number. Such a text selects exactly the errors of its group.
+   * Returns whether a message's last error contains the text that the request asks for. `gantry jobs` combines errors
+   * that differ only in their numbers into one pattern, with "#" for each number. Such a pattern matches all errors
+   * that it stands for.
    */
   #matchesError(lastError: string | undefined): boolean {
     const error = this.#error;
@@ -147,9 +156,10 @@ export class JobSelector {
   }
 
   /**
-   * For the drop that accompanies a reset, returns whether a job is an unordered job from before the reset. Ordered
-   * jobs are excluded, because the reset has already cleared them, and dropping a new ordered job would let the
-   * messages behind it run. A job that was popped after the reset is a new failure, which must keep its retry.
+   * If the request drops retries as part of an offset reset, returns whether a message is unordered and was popped
+   * before the reset. Ordered messages are excluded, because the reset has already cleared their state, and dropping a
+   * newly delivered message would let the messages behind it run. A message that was popped after the reset is a new
+   * failure, which must keep its retry.
    */
   #isFromBeforeReset({ kind, sinceMs }: Pick<FoundJob, 'kind' | 'sinceMs'>): boolean {
     if (this.resetMs === undefined) return true;
@@ -165,15 +175,15 @@ export class JobSelector {
   }
 
   /**
-   * Returns false if the ids and the Bloom filter in the job table show that a delayed retry can't match. That saves
-   * reading most messages.
+   * Returns false if a waiting retry can't have the requested ids or keys, judging by its ids and the Bloom filter of
+   * its keys, which are in memory. That saves reading most messages.
    */
   #mayHaveNames({ keyBits, msgId = '', timerId = '' }: DelayedRetry): boolean {
     const mayHaveId = this.#msgIds.length === 0 || this.#byId.has(comparable(msgId)) || this.#byId.has(timerId);
     return mayHaveId && (this.#keys.size === 0 || this.#keyBits.some((bits) => (keyBits & bits) === bits));
   }
 
-  /** Returns whether the selection matches a retry that is due and already in its retry topic. */
+  /** Returns whether the request's criteria match a retry that is due and already in its retry topic. */
   matchesReadyRetry(retry: StoredMessage, sentTo: string): boolean {
     const lastError = retry.properties.get(PropertyName.LAST_ERROR);
     return this.state !== 'running' && this.#matchesError(lastError) && this.#matchesMessage(retry, sentTo);

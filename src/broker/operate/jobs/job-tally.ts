@@ -1,4 +1,4 @@
-// Counts the jobs that one request has seen.
+// Counts the jobs (popped, unfinished messages) that one request has selected, by state and by outcome.
 
 import { getOrCreate } from '../../../common/index.ts';
 import { type BrokerJobs, ErrorCounts, type JobsLeft, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
@@ -7,8 +7,8 @@ import { Job, Place } from '../../consume/unordered/job.ts';
 import type { JobSelector } from './job-selector.ts';
 
 /**
- * The reasons why an action leaves a job unchanged. Each text continues a sentence such as "3 jobs stay as they are,
- * because".
+ * The reasons why an operator's retry, drop or dead-letter action leaves a job (an unfinished message) unchanged. Each
+ * text continues a sentence such as "3 jobs stay as they are, because".
  */
 export const Left = {
   DUE: 'they are already due, and the broker is moving them to the retry topic',
@@ -75,18 +75,19 @@ export class JobTally {
 }
 
 /**
- * Returns the reason why an action can't change a waiting job, or undefined if there is none. Only the checks that need
- * no read from the store are made here.
+ * Returns the reason why an operator can't retry, drop or dead-letter a waiting message, or undefined if there is none.
+ * Only the checks that need no read from the store are made here.
  */
 export function obstacleOf(job: FoundJob, { isByName }: JobSelector, nowMs: number): string | undefined {
   // If an ordered message has timed out without a reported failure, its consumer has probably crashed. The message may
   // have nothing to do with that crash, so it is changed only if the operator selects it by id or key.
   if (job.kind === 'head') return job.state === 'waiting' && job.job.isOut && !isByName ? Left.NOT_FAILED : undefined;
-  // A job in the merge buffer would be finished only in memory. The group's offset still waits for the other jobs of
-  // its pop, so after a crash the job would be delivered again.
+  // A message whose pop is held only in memory (enablePopBufferMerge) would also be finished only in memory. The
+  // group's offset does not pass it until the pop's other messages are finished, so after a crash it would be delivered
+  // again.
   if (job.kind === 'popped' && job.job instanceof Job && job.job.place === Place.BUFFER) return Left.IN_BUFFER;
   if (job.kind === 'delayed' && job.retry.level > 0) return Left.IN_LEVEL;
-  // Once a job is due, the revive service or the timer may already be storing its retry.
+  // Once a message is due, the revive service or the timer may already be storing its retry.
   if (job.dueMs <= nowMs) return Left.DUE;
   return job.kind === 'delayed' && !job.retry.msgId ? Left.NO_ID : undefined;
 }

@@ -38,7 +38,7 @@ const OF_A_ROUND: ReadonlySet<string> = new Set([
   CRC_PROPERTY_NAME,
 ]);
 
-/** The target of a cancellation: a timer slot, and the key of the records to delete in that slot. */
+/** The target of a cancellation: a slot of the timer wheel, and the key of the records to delete in that slot. */
 export interface Recall {
   readonly slotMs: number;
   readonly key: string;
@@ -94,8 +94,8 @@ export function cancellationOfRetry(context: TimerContext, job: DelayedJob): Int
     messageId: recordIdOf(retry)!,
   };
   const cancellation = cancellationOf(context, handle, key, slotMs, '', storeHost);
-  // These properties let a trace find the cancellation by the message's id, and tell the trace to which topic the
-  // message was sent.
+  // These properties let `gantry trace` find the cancellation by the message's id, and tell the trace to which topic
+  // the message was sent.
   cancellation.properties.set(PropertyName.RETRY_TOPIC, originOf(queue));
   if (retry.msgId !== undefined && retry.timerId !== undefined) {
     cancellation.properties.set(PropertyName.KEYS, retry.msgId).set(PropertyName.REAL_UNIQ_KEY, retry.msgId);
