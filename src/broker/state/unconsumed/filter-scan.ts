@@ -5,12 +5,15 @@
 import { type Clock, SharedRun, TimeSlice } from '../../../common/index.ts';
 import { GetResult, type MessageStore, type TagFilter } from '../../../store/index.ts';
 
-/** An SQL92 filter has to read records, perhaps from disk, so its sample is small. */
+/**
+ * An SQL92 filter has to read records, perhaps from disk, so only a small sample of messages is used to estimate how
+ * many match.
+ */
 const MAX_SQL_SCAN = 1000;
 const MAX_SQL_MATCHES = 250;
 /**
- * While no match has been found, one call of `extend` examines up to this many times the usual sample, if the messages
- * are on the local disk. The next call continues the search.
+ * While no message has matched the group's filter, one call of `extend` examines up to this many times the usual number
+ * of messages, if the messages are on the local disk. The next call continues the search.
  */
 const MAX_EMPTY_SAMPLES = 50;
 
@@ -44,7 +47,10 @@ export class FilterScan {
     return Math.max(1, found + Math.round(share * (to - from - examined)));
   }
 
-  /** Examines the queue from `offset` on. @throws GantryError IO */
+  /**
+   * Applies the group's filter to a sample of the queue's messages from `offset` on, and remembers which match.
+   * @throws GantryError IO
+   */
   extend(clock: Clock, store: MessageStore, topic: string, queueId: number, offset: number): Promise<void> {
     return this.#running.run(async () => {
       this.#dropBefore(offset);
@@ -87,8 +93,8 @@ export class FilterScan {
   }
 
   /**
-   * Forgets the matches before `offset`. The range of non-matching messages just before `offset` is kept, because
-   * retention may still ask whether the group wants them.
+   * Forgets the matches before `offset`. The range of non-matching messages just before `offset` is still remembered,
+   * because retention may still ask whether the group wants them.
    */
   #dropBefore(offset: number): void {
     if (offset < this.#from || offset > this.#to) {

@@ -25,8 +25,8 @@ interface Stretch {
   from: number;
   to: number;
   /**
-   * The client that was told about a reset. It is remembered until a later pull shows that the client has received that
-   * answer.
+   * The client that was told about an offset reset. It is remembered until a later pull shows that the client has
+   * received that answer.
    */
   told?: { readonly clientId: string; readonly channelId: number } | undefined;
 }
@@ -41,8 +41,9 @@ interface PulledQueue {
 export class MovedQueues {
   readonly #deps: Dependencies;
   /**
-   * The range that has been pulled from each queue since its offset was moved, by the group's offset entry and queue
-   * id. It is not saved: after a restart, new pulls fill it again.
+   * The range that has been pulled from each queue since the broker moved the group's offset (at a reset or after a
+   * data loss), by the group's GroupOffsets object and queue id. It is not saved: after a restart, new pulls fill it
+   * again.
    */
   #pulled = new WeakMap<object, Map<number, Stretch>>();
 
@@ -51,14 +52,17 @@ export class MovedQueues {
   }
 
   /**
-   * Forgets the pulled ranges. Called when the broker becomes master, because another master may have moved a group's
-   * offsets in the meantime.
+   * Forgets which offsets have been pulled since each reset or rewind. Called when the broker becomes master, because
+   * another master may have moved a group's offsets in the meantime.
    */
   forgetPulls(): void {
     this.#pulled = new WeakMap();
   }
 
-  /** Notes that a pull is told to go on at `offset`. If a reset is the reason, `channel` is the pull's connection. */
+  /**
+   * Notes that the broker has redirected a pull to `offset`, so that commits of the client's old offset can be
+   * rejected. If a reset is the reason, `channel` is the pull's connection.
+   */
   moved(group: string, topic: string, queueId: number, offset: number, channel?: Channel): void {
     const { consumers, subscriptions } = this.#deps;
     const info = consumers.find(group);
@@ -97,7 +101,10 @@ export class MovedQueues {
     stretch.to = Math.max(stretch.to, to);
   }
 
-  /** Returns whether a committed offset is accepted. If so, the caller must store the offset. */
+  /**
+   * Returns whether a committed offset is accepted. After a reset or a rewind, a member's commit is rejected if it lies
+   * outside the range that has been pulled since. If the result is true, the caller must store the offset.
+   */
   admits(channel: Channel, group: string, topic: string, queueId: number, offset: number): boolean {
     if (!this.#isMoved(group, topic, queueId) || !this.#mayBeMember(channel, group, topic, queueId)) return true;
     const { config, offsets, store } = this.#deps;

@@ -10,7 +10,10 @@ import { type AwaitedVariant, RECONNECT_MS } from '../client/subscription-differ
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { ALL_TOPICS, type Subscriptions } from './subscriptions.ts';
 
-/** How long the broker waits for members to reconnect. Clients send a heartbeat at least every 30 s. */
+/**
+ * How long the broker waits for a group's members to reconnect after a restart or a failover. Clients send a heartbeat
+ * at least every 30 s.
+ */
 export const RETURN_MS = 35_000;
 /**
  * After a crash, an absent member may have died together with the master. So its queues are reserved only for this long
@@ -36,13 +39,13 @@ interface Dependencies {
 interface Awaited {
   readonly ids: Set<string>;
   /**
-   * Whether any saved member has reconnected. Until then no queues are reserved, because all members may have stopped
-   * together with the broker.
+   * Whether any of the members from before the restart or failover has reconnected. Until then no queues are reserved
+   * for absent members, because all members may have stopped together with the broker.
    */
   isOneBack: boolean;
   /**
-   * Whether the queues of the absent members have been released to the connected members. The filters of the absent
-   * members still apply.
+   * Whether the connected members may now take over the queues of the members that have not reconnected. Messages that
+   * only the absent members' filters accept are still not skipped.
    */
   isReleased?: boolean;
   release?: Timer;
@@ -81,7 +84,10 @@ export class ReturningMembers {
     if (this.#awaited.size > 0) this.#ending = peerClock.after(RETURN_MS, () => this.#giveUp());
   }
 
-  /** Must be called before the broker closes its connections, because their members have not left. */
+  /**
+   * Must be called before the broker closes its connections, so that the disconnected consumers are not removed from
+   * the saved member lists.
+   */
   stop(): void {
     this.#isLeading = false;
     this.#ending?.cancel();
@@ -96,8 +102,8 @@ export class ReturningMembers {
   }
 
   /**
-   * Returns the client ids among which a pulling group divides its queues. That includes absent members whose queues
-   * are still reserved.
+   * Returns the client ids among which a pulling group divides its queues. That includes members that have not
+   * reconnected since a restart or a failover, while their queues are still reserved for them.
    */
   sharers(group: string): string[] {
     const connected = this.#deps.consumers.find(group)?.clientIds() ?? [];
@@ -108,7 +114,8 @@ export class ReturningMembers {
   }
 
   /**
-   * Stops waiting for a member that has unregistered. A member can do that without having sent this master a heartbeat.
+   * Stops expecting a member to reconnect after a restart or a failover, because it has unregistered. A member can do
+   * that without having sent this master a heartbeat.
    */
   unregistered(group: string, clientId: string): void {
     if (this.#awaited.get(group)?.ids.has(clientId)) this.#changed(group, clientId, false);
@@ -136,8 +143,8 @@ export class ReturningMembers {
     awaited.release?.cancel();
     if (this.#isPlanned || awaited.isReleased || awaited.ids.size === 0) return;
     awaited.release = peerClock.after(STRAGGLER_MS, () => {
-      // If the members have different filters, the wait is extended. The connected members could not consume the
-      // messages of the absent members anyway.
+      // If the members have different filters, the queues of those that have not reconnected stay reserved for longer.
+      // The connected members could not consume the messages of the absent members anyway.
       if (consumers.differences.ofGroup(group)?.size) return this.#noteReturn(group, awaited);
       awaited.isReleased = true;
       consumers.askToRebalance(group);
@@ -169,8 +176,8 @@ export class ReturningMembers {
   }
 
   /**
-   * Returns the filters that the absent members of a group may have. The broker does not save which member had which
-   * filter, so all saved filters apply while any member is absent.
+   * Returns the possible filters of the group's members that have not reconnected since a restart or a failover. The
+   * broker does not save which member had which filter, so all saved filters apply while any member is absent.
    */
   #variantsOf(group: string, topic: string): AwaitedVariant[] {
     const { offsets, peerClock } = this.#deps;

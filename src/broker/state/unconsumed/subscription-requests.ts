@@ -54,8 +54,8 @@ function unsubscribe(context: Context, request: Request): void {
 }
 
 /**
- * Sets how long the handlers of a group may take. The value 0 removes the setting, so that the time which the clients
- * declare applies again.
+ * Sets how long a group's consumers may take to process one message. The value 0 removes the setting, so that the time
+ * which the clients declare applies again.
  */
 function setHandlerTime(context: Context, request: Request): void {
   const ms = request.header.long('handlerMs');

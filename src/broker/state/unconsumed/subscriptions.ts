@@ -15,18 +15,19 @@ import { liteParts } from '../topic/lite-names.ts';
 export type ReadMode = 'pull' | 'pop' | 'ordered-pop';
 
 /**
- * One saved entry, whose key is `topic@group`. Fields that apply to the whole group are saved under the key `@group`.
+ * The saved subscription of one group to one topic, whose key is `topic@group`. Fields that apply to the whole group
+ * are saved under the key `@group`.
  */
 export interface SavedSubscription {
   readonly mode?: ReadMode | 'broadcast' | 'ended' | undefined;
   /**
-   * How long a handler may take. In the entry of a topic, this is the invisible time of the group's pops. In the entry
-   * of the whole group, it is a value that an operator has set.
+   * How long a consumer may take to process a message. In the subscription to a topic, this is the invisible time of
+   * the group's pops. Under the key for the whole group, it is a value that an operator has set.
    */
   readonly handlerMs?: number | undefined;
   /**
-   * The ids of the queues in which the broker has moved the group's offset, and in which the group has not advanced
-   * since (moved-queues.ts).
+   * The ids of the queues in which the broker has moved the group's offset (at a reset or after a data loss), and in
+   * which the group has not advanced since (moved-queues.ts).
    */
   readonly moved?: readonly number[] | undefined;
   /** The client ids of the group's members (returning-members.ts). */
@@ -41,19 +42,19 @@ interface Dependencies {
   readonly store: { readonly config: { readonly brokerRole: string } };
 }
 
-/** Used in place of a topic name for the entry that applies to a whole group. */
+/** Used in place of a topic name in the key of the saved fields that apply to a whole group. */
 export const ALL_TOPICS = '';
 /**
- * If the members of a popping group read in different modes, the saved mode changes only after no member has used it
- * for this long. That keeps the entry from changing with every request.
+ * If the members of a popping group read in different modes (pull, pop or ordered pop), the saved mode changes only
+ * after no member has used it for this long. That keeps the saved subscription from changing with every request.
  */
 const SETTLED_MS = 5000;
 
 export class Subscriptions extends EntryTable {
   readonly #tables: Dependencies;
   /**
-   * The entries by group and topic. `seenMs` is the monotonic time of the last read that used the saved mode and
-   * handler time.
+   * The saved subscriptions by group and topic. `seenMs` is the monotonic time of the last read that used the saved
+   * mode and invisible time.
    */
   readonly #byGroup = new Map<string, Map<string, { readonly saved: SavedSubscription; seenMs: number }>>();
   #isRoutine = false;
@@ -120,7 +121,8 @@ export class Subscriptions extends EntryTable {
     }
     const mode = this.find(group, topic)?.mode;
     // Offsets from RocketMQ or an earlier release have no saved subscription, and the group may have stopped reading
-    // the topic long ago. So the connected consumers decide.
+    // the topic long ago. So the group counts as subscribed unless its connected consumers show that it has left the
+    // topic.
     if (mode === undefined) return !consumers.hasLeft(group, topic);
     return mode !== 'broadcast' && mode !== 'ended';
   }
@@ -149,8 +151,8 @@ export class Subscriptions extends EntryTable {
   }
 
   /**
-   * Saves fields that a master has learned from its clients. Does nothing on a slave, whose table is replicated from
-   * the master.
+   * Saves fields of a subscription that a master has learned from its clients. Does nothing on a slave, whose table is
+   * replicated from the master.
    */
   note(group: string, topic: string, fields: SavedSubscription): void {
     const { groups, store } = this.#tables;
@@ -163,7 +165,7 @@ export class Subscriptions extends EntryTable {
     }
   }
 
-  /** Merges `fields` into an entry. A field whose value is undefined is removed. */
+  /** Merges `fields` into the saved subscription of a group to a topic. A field whose value is undefined is removed. */
   change(group: string, topic: string, fields: SavedSubscription): void {
     const key = `${topic}@${group}`;
     const kept = Object.entries({ ...this.entry(key), ...fields }).filter(([, value]) => value !== undefined);
@@ -196,7 +198,7 @@ export class Subscriptions extends EntryTable {
   }
 }
 
-/** Parses a saved entry. An invalid field is treated as missing, and the group's next read replaces it. */
+/** Parses a saved subscription. An invalid field is treated as missing, and the group's next read replaces it. */
 function savedIn({ handlerMs, leftMs, members, mode, moved }: JsonObject): SavedSubscription {
   return {
     mode: typeof mode === 'string' ? (mode as SavedSubscription['mode']) : undefined,

@@ -24,8 +24,8 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
   readonly subscriptions: Subscriptions;
   readonly replayed: ReplayedLetters;
   /**
-   * Returns the key state of a queue if the group is ordered by key. Such a group also finishes messages beyond its
-   * offset, so the offset alone would overstate its lag.
+   * Returns the state of a queue's sharding keys, if the group is ordered by key. Such a group also finishes messages
+   * beyond its offset, so the offset alone would overstate its lag.
    */
   readonly keysOf: (queue: GroupQueue) => ScannedKeys | undefined;
 }
@@ -53,8 +53,8 @@ export interface Unconsumed {
 
 interface Scans {
   /**
-   * Combines the filter expressions and the settings for the sample size. When this key changes, the queues are
-   * examined again.
+   * A cache key that combines the group's filter expressions and the settings for the sample size. When it changes, the
+   * cached filter results are discarded.
    */
   readonly key: string;
   readonly filter: TagFilter;
@@ -65,8 +65,8 @@ export class UnconsumedMessages {
   readonly #deps: Dependencies;
   readonly #filters = new KeptFilters();
   /**
-   * The filter results for each group and topic. The key is the group's offset entry for the topic, so the results are
-   * freed when that entry is deleted.
+   * Caches which messages match the filter, for each group and topic. The key is the GroupOffsets object of that group
+   * and topic, so the results are freed when the group's offsets are deleted.
    */
   #scans = new WeakMap<object, Scans>();
 
@@ -98,7 +98,7 @@ export class UnconsumedMessages {
     return { first, count: scan?.count(first, to) ?? to - first };
   }
 
-  /** Works like `between`, for the dead letters of a group that nobody has replayed. */
+  /** Counts a group's dead letters that nobody has replayed, from the offset `from` up to, but not including, `to`. */
   deadLetters(group: string, queueId: number, from: number, to: number): Unconsumed {
     const replayedTo = this.#deps.offsets.query(REPLAY_GROUP_PREFIX + group, dlqTopic(group), queueId);
     const first = Math.min(to, Math.max(from, replayedTo));
@@ -114,7 +114,10 @@ export class UnconsumedMessages {
     return this.#scanOf(queue) !== undefined;
   }
 
-  /** Applies the group's filter to its unread messages. @throws GantryError IO */
+  /**
+   * Applies the group's filter to a sample of its unread messages, so that `between` can leave out those that don't
+   * match. @throws GantryError IO
+   */
   async examine(queue: GroupQueue, from = 0): Promise<void> {
     const { clock, store } = this.#deps;
     const { queueId, topic } = queue;

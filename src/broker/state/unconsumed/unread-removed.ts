@@ -32,8 +32,8 @@ import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import type { Unconsumed, UnconsumedMessages } from './unconsumed-messages.ts';
 
 /**
- * Before it removes a file, retention waits at most this long for the groups' filters to be applied. Messages that were
- * not examined by then count as matching.
+ * Before it removes a file, retention waits at most this long while the groups' filters are applied to their unread
+ * messages, to find out which messages each group will lose. Messages that were not examined by then count as matching.
  */
 const MAX_EXAMINE_MS = 2000;
 /** A warning names at most this many groups. */
@@ -45,7 +45,7 @@ interface Dependencies extends BaseDependencies, Pick<ConsumptionTables, 'groups
   readonly store: MessageStore;
 }
 
-/** The unconsumed messages of one topic that one group loses in a removal. */
+/** The unconsumed messages of one topic that one group loses when retention deletes them. */
 interface Unread {
   readonly group: string;
   readonly topic: string;
@@ -98,8 +98,8 @@ export class UnreadRemoved implements RetentionFloor {
   }
 
   /**
-   * Counts the unread messages of a removal that is about to happen, or that retention announces in advance. With very
-   * many queues, counting continues in later turns.
+   * Counts the unread messages that retention is about to delete, or announces that it will delete, and warns about
+   * them. With very many queues, counting continues in later turns of the event loop.
    */
   note(removal: Removal): void {
     this.#counting.run(this.#note(removal));
@@ -162,8 +162,8 @@ export class UnreadRemoved implements RetentionFloor {
 
   /**
    * Yields the unconsumed messages of each group in a range that retention removes. Retries and dead letters are
-   * attributed to the group that they belong to, even if it has no offset in their topic. That does not apply if an
-   * application's group reads that topic.
+   * attributed to the group that they belong to, even if it has no offset in their topic. But if an application's group
+   * reads that topic, only the groups with offsets there are counted.
    */
   *#unconsumedOf(
     { from, queueId, to, topic }: QueueMove,
