@@ -39,8 +39,8 @@ const NOT_SEEN =
   'A client either skipped the message, or fetched it from a slave or before a restart or failover.';
 
 const NO_ID =
-  'The retry is overdue. The message has no id, so the broker cannot ' +
-  'check whether it is already in the retry topic.';
+  'The retry is overdue. The message has no id, ' +
+  'so it is uncertain whether the retry is already in the retry topic.';
 
 export const unknown = (reason: string): { state: 'unknown'; reason: string } => ({ state: 'unknown', reason });
 
