@@ -108,7 +108,7 @@ for (const way of ['--to b', '--back']) {
     await Promise.all([connect(a, 'shop'), addGroup(a, 'quick', 1)]);
     await move('--to b --timeout 0', 1);
     assert.deepEqual([...perms(a, b), ...reading()], [4, 6, false, true]);
-    assert.match(await doctor(), /suspended shop on b/);
+    assert.match(await doctor(), /suspended group shop on b/);
     if (way === '--back') assert.match(await move(way), /can change places.*shop has older messages/);
     else await commit(a, 'shop', 1).then(() => move(way));
     assert.deepEqual([...perms(a, b), ...reading()], [...(way === '--back' ? [6, 0] : [0, 6]), true, true]);
@@ -146,7 +146,7 @@ test('a source stays in the route for its own delays, timers and transactions, a
   );
   await move('--finish --ignore transactions --ignore delayed --ignore timers');
   await send(a);
-  assert.match(await doctor(), /1 message on a after it moved away/);
+  assert.match(await doctor(), /1 message on a after the topic was moved off/);
   await move('--to b --from a');
   assert.deepEqual(perms(a, b), [4, 6]);
   await gantry.run('topics delete orders');
@@ -207,7 +207,7 @@ for (const way of ['--back', '--to a']) {
     assert.match(await move(`${way} --grace 1h`), /b is away.*stranded/);
     assert.deepEqual(perms(a), [6]);
     const returned = await start('b');
-    assert.match(await doctor(), /b takes sends for it again/);
+    assert.match(await doctor(), /b accepts sends for it again/);
     await move(way, 1);
     assert.deepEqual(perms(a, returned), [6, 4]);
     await commit(returned, 'shop', 1);
@@ -244,7 +244,7 @@ test('the way back stops waiting when the trial broker dies, and doctor notices 
   await move('--finish --ignore b');
   await start('b');
   await gantry.run('topics set orders --perm 6 -b b');
-  assert.match(await doctor(), /b takes sends for it again/);
+  assert.match(await doctor(), /b accepts sends for it again/);
 });
 
 test('sources that have moved one by one all come back, and a user that only the target has deleted is named', async (t) => {

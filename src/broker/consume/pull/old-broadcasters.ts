@@ -19,8 +19,8 @@ const FINDING = 'consumers-may-skip';
 export class OldBroadcasters {
   readonly #deps: Dependencies;
   /**
-   * The outdated offsets that each rewound client still has in its local file, by connection, subject of the finding,
-   * and queue id.
+   * The outdated offsets that each rewound client still has in its local file, by connection, by topic and group, and
+   * by queue id.
    */
   readonly #stale = new WeakMap<Channel, Map<string, Map<number, number>>>();
 
@@ -49,16 +49,19 @@ export class OldBroadcasters {
       subject,
       group,
       topic,
-      text: `Client ${client.clientId} of group ${group} is moved back in ${topic}, but keeps its old offsets in its file, as Java's broadcasting consumers before 5.2 do. If it restarts before it has passed them, it skips messages.`,
-      advice: 'Keep it running, or correct offsets.json under .rocketmq_offsets while it is stopped.',
+      text:
+        `Client ${client.clientId} of group ${group} was rewound in ${topic}, but its local offset file still ` +
+        "has the old, higher offsets, as is usual for Java's broadcasting consumers before 5.2. " +
+        'If the client restarts before it has consumed past those offsets, it skips messages.',
+      advice: 'Keep the client running, or correct offsets.json under .rocketmq_offsets while it is stopped.',
       forMs: NAMED_MS,
     });
     return true;
   }
 
   /**
-   * Called for every pull that is not redirected. Clears the finding once the client has passed all its outdated
-   * offsets.
+   * Called for every pull that is served at the offset it asked for. Once a rewound broadcasting client has passed all
+   * outdated offsets in its local file, this clears the warning that it may skip messages.
    */
   pulled(channel: Channel, wants: PullWants): void {
     const stale = this.#stale.get(channel);

@@ -1,4 +1,4 @@
-// Counts the jobs that one request has seen.
+// Counts the jobs (popped, unfinished messages) that one request has selected, by state and by outcome.
 
 import { getOrCreate } from '../../../common/index.ts';
 import { type BrokerJobs, ErrorCounts, type JobsLeft, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
@@ -7,23 +7,26 @@ import { Job, Place } from '../../consume/unordered/job.ts';
 import type { JobSelector } from './job-selector.ts';
 
 /**
- * The reasons why an action leaves a job unchanged. Each text continues a sentence such as "3 jobs stay as they are,
- * because".
+ * The reasons why an operator's retry, drop or dead-letter action leaves a job (an unfinished message) unchanged. Each
+ * text continues a sentence such as "3 jobs stay as they are, because".
  */
 export const Left = {
-  DUE: 'they are due, and their retries are being stored',
-  IN_LEVEL: 'they wait at a delay level, from which nothing can be recalled',
-  READY: 'they are due, and wait in the retry topic for the next consumer',
-  NO_ID: 'an earlier version has put them into the timer without an id, so they run at their time',
+  DUE: 'they are already due, and the broker is moving them to the retry topic',
+  IN_LEVEL: 'they wait at a fixed delay level, where a retry cannot be cancelled',
+  READY: 'they are already due, and wait in the retry topic for the next consumer',
+  NO_ID:
+    'an earlier Gantry version scheduled their retries without an id; such retries cannot be cancelled, and will run as scheduled',
   SHARED_ID:
-    'an earlier version has put them into the timer with the same id and second as another waiting message, which would be deleted too, so they run at their time',
+    'an earlier Gantry version scheduled their retries with the same id and second as another waiting message, which would be cancelled too; they will run as scheduled',
   NO_INDEX:
-    'an earlier version has put them into the timer, where they cannot be checked without the index (messageIndexEnable), so they run at their time',
-  UNREADABLE: 'their messages are gone, corrupt or in a light queue',
-  NOT_FAILED: 'they are due, and their consumers have reported no failure; select such a job by its id or key',
-  IN_BUFFER: 'their pops are still in the merge buffer; repeat this in a few seconds',
-  TOO_LARGE: 'their messages would exceed a limit of the store with the properties of a retry',
-  TAKEN: 'a consumer has got them meanwhile',
+    'an earlier Gantry version scheduled their retries, which cannot be cancelled safely without the index (messageIndexEnable); they will run as scheduled',
+  UNREADABLE: 'their messages have been deleted, are corrupt, or are in a light message queue (LMQ)',
+  NOT_FAILED:
+    'they timed out without a reported failure, so their consumer may have crashed for an unrelated reason; to override this, select such a job by its id or key',
+  IN_BUFFER:
+    "they were popped moments ago, and are still in the broker's in-memory merge buffer; repeat this in a few seconds",
+  TOO_LARGE: "their messages would exceed the store's size limits once the retry properties are added",
+  TAKEN: 'a consumer received them while this action was running',
 } as const;
 
 export class JobTally {
@@ -72,18 +75,19 @@ export class JobTally {
 }
 
 /**
- * Returns the reason why an action can't change a waiting job, or undefined if there is none. Only the checks that need
- * no read from the store are made here.
+ * Returns the reason why an operator can't retry, drop or dead-letter a waiting message, or undefined if there is none.
+ * Only the checks that need no read from the store are made here.
  */
 export function obstacleOf(job: FoundJob, { isByName }: JobSelector, nowMs: number): string | undefined {
   // If an ordered message has timed out without a reported failure, its consumer has probably crashed. The message may
   // have nothing to do with that crash, so it is changed only if the operator selects it by id or key.
   if (job.kind === 'head') return job.state === 'waiting' && job.job.isOut && !isByName ? Left.NOT_FAILED : undefined;
-  // A job in the merge buffer would be finished only in memory. The group's offset still waits for the other jobs of
-  // its pop, so after a crash the job would be delivered again.
+  // A message whose pop is held only in memory (enablePopBufferMerge) would also be finished only in memory. The
+  // group's offset does not pass it until the pop's other messages are finished, so after a crash it would be delivered
+  // again.
   if (job.kind === 'popped' && job.job instanceof Job && job.job.place === Place.BUFFER) return Left.IN_BUFFER;
   if (job.kind === 'delayed' && job.retry.level > 0) return Left.IN_LEVEL;
-  // Once a job is due, the revive service or the timer may already be storing its retry.
+  // Once a message is due, the revive service or the timer may already be storing its retry.
   if (job.dueMs <= nowMs) return Left.DUE;
   return job.kind === 'delayed' && !job.retry.msgId ? Left.NO_ID : undefined;
 }
