@@ -18,7 +18,7 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
     assert.match(run.stdout, /name server +(\S+)\n.*clients +remoting clients .* name server's address, \1\n/s);
     assert.match(
       run.stdout,
-      /advertised +routes lead clients to 127\.0\.0\.1:\d+, because this broker listens on this machine only/,
+      /advertised +routes then tell clients to connect to 127\.0\.0\.1:\d+, because this broker listens on this machine only/,
     );
     assert.match(run.stdout, new RegExp(`Try:  node ${program} produce greetings "hello" -n ${namesrv}`));
     assert.ok(fs.existsSync(`${store}/abort`));
@@ -127,7 +127,7 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
       ['broker', '-n', address!, '--host', '127.0.0.1', '--port', '0', '--store', `${base}/alone`],
       { GANTRY_ADVERTISE: 'localhost' },
     );
-    await broker.until(/lead clients to 127\.0\.0\.1:\d+, as the environment variable GANTRY_ADVERTISE says/);
+    await broker.until(/connect to 127\.0\.0\.1:\d+, as the environment variable GANTRY_ADVERTISE says/);
     await broker.until(new RegExp(`registers +with ${address}`));
     const sent = await succeed(['produce', 'topic', 'hello', '-n', address!, '--json']);
     assert.equal((JSON.parse(sent) as { status: string }).status, 'SEND_OK');

@@ -195,7 +195,7 @@ async function partsOf(
 function tooOld(address: string): GantryError {
   return new GantryError(
     'RESPONSE',
-    `${address} runs Gantry 0.9.0, which takes only one id, one key and no limit, and cannot drop the retries of a reset safely; upgrade it first`,
+    `${address} runs Gantry 0.9.0, which takes only one id and one key, has no --limit, and cannot safely combine a reset with --drop-retries; upgrade it first`,
   );
 }
 

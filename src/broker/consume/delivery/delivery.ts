@@ -1,10 +1,12 @@
 // The path that pulls, pops, lite pops, peeks and notifications share. A rule that is implemented here holds for all of
 // them, and rules.test.ts checks that for each request in the request table that reads messages.
 //
-//   admit               `permits` and `accept` at the arrival, `readmits` after each wait, `admits` before each run
-//   choose the offset   `offsets`
-//   reserve memory      `ReadRequest.reserveRoom` and `awaitRoom`
-//   count               `count` and `awaitsCommit` for each queue, `ReadRequest.settle` for the answer
+//   admit               Decides whether the client may read: `permits` and `accept` when the request arrives,
+//                       `readmits` when it wakes from a wait, and `admits` before each attempt to read messages.
+//   choose the offset   `offsets` decides where the read begins in each queue.
+//   reserve memory      `ReadRequest.reserveRoom` and `awaitRoom` get memory for the response.
+//   count               Records what was delivered, for statistics and quotas: `count` and `awaitsCommit` for each
+//                       queue, and `ReadRequest.settle` for the whole response.
 //
 // A step that returns false has answered the request, or resumes it later. No step allocates objects for a read that it
 // allows.

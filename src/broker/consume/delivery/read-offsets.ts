@@ -1,10 +1,12 @@
 // Chooses the offset at which a read begins in a queue. The first of the following that exists is used:
 //
-//   an operator's reset ─► a limit, after the queue has lost its end ─► the reader's position ─► the group's beginning
+//   1. the target of an operator's offset reset
+//   2. the queue's new end (called a limit), if a failure has lost its last messages and the client had read them
+//   3. the reader's current position
+//   4. the offset at which a new group starts
 //
-// A pull sends its position in the request, and its client has asked for the group's beginning earlier. If a queue has
-// lost its last messages, a limit rewinds any client whose position lies among the lost offsets. For all other reads
-// the broker keeps the position itself, so they need no limit.
+// A client that pulls keeps its position itself and sends it with each request, so it has asked for 4 in an earlier
+// request. Only such a client needs 2, because for all other reads the broker keeps the position, and corrects it.
 
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';

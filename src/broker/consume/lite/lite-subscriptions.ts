@@ -72,7 +72,7 @@ export class LiteSubscriptions {
   readonly #clients = new Map<string, LiteSubscription>();
   /** Holds the subscribers by queue and client id. A client belongs to one group. */
   readonly #queues = new Map<string, Map<string, ClientGroup>>();
-  /** Wildcard groups with subscribers, by parent topic. */
+  /** For each topic that contains lite topics: the groups that read all of those lite topics, and have a subscriber. */
   readonly #wildcards = new Map<string, Set<string>>();
   #count = 0;
 

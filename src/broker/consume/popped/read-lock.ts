@@ -1,4 +1,4 @@
-// The lock that a pop holds while it reads from disk.
+// The lock that a pop holds while it reads from disk, so that no other pop of its group takes the same messages.
 
 export class ReadLock {
   #isLocked = false;

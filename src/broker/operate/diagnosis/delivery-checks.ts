@@ -281,7 +281,7 @@ function whyLimited(limit: PopLimit, { rateOut }: TopicLag): [why: string, remed
     case 'order':
       return [
         'its handlers are too slow, and ordered consumption allows no more messages to be handled in parallel',
-        `${faster} order the group by key and use more distinct sharding keys.`,
+        `${faster} switch the group to per-key order (--orderly key) and use more distinct sharding keys.`,
       ];
     case 'failures':
       return ['failing messages are blocking the messages behind them', "Read the consumer's log."];
