@@ -121,7 +121,7 @@ test('messages in queues that are taken away are named, and stay in the lag', as
   const rows: Array<{ queueId: number; lag: number }> = JSON.parse((await gantry('lag billing --json')).stdout);
   assert.deepEqual(rows.map(({ queueId, lag }) => `${queueId}: ${lag}`).sort(), ['0: 1', '1: 1', '2: 1']);
   const doctor = await gantry('doctor').catch((error) => error);
-  assert.match(doctor.stdout, /billing cannot get 2 messages of orders.*\n.*topics set --read-queues/);
+  assert.match(doctor.stdout, /billing cannot consume 2 messages of orders.*\n.*topics set --read-queues/);
 });
 
 test('a script finds a rolled-back message only if it asks for it', async () => {
@@ -145,7 +145,7 @@ test('a script finds a rolled-back message only if it asks for it', async () => 
 test('find and trace tell of a message that still waits, and of what a group did with one', async () => {
   const { msgId } = await producer.send({ topic: 'fates', body: 'soon', keys: 'timed', delaySeconds: 3600 });
   await producer.send({ topic: 'fates', body: 'now', keys: 'plain' });
-  assert.match((await gantry('find fates timed')).stdout, /body +soon\nstate +due at 20\S+Z\n$/);
+  assert.match((await gantry('find fates timed')).stdout, /body +soon\nstate +scheduled, due at 20\S+Z\n$/);
   const [found] = JSON.parse((await gantry(`find fates ${msgId} --json`)).stdout);
   assert.deepEqual([found.body, found.fate.state], ['soon', 'scheduled']);
   assert.deepEqual(JSON.parse((await gantry('trace timed --json')).stdout), [{ event: 'fate', ...found.fate }]);

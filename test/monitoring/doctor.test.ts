@@ -128,9 +128,9 @@ test('a sync that hangs, and then was slow', async (t) => {
   await patient.doctor('', 0);
 });
 
-for (const [watermark, path] of [
-  ['dispatched', '/consumequeue/'],
-  ['indexed', '/index/'],
+for (const [target, path] of [
+  ['ConsumeQueues', '/consumequeue/'],
+  ['IndexFile', '/index/'],
 ] as const) {
   test(`dispatch that cannot write to ${path}`, async (t) => {
     const patient = await new Patient(t).start();
@@ -138,7 +138,7 @@ for (const [watermark, path] of [
     await patient.send(3, 'KEYS=a,');
     await patient.pass(70);
     await patient
-      .has('dispatch-behind', new RegExp(`^"${watermark}" stands still.*${path}`))
+      .has('dispatch-behind', new RegExp(`^Dispatch to the ${target} is not reaching the disk.*${path}`))
       .finally(() => fault.clear());
     await patient.pass(70);
     await patient.doctor('', 0);
@@ -243,7 +243,7 @@ test('a start that had to build the queues from a slow disk', async (t) => {
     patient.clock.advance(40_000);
   };
   await patient.start();
-  await patient.has('long-restart', /took 40 s.*since .*queue/i, 0);
+  await patient.has('long-restart', /took 40 s.*because .*queue/i, 0);
 });
 
 test('an expired file that cannot be deleted', async (t) => {
@@ -316,7 +316,10 @@ test('a queue that a connected group subscribes to and never asks for', async (t
   await patient.send(2);
   await heartbeat(patient);
   await patient.pass(35);
-  await patient.has('queues-not-read', /^No consumer of G asks for queue 0 of T, where 2 messages waited/);
+  await patient.has(
+    'queues-not-read',
+    /^No consumer of G asks for messages from queue 0 of T, where 2 messages waited/,
+  );
   await patient.pull(0);
   await patient.doctor('', 0);
 });
@@ -328,7 +331,7 @@ test('messages in a queue that takes sends and cannot be read', async (t) => {
   await patient.ask(RequestCode.SEND_MESSAGE_V2, sendFields('T', { e: 1 }) as ExtFields, new Uint8Array(1));
   await heartbeat(patient);
   await patient.pass(1);
-  await patient.has('queues-not-readable', /^G cannot get 1 message of T/);
+  await patient.has('queues-not-readable', /^G cannot consume 1 message of T/);
 });
 
 test("a proxy's finding, or a namespace, stands for as long as heartbeats repeat it", async (t) => {
@@ -340,5 +343,5 @@ test("a proxy's finding, or a namespace, stands for as long as heartbeats repeat
   await patient.has('proxy-reports', /^The proxy at 127.0.0.1 reports: It separates nothing\.$/);
   await patient.pass(91);
   await heartbeat(patient, { ns: 'shop' });
-  await patient.has('namespace-ignored', /"shop", which separates nothing/);
+  await patient.has('namespace-ignored', /"shop", but namespaces provide no isolation/);
 });

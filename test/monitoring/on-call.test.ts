@@ -192,7 +192,7 @@ for (const enableRetryTopicV2 of [false, true]) {
     assert.deepEqual([again.topic, again.text(), again.reconsumeTimes], ['T', 'odd', 0]);
     await consumer.ack(again);
     await until(async () => (await all.fate('odd')) === 'passed', { limitMs: 5000 });
-    assert.match((await all.trace('odd')).groups[0]!.text, /no further failure/);
+    assert.match((await all.trace('odd')).groups[0]!.text, /consumed after having been a dead letter/);
     assert.equal((await server.messages('T')).length, 1);
     assert.doesNotMatch(await gantry.run('groups'), /G_T/);
   });

@@ -93,7 +93,10 @@ test('a new broker group with the old password in its settings does not bring th
   await ok(world.asker(first.address, ADMIN)('AUTH_UPDATE_USER', { username: 'operator' }, { password: 'fresh' }));
   await until(async () => !(await takes(address, OPERATOR)), OFTEN);
   const second = await world.broker({ ...conf, brokerName: 'b' }, '/b');
-  assert.match(await until(() => lagging(second)[0], OFTEN), /knows operator from another broker/);
+  assert.match(
+    await until(() => lagging(second)[0], OFTEN),
+    /has received the super users operator from another broker/,
+  );
   assert.equal(await takes(address, OPERATOR), false);
 });
 

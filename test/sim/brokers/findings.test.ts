@@ -208,6 +208,6 @@ scenario(
     await s.send(8, 3000);
     await lacks(s, 'log-folder');
     (await s.master()).disk.removeTree('/data/two');
-    assert.match(await s.sees('log-folder'), /^\/data\/two, a folder of the log .* is missing/);
+    assert.match(await s.sees('log-folder'), /^\/data\/two, a CommitLog folder .* is missing/);
   },
 );

@@ -221,7 +221,7 @@ test('files wait for their upload, until a full disk forces them out, which is s
   await world.fill('T', 400);
   await world.group.until(() => {
     store.retention.request();
-    return world.logged(/is expired and stays.*needed by the bucket/);
+    return world.logged(/is expired and stays.*needed by the backup/);
   });
   assert.ok(store.figures.logFiles > 3);
 

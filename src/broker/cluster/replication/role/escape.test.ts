@@ -88,7 +88,10 @@ test('timed messages and retries pass those that no other master takes, which th
   await fail();
   cluster.aheadMs += HOUR_MS;
   await readers.hurry(() => stored(other) === 1 && stored(other, `%RETRY%${GROUP}_${TOPIC}`) === 1);
-  assert.match(cluster.logger.texts('warn').join('\n'), /timed messages wait for the master.*OnlyHere/);
+  assert.match(
+    cluster.logger.texts('warn').join('\n'),
+    /timed messages are due, but must wait for the master.*OnlyHere/,
+  );
 
   const back = await cluster.start(ACTING, {}, master);
   await readers.hurry(() => stored(back, 'OnlyHere') === 2 && stored(back, `%RETRY%${GROUP}_OnlyHere`) === 1);
