@@ -127,7 +127,7 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
       ['broker', '-n', address!, '--host', '127.0.0.1', '--port', '0', '--store', `${base}/alone`],
       { GANTRY_ADVERTISE: 'localhost' },
     );
-    await broker.until(/connect to 127\.0\.0\.1:\d+, as the environment variable GANTRY_ADVERTISE says/);
+    await broker.until(/lead clients to 127\.0\.0\.1:\d+, as the environment variable GANTRY_ADVERTISE says/);
     await broker.until(new RegExp(`registers +with ${address}`));
     const sent = await succeed(['produce', 'topic', 'hello', '-n', address!, '--json']);
     assert.equal((JSON.parse(sent) as { status: string }).status, 'SEND_OK');
