@@ -21,7 +21,7 @@ const TERMS: ReadonlyArray<[paraphrase: RegExp, term: string]> = [
   [/\bshar(e|es|ing) out\b/, 'rebalance or assign'],
   [/\bout of sight\b/, 'invisible'],
   [/\banew\b/, 'again'],
-  [/\bdelete orders?\b|\ban order to\b/, 'cancellation'],
+  [/(?<!topics )\bdelete orders?\b|\ban order to\b/, 'cancellation'],
   [/\bowe[ds]?\b/, 'unconsumed'],
   [/\bhasten/, 'retry now'],
   [/\bsums\b/, 'checksums'],

@@ -229,7 +229,7 @@ test('files wait for their upload, until a full disk forces them out, which is s
   fs.reportedUsedFraction = 0.88;
   await world.emptyDisk();
   fs.reportedUsedFraction = 0.1;
-  assert.ok(world.logged(/goes since the disk is full.*the bucket/));
+  assert.ok(world.logged(/goes since the disk is full.*the backup/));
   assert.equal((await world.pull('T', 200)).code, ResponseCode.SYSTEM_ERROR);
   world.bucket.outage = undefined;
   await world.freeze();
