@@ -157,7 +157,10 @@ test('wrong settings of metrics are logged, and only a taken health port fails t
   const { monitoring, lines } = await watched(t, { metricsLabel: 'a:b,oops' });
   assert.match(lines.join(), /item 2 of metricsLabel/);
   const port = Number(new URL(monitoring.urls.metrics!).port);
-  assert.match((await open(t, { metricsPromExporterPort: port })).lines.join(), /metrics are off.*EADDRINUSE/);
+  assert.match(
+    (await open(t, { metricsPromExporterPort: port })).lines.join(),
+    /metrics are off.*metricsPromExporterPort\) is in use/,
+  );
   await assert.rejects(open(t, { gantryHealthPort: port }), { code: 'PORT_TAKEN' });
 });
 

@@ -86,7 +86,12 @@ test('a master that was stopped in good order is named by doctor', async (t) => 
 test('a command for all masters names a group that it leaves out', async (t) => {
   const { b, gantry } = await twoMasters(t);
   await b.stop();
-  for (const words of ['dead-letters', 'reset G T --to end --yes', 'groups set G --retries 1', 'topics delete T']) {
+  for (const words of [
+    'dead-letters',
+    'reset G T --to end --yes',
+    'groups set G --retry-queues 2',
+    'topics delete T',
+  ]) {
     await gantry.run(words);
     assert.match(gantry.stderr, /^gantry: broker-b has no master and is left out; repeat[^\n]*\n$/, words);
   }

@@ -21,7 +21,7 @@ After a failure no further line is sent. The error names the lines that failed, 
     .option('--keys <keys>', 'keys by which messages are found, with blanks between them')
     .option('--property <name=value>', 'property of the message; may be repeated', collect, [])
     .addOption(
-      new Option('--delay <time>', 'deliver after this time, as in 30s or 2h')
+      new Option('--delay <duration>', 'deliver after this time, as in 30s or 2h')
         .argParser(timeSpan)
         .conflicts('delayLevel'),
     )

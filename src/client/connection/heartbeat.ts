@@ -18,18 +18,24 @@ export interface ConsumerData {
   subscriptionDataSet: SubscriptionData[];
 }
 
+/**
+ * Tells this client from Java's in the list of a group's members. Our frames name the language JAVA, because older
+ * versions of RocketMQ know no NODE_JS. A Java broker ignores these properties.
+ */
+const OWN_PROPERTIES = { gantryLibrary: `Gantry ${BUILD.version}` };
+
 /** Returns the body of a HEART_BEAT request. */
 export function heartbeatBody(
   clientID: string,
   producerGroups: Iterable<string>,
   consumers: Iterable<ConsumerData>,
 ): Uint8Array {
+  const consumerDataSet = [...consumers];
   return Buffer.from(
     JSON.stringify({
       clientID,
-      consumerDataSet: [...consumers],
-      // Our frames name the language JAVA, because RocketMQ 4 and its tools know no NODE_JS. They ignore this field.
-      gantryClientProperties: { gantryLibrary: `Gantry ${BUILD.version}` },
+      consumerDataSet,
+      gantryClientProperties: consumerDataSet.length > 0 ? OWN_PROPERTIES : undefined,
       heartbeatFingerprint: 0,
       producerDataSet: Array.from(producerGroups, (groupName) => ({ groupName })),
       withoutSub: false,

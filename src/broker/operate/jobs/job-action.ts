@@ -51,7 +51,7 @@ export interface AskedAction {
 }
 
 const EVENTS = {
-  retry: { kind: 'change', verb: 'hastened' },
+  retry: { kind: 'change', verb: 'retried' },
   drop: { kind: 'cancelled', verb: 'dropped' },
   'dead-letter': { kind: 'dead-lettered', verb: 'dead-lettered' },
 } as const;

@@ -142,7 +142,7 @@ export const CHINESE = {
   'Show fewer': '收起',
   'Others: {0}': '其他错误：{0} 个',
   'Most frequent error:': '最常见的错误：',
-  'This group pulls, so the broker does not know its single jobs, and their retries come at their time. To control single jobs, consume with a Worker or another consumer that pops.':
+  'This group pulls, so the broker tracks only its offsets, and failed messages are retried as scheduled. To control individual jobs, consume with a Worker or another consumer that pops.':
     '此消费组使用 Pull 模式，Broker 不掌握其单个任务，重试只能按原定时间进行。要管理单个任务，请使用 Worker 或其他 Pop 模式的消费者。',
   'A broker runs RocketMQ or an older Gantry, which can neither search nor change single jobs.':
     '有 Broker 运行的是 RocketMQ 或旧版 Gantry，无法查找或更改单个任务。',

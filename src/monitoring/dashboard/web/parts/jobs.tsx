@@ -15,7 +15,7 @@ import { OldestJobs } from './oldest-jobs.tsx';
 export const JOBS_INTERVAL_MS = 5000;
 const UNLISTED: Record<NonNullable<JobPage['unlisted']>, Phrase> = {
   pulls:
-    'This group pulls, so the broker does not know its single jobs, and their retries come at their time. To control single jobs, consume with a Worker or another consumer that pops.',
+    'This group pulls, so the broker tracks only its offsets, and failed messages are retried as scheduled. To control individual jobs, consume with a Worker or another consumer that pops.',
   unsupported: 'A broker runs RocketMQ or an older Gantry, which can neither search nor change single jobs.',
   uncounted: 'A broker is still counting its unfinished jobs. They appear here when it has finished.',
   'hidden-topics': 'You may not see all topics of this group. Choose one.',
