@@ -25,7 +25,9 @@ function blocks(folder: string): number {
 
 test('320 queues with 10 messages each: a block and a folder each, and no handle', async (t) => {
   const descriptors = (): number => readdirSync('/proc/self/fd').length;
-  if (!existsSync('/proc/self/fd')) return t.skip('this system does not tell what is open');
+  // Under Wine that folder exists, but lists Wine's own descriptors too.
+  if (process.platform === 'win32' || !existsSync('/proc/self/fd'))
+    return t.skip('this system does not tell what is open');
   const dir = mkdtempSync(join(tmpdir(), 'gantry-queues-'));
   t.after(() => rmSync(dir, { recursive: true, force: true }));
   const settings = { storePathRootDir: dir, mappedFileSizeCommitLog: 64 * 1024 * 1024, gantryQueuesLookedAt: 100 };
