@@ -2,7 +2,7 @@
 // annotations of its headers. A request code without a rule doesn't compile. An unknown code needs Update on the
 // cluster; unlike us, RocketMQ lets every user send a request for which it has no rule.
 
-import { BROADCAST_SUFFIX, isRetryTopic, replyTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
+import { groupOfOwner, isRetryTopic, replyTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
 import { type RequestName, requestName } from '../remoting/index.ts';
 import { type Fields, objectsIn, textIn, textsIn } from './fields.ts';
 import type { Action, Need } from './model.ts';
@@ -70,8 +70,7 @@ function groupAndTopic(actions: Actions, name = 'consumerGroup'): Rule {
 
 /** The offsets of broadcasting members are stored under the name `GROUP@broadcast`, and belong to the group itself. */
 const offsetQuery: Rule = ({ field }) => {
-  const owner = field('consumerGroup');
-  const group = owner.endsWith(BROADCAST_SUFFIX) ? owner.slice(0, -BROADCAST_SUFFIX.length) : owner;
+  const group = groupOfOwner(field('consumerGroup'));
   return consumingNeeds(group, field('topic') === '' ? [] : [field('topic')], SUB_OR_GET);
 };
 

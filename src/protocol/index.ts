@@ -1,3 +1,4 @@
+export * from './broadcast-names.ts';
 export type * from './drain.ts';
 export * from './error-kinds.ts';
 export * from './group-offsets.ts';

@@ -260,7 +260,7 @@ test('a start mends a log whose end is zeros, and one with flipped bits everywhe
   assert.deepEqual([world.log(), world.store.maxOffsetInQueue('T', 0)], [world.copy, 500]);
 });
 
-test('records without checksums are mended from a log with the same history, and from no other', async (t) => {
+test('records without checksums are repaired from a log with the same history, and from no other', async (t) => {
   const world = new World(t);
   const other = new World(t);
   other.clock.advance(60_000);
@@ -356,7 +356,7 @@ test('damage before a cut is found after a power cut at any step, unless that te
   }
 });
 
-test('what a cut leaves of a sound block keeps a checksum', async (t) => {
+test('the part of an intact block that remains after a truncation keeps a checksum', async (t) => {
   const world = new World(t);
   await world.fill();
   await world.open(NO_PASS);

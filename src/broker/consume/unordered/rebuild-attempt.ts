@@ -18,6 +18,7 @@
 import { type BaseDependencies, bufferOf, getOrCreate, innerMap, TimeSlice } from '../../../common/index.ts';
 import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
+import { isDeletedRetry } from '../../base/deleted-retries.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
@@ -186,7 +187,7 @@ export class RebuildAttempt {
     if (!isRetryTopic(realTopic)) return;
     const recalled = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
     if (recalled !== undefined) return timer.recalled(Number(properties.get(PropertyName.TIMER_OUT_MS)), recalled);
-    if (physicalOffset < store.deletedBelow(realTopic)) return;
+    if (isDeletedRetry(store, realTopic, physicalOffset)) return;
     const entry = delayedEntryOf(this.#deps, record);
     if (entry === undefined || !this.covers(entry.queue.group)) return;
     const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);

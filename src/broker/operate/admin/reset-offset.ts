@@ -7,6 +7,7 @@
 
 import { errorText, GantryError, isJsonObject, listText } from '../../../common/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
+import { broadcastGroup } from '../../../protocol/index.ts';
 import {
   type JsonValue,
   PeerVersion,
@@ -28,7 +29,6 @@ import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
-import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
 import { type PreviewContext, previewReset, recordReset } from './reset-preview.ts';
 

@@ -7,13 +7,18 @@
 import { timeText } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName, propertiesText } from '../../../message/index.ts';
 import { buildSubscription } from '../../../protocol/filter/index.ts';
-import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
+import {
+  broadcastGroup,
+  type GroupFinding,
+  isDeadLetterTopic,
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+} from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
 import type { Unfinished } from '../../consume/popped/tracker.ts';
 import { memberFilter, passes } from '../../state/filter/member-filters.ts';
-import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
 import {
   type HistoryStep,
   type Jump,

@@ -7,6 +7,7 @@ import { PropertyName } from '../../../message/index.ts';
 import {
   type BrokerTrace,
   BUILT_IN_GROUP,
+  broadcastGroup,
   type FateEvent,
   type GroupFinding,
   isDeadLetterTopic,
@@ -23,7 +24,6 @@ import { RequestCode, ResponseCode, splitAddress } from '../../../remoting/index
 import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { checkTimesOf } from '../../produce/transaction/half-message.ts';
-import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
 import { awaitsItsTime, type Copy, isRecall, Search } from './copies.ts';
 import { type Drop, lastDrop } from './drop-notes.ts';
 import { hasEndRecord } from './ended-transaction.ts';

@@ -9,6 +9,7 @@ import { type BaseDependencies, errorText, getOrCreate, RateLimitedWarning } fro
 import {
   BEGAN_MS_AGO,
   BUILT_IN_GROUP,
+  isBroadcast,
   isLightQueue,
   isRetryTopic,
   isSystemPullGroup,
@@ -20,7 +21,6 @@ import { type NameServers, otherBrokers, refused, topicRoute } from '../../base/
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { isLiteQueue, liteParts } from '../topic/lite-names.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
-import { isBroadcast } from './broadcast-names.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
 /**

@@ -4,10 +4,10 @@
 // live clients is committed for the group `GROUP@broadcast`. RocketMQ calls this BroadcastOffsetManager.
 
 import { type Clock, getOrCreate, type Timer } from '../../../common/index.ts';
+import { broadcastGroup } from '../../../protocol/index.ts';
 import { MASTER_ID } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
-import { broadcastGroup } from './broadcast-names.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
 /** Offsets are committed this often. */

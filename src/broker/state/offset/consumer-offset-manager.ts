@@ -20,7 +20,7 @@ import {
   PrettyTable,
   toJson,
 } from '../../../common/index.ts';
-import { isLightQueue } from '../../../protocol/index.ts';
+import { isBroadcast, isLightQueue } from '../../../protocol/index.ts';
 import { groupAt, tableFileName } from '../../../store/tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSource } from '../../base/config-manager.ts';
@@ -29,7 +29,6 @@ import { EntryTable } from '../../base/entry-table.ts';
 import { mapPieces } from '../../base/in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../../base/json-fields.ts';
 import type { Holder } from '../progress/queue-flow.ts';
-import { isBroadcast } from './broadcast-names.ts';
 import { GroupHistory } from './group-history.ts';
 import { GroupOffsets } from './group-offsets.ts';
 import { GroupStarts } from './group-starts.ts';

@@ -11,10 +11,10 @@ import {
   PrettyTable,
 } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
+import { broadcastGroup, isBroadcast } from '../../../protocol/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { KeyedManager } from '../../base/entry-table.ts';
 import { readInteger, readList, readObject, readTable, toInteger } from '../../base/json-fields.ts';
-import { broadcastGroup, isBroadcast } from './broadcast-names.ts';
 import { type OffsetLimit, readLimit, withLimits } from './limit-rules.ts';
 
 /** How long a deleted group, and the start of a group in a deleted topic, are remembered. */

@@ -2,11 +2,10 @@
 // why limits exist, and sets them.
 
 import { type Clock, InTurns } from '../../../common/index.ts';
-import { isLightQueue } from '../../../protocol/index.ts';
+import { broadcastGroup, groupOfOwner, isBroadcast, isLightQueue } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
-import { broadcastGroup, groupOfOwner, isBroadcast } from './broadcast-names.ts';
 import type { ConsumerOffsetManager, GroupOffsets } from './consumer-offset-manager.ts';
 import {
   changeOf,

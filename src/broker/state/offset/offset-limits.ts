@@ -19,14 +19,21 @@ import {
   type RecordEvent,
   TimeSlice,
 } from '../../../common/index.ts';
-import { isLightQueue, isRetryTopic, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../../protocol/index.ts';
+import {
+  broadcastGroup,
+  groupOfOwner,
+  isBroadcast,
+  isLightQueue,
+  isRetryTopic,
+  isSystemPullGroup,
+  LIGHT_QUEUE_PREFIX,
+} from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import { LOSS_CAUSES, type LossCause, type MessageStore, type ShortenedQueues } from '../../../store/index.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import type { Beginnings } from './beginnings.ts';
-import { broadcastGroup, groupOfOwner, isBroadcast } from './broadcast-names.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 import { LimitChecks, onlyCommits, type Position } from './limit-checks.ts';
 import { MEMBERS_RETURN_MS, NAMED_MS, type OffsetLimit } from './limit-rules.ts';

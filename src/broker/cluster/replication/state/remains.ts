@@ -2,10 +2,9 @@
 // deletion. A replay of the journal needs only this part.
 
 import type { Clock } from '../../../../common/index.ts';
-import { isRetryTopic } from '../../../../protocol/index.ts';
+import { broadcastGroup, isRetryTopic } from '../../../../protocol/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
 import { forEachInTurns } from '../../../base/in-turns.ts';
-import { broadcastGroup } from '../../../state/offset/broadcast-names.ts';
 import type { ConsumerOffsetManager } from '../../../state/offset/consumer-offset-manager.ts';
 import { liteParts } from '../../../state/topic/lite-names.ts';
 import type { Absent } from './journal.ts';

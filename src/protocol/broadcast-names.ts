@@ -1,6 +1,6 @@
 // What the tables hold about a broadcasting group stands under a name of its own.
 
-import { BROADCAST_SUFFIX } from '../../../store/tables/index.ts';
+import { BROADCAST_SUFFIX } from './group-offsets.ts';
 
 /**
  * Returns the name under which the lowest offsets of a broadcasting group's clients are committed. It is not a legal
