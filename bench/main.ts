@@ -180,7 +180,7 @@ function javaSystem(ports: Ports, base: string): System[] {
     return [];
   }
   let tools = home === undefined ? prepareJava(say) : { java: 'java', classPath: join(home, 'lib/*') };
-  if (home === undefined && chosen.some(({ name, setup }) => setup === 'grpc' || name === 'production')) {
+  if (home === undefined && chosen.some(({ name }) => name.endsWith('grpc') || name === 'production')) {
     // The proxy's jars also bring the native TLS library that a release of RocketMQ has.
     const withProxy = withJavaProxy(tools, say);
     tools = { ...withProxy, classPath: withProxy.proxyClassPath! };

@@ -14,13 +14,22 @@ interface Shown {
 
 const RATE: Shown = { figure: 'sends/s', unit: '/s' };
 const DONE: Shown = { figure: 'done/s', unit: '/s' };
+const CPU: Shown = { figure: 'broker CPU µs/msg', unit: ' µs' };
+const MEDIAN: Shown = { figure: 'p50 ms', unit: ' ms' };
+const P99: Shown = { figure: 'p99 ms', unit: ' ms' };
 const FIRST_SEND: Shown = { figure: 'first send ms', unit: ' ms' };
 
 /** A line names a result, says what it is, and which figure it shows. */
 const LINES: ReadonlyArray<readonly [name: string, what: string, Shown]> = [
-  ['day', '**An ordinary day:** CPU time for a message at 1,000/s', { figure: 'broker CPU µs/msg', unit: ' µs' }],
-  ['day', '**An ordinary day:** p99 from send to consumer at 1,000/s', { figure: 'p99 ms', unit: ' ms' }],
+  ['day', '**An ordinary day:** CPU time for a message at 1,000/s', CPU],
+  ['day', '**An ordinary day:** p99 from send to consumer at 1,000/s', P99],
   ['day', '**An ordinary day:** highest rate with a p99 below 50 ms', { figure: 'highest rate/s', unit: '/s' }],
+  ['stock-remoting', "**RocketMQ's remoting client:** CPU time for a message at 1,000/s", CPU],
+  ['stock-remoting', "**RocketMQ's remoting client:** median from send to consumer", MEDIAN],
+  ['stock-remoting', "**RocketMQ's remoting client:** p99 from send to consumer", P99],
+  ['stock-grpc', "**RocketMQ's gRPC client:** CPU time for a message at 1,000/s", CPU],
+  ['stock-grpc', "**RocketMQ's gRPC client:** median from send to consumer", MEDIAN],
+  ['stock-grpc', "**RocketMQ's gRPC client:** p99 from send to consumer", P99],
   ['64x1', '64 synchronous producers, 1 KiB', RATE],
   ['grpc-sends', 'Sends over gRPC, 256 B', RATE],
   ['grpc-receives', 'Receives over gRPC, with their acknowledgements', { figure: 'messages/s', unit: '/s' }],

@@ -30,11 +30,7 @@ export async function measureClients(
   for (const broker of brokers) {
     await broker.run(async () => {
       const { namesrvAddr, grpcAddr } = broker.master;
-      await createTopic(broker.addr, TOPIC, 8, '+message.type=NORMAL');
-      const group = Buffer.from(JSON.stringify({ groupName: GROUP }));
-      await call(broker.addr, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group);
-      const route = () => call(namesrvAddr, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: TOPIC });
-      await until('the topic has a route', async () => (await route()).code === 0);
+      await prepareForClient(broker, TOPIC, 8, GROUP);
       const place = protocol === 'grpc' ? ['--endpoints', grpcAddr!] : ['--namesrv', namesrvAddr];
       const program = ['gantry.interop.Main', 'throughput', '--topic', TOPIC, '--group', GROUP, ...place];
       // The client's own optimizing compiler would take much of the machine for a minute.
@@ -53,6 +49,20 @@ export async function measureClients(
     });
   }
   return result;
+}
+
+/** Creates a topic and a group, and waits until a client can find the topic. */
+export async function prepareForClient(
+  broker: SharedBroker,
+  topic: string,
+  queues: number,
+  groupName: string,
+): Promise<void> {
+  await createTopic(broker.addr, topic, queues, '+message.type=NORMAL');
+  const group = Buffer.from(JSON.stringify({ groupName }));
+  await call(broker.addr, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group);
+  const route = () => call(broker.master.namesrvAddr, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic });
+  await until('the topic has a route', async () => (await route()).code === 0);
 }
 
 /** The client prints its counts twenty times a second. */

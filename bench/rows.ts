@@ -37,6 +37,7 @@ import type { Setup, SharedBroker } from './shared-brokers.ts';
 import { measureSharedLog, sharedLogWorkloads } from './shared-log.ts';
 import { measureSlowDisk } from './slow-disk.ts';
 import { measureSpareCore } from './spare-core.ts';
+import { measureStock } from './stock/main.ts';
 import { type Effort, type Figures, REFUSED, type Workload, workloads } from './workloads.ts';
 
 export interface RowDependencies {
@@ -89,6 +90,8 @@ export const TABLE: Readonly<Record<string, number>> = {
   start: 0,
   'many-queues': 20,
   grpc: 5,
+  'stock-remoting': 10,
+  'stock-grpc': 10,
 };
 
 export const ROWS: readonly Row[] = [
@@ -112,6 +115,8 @@ export const ROWS: readonly Row[] = [
   { name: 'bullmq', run: measureJobs },
   { name: 'grpc', setup: 'grpc', run: measureGrpc },
   clientRow('grpc', 'grpc'),
+  { name: 'stock-remoting', run: (deps) => measureStock('remoting', deps) },
+  { name: 'stock-grpc', run: (deps) => measureStock('grpc', deps) },
   { name: 'restart', run: (d) => measureRestart(d.systems, d.base, restartEffort(d), d.say) },
   {
     name: 'replication',

@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Child } from '../../test/interop/child.ts';
+import { COMPILER_SHARE, MAX_COMPILER_SHARE } from '../compiler-time.ts';
 import type { WorkloadResult } from '../report.ts';
 import { createTopic } from '../requests.ts';
 import { inTurns, warmUp } from '../rounds.ts';
@@ -10,7 +11,7 @@ import type { RowDependencies } from '../rows.ts';
 import type { Figures } from '../workloads.ts';
 import { Scene } from './scene.ts';
 import { QUEUES, TOPICS } from './traffic.ts';
-import { BEHIND_SECONDS, COMPILER_SHARE, takeTurn } from './turn.ts';
+import { BEHIND_SECONDS, takeTurn } from './turn.ts';
 
 export const MAX_P99_MS = 50;
 export const FIXED_RATE = 1000;
@@ -20,8 +21,6 @@ const LOWEST_RANK = -10;
 const MIN_SHARE_OF_RATE = 0.98;
 /** After this long, delayed messages, retries and the records of pops fall due at their full rate. */
 export const LEAD_SECONDS = 6;
-/** The warm-up at the fixed rate lasts until a JVM's compiler takes less than this percentage of a core. */
-const MAX_COMPILER_SHARE = 5;
 const MAX_WARM_STEPS = 20;
 
 const rateAt = (rank: number): number => Number((FIXED_RATE * RATE_FACTOR ** rank).toPrecision(3));

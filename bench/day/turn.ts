@@ -1,8 +1,8 @@
 // One turn of a broker: all clients connect, the load runs at some rates, and then every message must be consumed.
 
 import { cpuMicros } from '../../src/cli/bench/index.ts';
+import { COMPILER_SHARE, compilerMicros } from '../compiler-time.ts';
 import { type Figures, REFUSED } from '../workloads.ts';
-import { compilerMicros } from './compiler-time.ts';
 import { LateGroup, liveGroups } from './consumers.ts';
 import { Producers } from './producers.ts';
 import type { Scene } from './scene.ts';
@@ -10,7 +10,6 @@ import { BUSIEST_SHARE } from './traffic.ts';
 
 export const BEHIND_SECONDS = 60;
 /** A JVM that has run for days compiles next to nothing, so this time is left out of the broker's. */
-export const COMPILER_SHARE = 'JVM compiler % of a core';
 /** The late group's handlers manage this multiple of their topic's rate. */
 const CATCH_UP_FACTOR = 4;
 const HEARTBEAT_MS = 30_000;

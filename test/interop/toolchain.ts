@@ -196,14 +196,27 @@ export function prepareJava(
   log: (line: string) => void,
   folder: 'java' | 'java-4' | 'grpc/java' | 'rocketmq-tests' = 'java',
 ): JavaTools {
+  const source = join(ROOT, 'test/interop', folder, 'src/gantry/interop');
+  const sources = readdirSync(source).map((name) => join(source, name));
+  return compileJava(log, folder, sources.sort());
+}
+
+/** For each program in peers/paced, the folder whose pom.xml names its client. */
+const PACED_LOADS = { RemotingLoad: 'java', GrpcLoad: 'grpc/java', KafkaLoad: 'peers/kafka' } as const;
+export type PacedLoad = keyof typeof PACED_LOADS;
+
+/** Compiles a program with which the benchmarks drive a stock client at a fixed rate. */
+export function preparePacedLoad(log: (line: string) => void, program: PacedLoad): JavaTools {
+  const sources = ['PacedLoad', program].map((name) => join(ROOT, 'test/interop/peers/paced', `${name}.java`));
+  return compileJava(log, PACED_LOADS[program], sources);
+}
+
+/** Compiles `sources` against the jars that the folder's pom.xml names. */
+function compileJava(log: (line: string) => void, folder: string, sources: readonly string[]): JavaTools {
   const source = join(ROOT, 'test/interop', folder);
-  const name = folder.replace('/', '-');
-  const pom = join(source, 'pom.xml');
   const lib = prepareJars(log, folder);
-  const sources = readdirSync(join(source, 'src/gantry/interop'))
-    .sort()
-    .map((name) => join(source, 'src/gantry/interop', name));
-  const classes = join(cacheDir(), `${name}-classes-${hashOf([pom, ...sources])}`);
+  const hash = hashOf([join(source, 'pom.xml'), ...sources]);
+  const classes = join(cacheDir(), `${folder.replace('/', '-')}-classes-${hash}`);
   once(classes, (part) => {
     log('compiling the Java program');
     run('javac', ['-nowarn', '-encoding', 'UTF-8', '-cp', `${lib}/*`, '-d', part, ...sources], source);

@@ -1,5 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { attempt } from '../../src/common/index.ts';
+import { attempt } from '../src/common/index.ts';
+
+export const COMPILER_SHARE = 'JVM compiler % of a core';
+/** A warm-up at a fixed rate lasts until a JVM's compiler takes less than this percentage of a core. */
+export const MAX_COMPILER_SHARE = 5;
 
 /** Returns the CPU time of a JVM's compiler threads. It is 0 for any other process. */
 export function compilerMicros(pid: number): number {
