@@ -272,7 +272,17 @@ export class JobTracker implements Tracker<Taken> {
    * in the timer or at a delay level instead, so that the message does not keep its log file from being deleted.
    */
   changeOrDelay(change: Change): Changed | string | Promise<Changed | string> {
-    return mayBeDelayed(this.#deps, change) ? this.#delayOrChange(change) : this.change(change);
+    const isDelayed = mayBeDelayed(this.#deps, change) && !this.#coversWholeBatch(change);
+    return isDelayed ? this.#delayOrChange(change) : this.change(change);
+  }
+
+  /**
+   * Returns whether the check point that a change replaces stands for all messages of a batch. Its replacement must do
+   * the same, or only the first of those messages would be redelivered.
+   */
+  #coversWholeBatch(change: Change): boolean {
+    if (this.#deps.topics.select(change.topic)?.isBatchQueue !== true) return false;
+    return this.#find(change)?.jobs.find(change.offset, this.latestHandle(change))?.namesMembers === false;
   }
 
   change(asked: Change): Changed | string {
@@ -286,6 +296,7 @@ export class JobTracker implements Tracker<Taken> {
     if (inMemory !== undefined) return { outcome: inMemory, popTime, invisibleTimeMs };
 
     const ck = this.checkPointOf(asked, offset, { popTime, invisibleTimeMs, isLease: isLease && kind === 'renewal' });
+    ck.namesMembers &&= !this.#coversWholeBatch(asked);
     ck.suspend = kind === 'unseen';
     ck.lastError = isLease && kind === 'failure' ? (lastError ?? '') : lastError;
     if (kind === 'failure' && ck.lastError === undefined) ck.isFailed = true;

@@ -50,6 +50,8 @@ export class Job extends UnfinishedMessage {
   readonly invisibleTimeMs: number;
   readonly reviveQueueId: number;
   readonly place: Place;
+  /** False if the first offset of a batch stands for all its messages, as in check points of RocketMQ and of 0.9.0. */
+  readonly namesMembers: boolean;
   /** Where the check point's record ends in the log. If the log is truncated before this offset, the record is lost. */
   readonly logEnd: number;
   /** `state` and `lastError` are derived from the check point alone, so that they are the same after a restart. */
@@ -78,6 +80,7 @@ export class Job extends UnfinishedMessage {
     this.invisibleTimeMs = ck.invisibleTimeMs;
     this.reviveQueueId = reviveQueueId;
     this.place = place;
+    this.namesMembers = ck.namesMembers === true;
     this.logEnd = logEnd;
     this.state = stateOf(ck);
     this.lastError = ck.lastError || undefined;

@@ -5,9 +5,10 @@ import { decodeMessages, normalTopicOf, type StoredMessage, withRealId } from '.
 import { type JobRecord, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { DelayedJob, FoundJob } from '../../consume/pending/job-list.ts';
-import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
+import type { DelayedJob, FoundJob, PoppedJob } from '../../consume/pending/job-list.ts';
+import { messageInQueue, messagesInQueue } from '../../consume/popped/message-in-queue.ts';
 import { delayedEntryOf, recordIdOf } from '../../consume/unordered/delayed-retries.ts';
+import { Job } from '../../consume/unordered/job.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { messagesWithOffsetId } from '../trace/copies.ts';
 
@@ -30,6 +31,14 @@ export async function messageOf(context: ReadContext, job: FoundJob): Promise<St
   if (job.kind !== 'delayed') return await messageInQueue(context.store, job.queue, job.offset);
   const record = await recordOfRetry(context, job);
   return record && { ...withRealId(record), topic: job.queue.topic, queueId: job.queue.queueId };
+}
+
+/**
+ * Returns all messages that finishing a job without order would finish. That is a whole batch if RocketMQ or release
+ * 0.9.0 has popped it, and otherwise a single message.
+ */
+export function messagesOf({ store }: ReadContext, { job, offset, queue }: PoppedJob): Promise<StoredMessage[]> {
+  return messagesInQueue(store, queue, offset, job instanceof Job && job.namesMembers);
 }
 
 /**

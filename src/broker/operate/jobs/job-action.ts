@@ -25,7 +25,7 @@ import { withoutEarlierWait } from '../../produce/send/retry-delay.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
 import { dropNotes } from '../trace/drop-notes.ts';
-import { messageOf, originOf, type ReadContext } from './found-job.ts';
+import { messageOf, messagesOf, originOf, type ReadContext } from './found-job.ts';
 import type { JobScan, ScanContext } from './job-scan.ts';
 import { type JobTally, Left, obstacleOf } from './job-tally.ts';
 import { cancellationOfRetry, recallOf, type TimerContext, whyNotAlone } from './retry-cancellation.ts';
@@ -159,9 +159,12 @@ export class JobActionRun {
     const { clock, pop } = this.#context;
     const { interventions, queries } = pop.pending;
     const { job, offset, queue } = found;
-    const message = await messageOf(this.#context, found);
+    const [message, ...restOfBatch] = await messagesOf(this.#context, found);
     const successors = await this.#successorsOf(found, message, job.attempts, job.lastError);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, message?.messageId);
+    for (const member of restOfBatch) {
+      successors.push(...(await this.#successorsOf(found, member, job.attempts, job.lastError))!);
+    }
     // There is no `await` below, so neither a consumer nor the revive service can change the message's state between
     // this check and the action.
     const meant = queries.jobsAt(queue, offset).filter((one) => {
