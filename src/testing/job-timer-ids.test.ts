@@ -6,10 +6,12 @@ import { putInternal } from '../broker/base/internal-put.ts';
 import { messageInQueue } from '../broker/consume/popped/message-in-queue.ts';
 import { popRetryOf } from '../broker/consume/popped/retry-message.ts';
 import { delayRetry } from '../broker/produce/send/retry-delay.ts';
-import { HOUR_MS } from '../common/index.ts';
+import { HOUR_MS, silentLogger, systemClock } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
-import { type ReceivedMessage, RetryLaterError } from '../entry/client.ts';
+import { type ReceivedMessage, RetryLaterError, Worker } from '../entry/client.ts';
 import { RemotingClient, RequestCode } from '../entry/remoting.ts';
+import type { MessageFate } from '../protocol/index.ts';
+import { startCluster } from './index.ts';
 import { AS_DELAYED_RETRY, type JobWorld, start, topic } from './jobs.test.support.ts';
 
 const ONE_QUEUE = { topics: { [topic]: { readQueueNums: 1, writeQueueNums: 1 } } };
@@ -223,3 +225,60 @@ for (const [why, groups, storeConfig, reason] of [
     }
   });
 }
+
+// A failure that can't wait in the timer gets a check point, which can't wait longer than timerMaxDelaySec (three days).
+for (const [hours, maxBytes] of [
+  [2, 32_600],
+  [168, 32_480],
+] as const) {
+  test(`a retry after ${hours} hours comes at its time, however little room its properties leave`, async (t) => {
+    const { mq, stopWork, waiting, work } = await start(t);
+    const bodies: string[] = [];
+    for (let bytes = 32_250; bytes <= maxBytes; bytes += 10) {
+      bodies.push(`bad ${bytes}`);
+      await mq.publish(topic, { body: bodies.at(-1)!, properties: { p: 'x'.repeat(bytes) } });
+    }
+    await work('G', hours * HOUR_MS);
+    await waiting('G', bodies.length);
+    await stopWork();
+    await mq.advance((hours - 1) * HOUR_MS);
+    assert.equal((await mq.listJobs('G')).waiting, bodies.length);
+    await mq.advance('2h');
+    const runs = await work('G', 0);
+    await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+    assert.deepEqual(
+      runs.sort(),
+      bodies.map((body) => `${body}#1`),
+    );
+  });
+}
+
+test('a trace by id on a slave finds the waiting retry of a message with a key, and of no other message', async (t) => {
+  const cluster = await startCluster({
+    replicas: 2,
+    topics: [topic],
+    config: { controllerHeartBeatTimeoutMills: 60_000 },
+  });
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  const handler = (): never => {
+    throw new RetryLaterError(AS_DELAYED_RETRY, 'later');
+  };
+  const worker = new Worker({ namesrvAddr: cluster.namesrvAddress, group: 'G', logger: silentLogger, handler });
+  t.after(async () => {
+    await Promise.all([worker.close(), client.close()]);
+    await cluster.stop();
+  });
+  await cluster.publish(topic, { body: 'other', keys: 'order-17' });
+  const { msgId } = await cluster.publish(topic, { body: 'a', keys: 'order-17' });
+  worker.subscribe(topic);
+  await worker.start();
+  const slave = cluster.members.find((member) => member !== cluster.master())!;
+  const statesOf = async (key: string): Promise<string> => {
+    const { body } = await client.invoke(slave.address, RequestCode.GANTRY_TRACE_MESSAGE, { key, topic }, null, 30_000);
+    const messages: MessageFate[] = JSON.parse(Buffer.from(body).toString()).messages;
+    // A broker gives a verdict for each stored record of a message. The last verdict is that of the retry.
+    return messages.map(({ groups }) => groups.at(-1)?.state).join();
+  };
+  await until(async () => (await statesOf('order-17')) === 'retrying,retrying');
+  assert.equal(await statesOf(msgId), 'retrying');
+});

@@ -3,8 +3,10 @@
 // if a client had sent the message.
 
 import {
+  CRC_PROPERTY_BYTES,
   hostField,
   isCounted,
+  MAX_PROPERTIES_BYTES,
   PropertyName,
   propertiesTextInJavaOrder,
   type StoredMessage,
@@ -139,4 +141,9 @@ export function putInternal(
     done(status, result, reason);
   });
   return result;
+}
+
+/** Returns how long the properties of a put may be, given that the store may append a checksum to them. */
+export function maxPropertiesBytes({ config }: Pick<MessageStore, 'config'>): number {
+  return MAX_PROPERTIES_BYTES - (config.enabledAppendPropCRC ? CRC_PROPERTY_BYTES : 0);
 }

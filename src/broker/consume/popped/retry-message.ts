@@ -3,9 +3,7 @@
 // a long delay, retention or an operator does.
 
 import {
-  CRC_PROPERTY_BYTES,
   DELIVERY_PROPERTIES,
-  MAX_PROPERTIES_BYTES,
   normalTopicOf,
   PropertyName,
   popRetryTopic,
@@ -16,7 +14,7 @@ import {
 import { retryTopic } from '../../../protocol/index.ts';
 import { isStored, type MessageStore } from '../../../store/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
-import { copyOf, putInternal } from '../../base/internal-put.ts';
+import { copyOf, maxPropertiesBytes, putInternal } from '../../base/internal-put.ts';
 import type { RetryTopicDependencies } from './retry-topics.ts';
 import { makeRetryTopic, retryQueueOf } from './retry-topics.ts';
 
@@ -102,9 +100,13 @@ function retryProperties(
   return message.storeSize <= MAX_SHORT_BYTES || fitsRecord(deps, properties) ? properties : undefined;
 }
 
-function fitsRecord({ store }: RetryDependencies, properties: ReadonlyMap<string, string>): boolean {
-  const maxBytes = MAX_PROPERTIES_BYTES - (store.config.enabledAppendPropCRC ? CRC_PROPERTY_BYTES : 0);
-  return Buffer.byteLength(propertiesText(properties)) <= maxBytes;
+/** Returns whether the properties fit into a record, and leave `spareBytes` free. */
+export function fitsRecord(
+  { store }: RetryDependencies,
+  properties: ReadonlyMap<string, string>,
+  spareBytes = 0,
+): boolean {
+  return Buffer.byteLength(propertiesText(properties)) + spareBytes <= maxPropertiesBytes(store);
 }
 
 /**

@@ -10,7 +10,13 @@ import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { delayRetry } from '../../produce/send/retry-delay.ts';
 import { retentionMs } from '../../state/topic/topic-keeping.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
-import { LONG_WAIT_MS, popRetryOf, type RetryDependencies } from '../popped/retry-message.ts';
+import {
+  FIRST_POP_TIME,
+  fitsRecord,
+  LONG_WAIT_MS,
+  popRetryOf,
+  type RetryDependencies,
+} from '../popped/retry-message.ts';
 import type { Change } from '../popped/tracker.ts';
 import {
   type DelayedEntry,
@@ -33,6 +39,8 @@ export interface FailureDependencies extends RetryDependencies, DelayServices {
  * the timer. For such a delay it is not worth reading the message to see whether retention will delete it soon.
  */
 const MIN_DELAYED_MS = 60_000;
+/** The room for TIMER_ROLL_TIMES, which the timer adds when it stores a long-waiting message again. */
+const ROLL_BYTES = 22;
 
 export function mayBeDelayed({ config, store }: FailureDependencies, { invisibleTimeMs, reason }: Change): boolean {
   const minMs = Math.min(MIN_DELAYED_MS, config.timerMaxDelaySec * 1000);
@@ -72,13 +80,29 @@ export function appendDelayed(
   delayMs: number,
   failedPop: FailedPop,
 ): DelayedEntry | undefined {
-  const { clock, store, storeHost, timerIds } = deps;
+  const { clock, store, storeHost } = deps;
   if (delayRetry(deps, retry, delayMs, true) < delayMs) return undefined;
-  if (retry.topic === TIMER_TOPIC) {
-    setTimerId(retry.properties, timerIds.next(clock.now()));
-    setFailedPop(retry.properties, failedPop);
-  }
+  if (retry.topic === TIMER_TOPIC) retry.properties = propertiesInTimer(deps, retry.properties, failedPop);
   const { queueOffset, reason, status } = putInternal(store, retry, storeHost, () => {});
   if (status !== PutMessageStatus.PUT_OK) throw new Error(`${retry.topic}: ${reason}`);
   return delayedEntryOf(deps, { ...retry, queueOffset, storeTimestamp: clock.now() });
+}
+
+/**
+ * Gives a retry its timer id. If its properties have no room for that, the retry waits under the id of its message, like
+ * the retries of release 0.9.0.
+ * @throws if the timer could not keep the retry in either form
+ */
+function propertiesInTimer(
+  deps: FailureDependencies,
+  plain: Map<string, string>,
+  failedPop: FailedPop,
+): Map<string, string> {
+  const withTimerId = new Map(plain);
+  setTimerId(withTimerId, deps.timerIds.next(deps.clock.now()));
+  setFailedPop(withTimerId, failedPop);
+  if (fitsRecord(deps, withTimerId, ROLL_BYTES)) return withTimerId;
+  plain.delete(FIRST_POP_TIME);
+  if (fitsRecord(deps, plain, ROLL_BYTES)) return plain;
+  throw new Error('the properties of the message are too long');
 }

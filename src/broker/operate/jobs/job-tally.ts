@@ -14,12 +14,11 @@ export const Left = {
   DUE: 'they are already due, and the broker is moving them to the retry topic',
   IN_LEVEL: 'they wait at a fixed delay level, where a retry cannot be cancelled',
   READY: 'they are already due, and wait in the retry topic for the next consumer',
-  NO_ID:
-    'an earlier Gantry version scheduled their retries without an id; such retries cannot be cancelled, and will run as scheduled',
+  NO_ID: 'their retries were scheduled without an id; such retries cannot be cancelled, and will run as scheduled',
   SHARED_ID:
-    'an earlier Gantry version scheduled their retries with the same id and second as another waiting message, which would be cancelled too; they will run as scheduled',
+    'their retries were scheduled with the same id and second as another waiting message, which would be cancelled too; they will run as scheduled',
   NO_INDEX:
-    'an earlier Gantry version scheduled their retries, which cannot be cancelled safely without the index (messageIndexEnable); they will run as scheduled',
+    'their retries were scheduled under the ids of their messages, and cannot be cancelled safely without the index (messageIndexEnable); they will run as scheduled',
   UNREADABLE: 'their messages have been deleted, are corrupt, or are in a light message queue (LMQ)',
   NOT_FAILED:
     'they timed out without a reported failure, so their consumer may have crashed for an unrelated reason; to override this, select such a job by its id or key',

@@ -3,7 +3,7 @@
 // is in the index under its own topic. Only the retry of a pop has another id while it is in the timer
 // (src/message/timer-id.ts), so such a record is looked up by that id.
 
-import { errorText, type RecordedEvent, TimeSlice, within } from '../../../common/index.ts';
+import { errorText, isSlaveRole, type RecordedEvent, TimeSlice, within } from '../../../common/index.ts';
 import {
   decodeMessages,
   decodeOffsetMessageId,
@@ -159,6 +159,7 @@ export class Search {
     }
     for (const timerId of await this.#timerIdsOf(key, [...found.values()]))
       take(await this.lookUp(TIMER_TOPIC, timerId));
+    if (isSlaveRole(store.config.brokerRole)) take(await this.#retriesByKeys(key, [...found.values()]));
     const isShortened = (queueId: number): boolean => store.minOffsetInLog(topic!, queueId) > 0;
     if (
       found.size === 0 &&
@@ -195,6 +196,16 @@ export class Search {
         timerIds.delete(copy.properties.get(PropertyName.TIMER_ID) ?? '');
     }
     return timerIds;
+  }
+
+  /** A slave has no job tables, so it can find a retry that waits in the timer only by a key of its message. */
+  async #retriesByKeys(searched: string, copies: readonly Copy[]): Promise<StoredMessage[]> {
+    const keyLists = copies.map(({ properties }) => properties.get(PropertyName.KEYS)?.split(' ') ?? []);
+    const keys = new Set(keyLists.flatMap((list) => (list.includes(searched) ? [] : list.slice(0, 1))));
+    const msgIds = new Set(copies.map(({ messageId }) => messageId));
+    const records: StoredMessage[] = [];
+    for (const key of keys) records.push(...(await this.lookUp(TIMER_TOPIC, key)));
+    return records.filter(({ properties }) => msgIds.has(properties.get(PropertyName.REAL_UNIQ_KEY) ?? ''));
   }
 
   async lookUp(topic: string, key: string): Promise<StoredMessage[]> {

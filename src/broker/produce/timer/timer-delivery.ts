@@ -6,6 +6,7 @@ import { type NameBytes, nameBytes, PropertyBytes, PropertyName } from '../../..
 import { isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../../../store/index.ts';
 import { isDeletedRetry } from '../../base/deleted-retries.ts';
+import { maxPropertiesBytes } from '../../base/internal-put.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -143,7 +144,13 @@ export class TimerDelivery {
     if (enqueueMs !== undefined) this.#stampTimes(message, enqueueMs, roll);
     else if (roll) properties.put(TIMER_ROLL_LABEL, ROLLED);
     else for (const name of [REAL_TOPIC, REAL_QID, TIMER_ROLL_LABEL]) properties.removeNamed(name);
-    const bytes = properties.bytes();
+    let bytes = properties.bytes();
+    if (bytes > maxPropertiesBytes(this.#state.store)) {
+      // The two timestamps are only informative, so they must not make the message too long to be delivered.
+      properties.removeNamed(this.#enqueued.name);
+      properties.removeNamed(this.#dequeued.name);
+      bytes = properties.bytes();
+    }
     if (bytes > this.#text.length) this.#text = new Uint8Array(2 * bytes);
     request.properties = this.#text;
     request.propertiesEnd = properties.write(this.#text, 0);

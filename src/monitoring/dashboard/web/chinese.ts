@@ -231,12 +231,12 @@ export const CHINESE = {
   'they wait at a fixed delay level, where a retry cannot be cancelled': '它们在固定延迟级别中等待，这类重试无法取消',
   'they are already due, and wait in the retry topic for the next consumer':
     '它们已到期，正在重试主题中等待下一个消费者',
-  'an earlier Gantry version scheduled their retries without an id; such retries cannot be cancelled, and will run as scheduled':
-    '较早版本的 Gantry 安排其重试时没有设置 ID；这类重试无法取消，将按原定时间执行',
-  'an earlier Gantry version scheduled their retries with the same id and second as another waiting message, which would be cancelled too; they will run as scheduled':
-    '较早版本的 Gantry 安排的重试与另一条等待中的消息 ID 相同且在同一秒到期，取消会连带取消那条消息；它们将按原定时间执行',
-  'an earlier Gantry version scheduled their retries, which cannot be cancelled safely without the index (messageIndexEnable); they will run as scheduled':
-    '其重试由较早版本的 Gantry 安排，未启用索引（messageIndexEnable）时无法安全取消；它们将按原定时间执行',
+  'their retries were scheduled without an id; such retries cannot be cancelled, and will run as scheduled':
+    '安排其重试时没有设置 ID；这类重试无法取消，将按原定时间执行',
+  'their retries were scheduled with the same id and second as another waiting message, which would be cancelled too; they will run as scheduled':
+    '其重试与另一条等待中的消息 ID 相同且在同一秒到期，取消会连带取消那条消息；它们将按原定时间执行',
+  'their retries were scheduled under the ids of their messages, and cannot be cancelled safely without the index (messageIndexEnable); they will run as scheduled':
+    '其重试沿用了原消息的 ID，未启用索引（messageIndexEnable）时无法安全取消；它们将按原定时间执行',
   'their messages have been deleted, are corrupt, or are in a light message queue (LMQ)':
     '其消息已删除、已损坏或位于轻量队列（LMQ）中',
   'they timed out without a reported failure, so their consumer may have crashed for an unrelated reason; to override this, select such a job by its id or key':
