@@ -61,7 +61,7 @@ async function operate(transRocksDBEnable: boolean): Promise<void> {
     assert.match(await gantry('commit', 'u1'), /^commit: u1 on /);
     await gantry('rollback', 'u2', '--json');
     await gantry('recheck', 'u3');
-    await assert.rejects(gantry('commit', 'nobody'), /no open transaction nobody/);
+    await assert.rejects(gantry('commit', 'nobody'), /no open transaction nobody.*recheck" reopens a parked/);
     const { transactions, store } = server.broker.internals;
     assert.equal(transactions.metrics.count('T'), 1);
     assert.equal(store.maxOffsetInQueue('T', 0), 1);

@@ -34,8 +34,9 @@ async function act(
   const { broker, message } = await cluster.findToRemove(async () => {
     // A checked message may have several copies. The last one is the newest.
     const one = found.findLast((half) => half.message.messageId === id || half.message.offsetMessageId === id);
-    if (one === undefined) throw new CommandFailure(`no open transaction ${id}; "gantry transactions list" shows them`);
-    return one;
+    if (one !== undefined) return one;
+    const hint = action === 'recheck' ? '' : ', and "gantry transactions recheck" reopens a parked transaction';
+    throw new CommandFailure(`no open transaction ${id}; "gantry transactions list" shows them${hint}`);
   });
   const onBroker = new BrokerTransactions(cluster, broker);
   await (action === 'recheck' ? onBroker.recheck(message) : onBroker.end(message, action === 'commit'));

@@ -6,6 +6,7 @@ import { isReported } from './stuck-checks.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot, PopLimit, TopicLag } from './types.ts';
 
 const LATE_MS = 30_000;
+const TOO_SLOW = 'the broker does not keep up with the messages that are due';
 /** A queue that has not moved for this long may be about to get stuck, so its consumers are not called slow. */
 const MOVING_MS = 20_000;
 /** Only the groups that are furthest behind are named. */
@@ -19,7 +20,7 @@ export function* delayLevelStuck(broker: BrokerSnapshot): Iterable<Finding> {
     if (waiting === 0 || (!isGone && (ms ?? 0) < LATE_MS)) continue;
     const why = isGone
       ? 'messageDelayLevel no longer has that level'
-      : `delivery is ${durationText(ms)} late, because ${whyLate(broker)}`;
+      : `delivery is ${durationText(ms)} late, because ${knownCause(broker) ?? TOO_SLOW}`;
     yield {
       id: 'delay-level-stuck',
       severity: 'error',
@@ -44,19 +45,17 @@ export function* timerBehind(broker: BrokerSnapshot): Iterable<Finding> {
     figures: { ms, waiting },
     text:
       `Delivery of timed messages is ${durationText(ms)} behind, with ` +
-      `${countOf(waiting, 'message')} in the timer, because ${whyLate(broker)}.`,
+      `${countOf(waiting, 'message')} in the timer, because ${knownCause(broker) ?? `the timer is paused or ${TOO_SLOW}`}.`,
     advice:
       'Check that timerStopEnqueue and timerStopDequeue are false. ' +
       'If many messages are due in the same second, spread their delivery times.',
   };
 }
 
-function whyLate({ unwritableReason, log }: BrokerSnapshot): string {
+function knownCause({ unwritableReason, log }: BrokerSnapshot): string | undefined {
+  const isWaiting = log.waitMs.confirmed >= LATE_MS;
   return (
-    unwritableReason ??
-    (log.waitMs.confirmed >= LATE_MS
-      ? 'writes to the CommitLog are waiting for the disk or for replicas'
-      : 'the broker does not keep up with the messages that are due')
+    unwritableReason ?? (isWaiting ? 'writes to the CommitLog are waiting for the disk or for replicas' : undefined)
   );
 }
 

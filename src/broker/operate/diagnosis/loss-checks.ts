@@ -16,7 +16,7 @@ const ADVICE: Readonly<Record<LossKind, string>> = {
   parked:
     '"gantry transactions list --parked" lists the transactions that the broker ' +
     'has stopped checking. Fix the producer, and then run "gantry transactions ' +
-    'recheck ID" or commit each transaction yourself.',
+    'recheck ID". After that command, you can also commit the transaction yourself.',
   discarded: `The broker's log names the messages, in lines with "set aside" or "revive:". ${SEND_AGAIN}`,
   'possibly-lost': `To find out which messages are missing, check the producers' records of that time. ${SEND_AGAIN}`,
 };
