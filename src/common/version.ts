@@ -14,7 +14,7 @@ declare const GANTRY_COMMIT: string | undefined;
 export const BUILD: Build = {
   version: '0.9.0',
   commit: typeof GANTRY_COMMIT === 'string' ? GANTRY_COMMIT : 'unknown',
-  storeFormat: 9,
+  storeFormat: 10,
 };
 
 /** Returns what is shown after the version. */
