@@ -15,10 +15,12 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
     const { run, namesrv } = await startServer(store);
     assert.match(run.stdout, /^Gantry \d+\.\d+\.\d+ is ready after/);
     assert.match(run.stdout, new RegExp(`store +${store} \\(ASYNC_FLUSH\\)`));
-    assert.match(run.stdout, /name server +(\S+)\n.*clients +remoting clients .* name server's address, \1\n/s);
+    assert.match(run.stdout, /name server +(\S+)\n.*remoting +configure remoting clients .* with \1\n/s);
+    // Scripts find the two addresses by these words.
+    assert.equal(run.stdout.match(/name server/g)!.length, 1);
     assert.match(
       run.stdout,
-      /advertised +routes then tell clients to connect to 127\.0\.0\.1:\d+, because this broker listens on this machine only/,
+      /^ +clients +connect to 127\.0\.0\.1:\d+, because this broker listens on this machine only/m,
     );
     assert.match(run.stdout, new RegExp(`Try:  node ${program} produce greetings "hello" -n ${namesrv}`));
     assert.ok(fs.existsSync(`${store}/abort`));

@@ -10,7 +10,7 @@ const STATUS_CHARS = 9;
 /** Errors that differ only in ids and numbers are of one kind. A status code tells kinds apart, so it stays. */
 export function errorKindOf(error: string): string {
   const isStatus = (at: number): boolean =>
-    /\b(http|status|code)\W{1,2}$/i.test(error.slice(Math.max(0, at - STATUS_CHARS), at));
+    /\b(http|smtp|status|code)\W{1,2}$/i.test(error.slice(Math.max(0, at - STATUS_CHARS), at));
   return error.replace(/[\w-]+/g, (word, at) => (!/\d/.test(word) || isStatus(at) ? word : '#'));
 }
 
@@ -19,9 +19,14 @@ export class ErrorCounts {
   readonly #byKind = new Map<string | undefined, JobErrorCount>();
   /** The kind of the last error. Most jobs of an outage have the same one. */
   #last: { error: string | undefined; kind: string | undefined } = { error: undefined, kind: undefined };
+  readonly #kindOf: (error: string) => string;
+
+  constructor(kindOf: (error: string) => string = errorKindOf) {
+    this.#kindOf = kindOf;
+  }
 
   add(error: string | undefined, count: number): void {
-    if (error !== this.#last.error) this.#last = { error, kind: error && errorKindOf(error) };
+    if (error !== this.#last.error) this.#last = { error, kind: error && this.#kindOf(error) };
     const { kind } = this.#last;
     const known = this.#byKind.get(kind);
     if (known === undefined) {

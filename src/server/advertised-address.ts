@@ -37,7 +37,7 @@ export interface AdvertisedAddress {
   readonly host: string;
   /** The IP address of `host`. It is written into every record. */
   readonly ip: string;
-  /** The reason for the choice. The banner prints it after "routes then tell clients to connect to HOST,". */
+  /** The reason for the choice. The banner prints it after "clients connect to HOST,". */
   readonly why: string;
   readonly warning: string | undefined;
 }

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { keyName } from '../broker/consume/popped/key-names.ts';
 import { until } from '../common/until.test.support.ts';
 import { type JobSelection, Producer, type ReceivedMessage } from '../entry/client.ts';
 import { RemotingClient, RequestCode } from '../entry/remoting.ts';
@@ -35,14 +36,15 @@ for (const [where, retryDelayMs, order] of [
     await mq.publish(topic, { body: 'long b', shardingKey: `${long}b` });
     await mq.publish(topic, { body: 'keys', shardingKey: 'other', keys: threeKeys });
     await waiting('G', 5);
-    const label = (await admin.listJobs('G', { error: 'long a' })).jobs[0]!.key!;
+    const listed = (await admin.listJobs('G', { error: 'long a' })).jobs[0]!.key!;
     assert.deepEqual(
       {
         word: await selected(world, { key: 'Acme' }),
         withSpace: await selected(world, { key: 'Acme Europe' }),
         lastWord: await selected(world, { key: 'Europe' }),
         long: await selected(world, { key: `${long}b` }),
-        label: await selected(world, { key: label }),
+        label: await selected(world, { key: keyName(`${long}a`) }),
+        listed: await selected(world, { key: listed }),
         thirdKey: await selected(world, { key: threeKeys[2]! }),
         several: await selected(world, { key: 'Acme', keys: ['other', 'nobody'] }),
       },
@@ -52,6 +54,7 @@ for (const [where, retryDelayMs, order] of [
         lastWord: [],
         long: ['long b'],
         label: [],
+        listed: ['long a'],
         thirdKey: ['keys'],
         several: ['acme', 'keys'],
       },
@@ -153,10 +156,13 @@ test('errors are counted by their kind, and the text of a kind selects exactly i
   const { admin, send, waiting, work } = world;
   await work('G', 0, { retryDelayMs: AS_CHECK_POINT, handler: failWithBody });
   await send('late (request 7)', 'late (request a8f)', 'late (request 9) again', 'HTTP 503', 'HTTP 503', 'HTTP 404');
-  await waiting('G', 6);
+  await send('SMTP 451', 'SMTP 550');
+  await waiting('G', 8);
   const { errors } = await admin.listJobs('G');
   assert.deepEqual(errors.map(({ count, error }) => `${count} ${error}`).sort(), [
     '1 Error: HTTP 404',
+    '1 Error: SMTP 451',
+    '1 Error: SMTP 550',
     '1 Error: late (request 9) again',
     '2 Error: HTTP 503',
     '2 Error: late (request #)',

@@ -164,7 +164,7 @@ test('--id and --key may be repeated, any other repeated option is refused, and 
     assert.match(await gantry.run(`jobs drop ${group} ${words} --yes`, 2), /is given more than once/);
   }
   assert.match(
-    await gantry.run(`jobs drop ${group} --id ${ids['a0']} --id ${ids['b0']} --yes`),
+    await gantry.run(`jobs drop ${group} --id ${ids['a0']} --id ${ids['b0']} --timeout 20s --timeout 30s --yes`),
     /^Done: 2 jobs dropped/,
   );
   assert.deepEqual((await gantry.json(`jobs list ${group} --key a1 --key b2`)).waiting, 2);

@@ -95,7 +95,9 @@ function appended(value: string, before: string[] = []): string[] {
 
 /** Commander keeps only the last value of a repeated option, so the command would mean other jobs than were named. */
 function refuseRepeats(of: Command): void {
-  for (const option of of.options.filter(({ long, required }) => required && !REPEATABLE.includes(long!))) {
+  // A script may override the time-out that its wrapper has set, which selects no other jobs.
+  const exempt = [...REPEATABLE, '--timeout'];
+  for (const option of of.options.filter(({ long, required }) => required && !exempt.includes(long!))) {
     let first: string | undefined;
     of.on(`option:${option.name()}`, (value: string) => {
       first ??= value;

@@ -83,3 +83,11 @@ test('version 0.9.0 gets no action that it would take for one on more jobs', asy
   const { changed, unmatched } = await changeJobs(release, 'drop', { msgIds: ['a'], key: 'k' });
   assert.deepEqual({ changed, unmatched }, { changed: 1, unmatched: undefined });
 });
+
+test('the errors of version 0.9.0 keep their texts, because it cannot select jobs by a kind of error', async () => {
+  const errors = [1, 2].map((order) => ({ error: `order ${order} failed`, count: 1 }));
+  const listed = async (more: object) =>
+    (await listJobs(scopeOf(() => answerOf(ResponseCode.SUCCESS, { waiting: 2, errors, ...more })))).errors;
+  assert.deepEqual(await listed({}), errors);
+  assert.deepEqual(await listed({ matched: { msgIds: [], keys: [] } }), [{ error: 'order # failed', count: 2 }]);
+});

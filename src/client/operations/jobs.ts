@@ -172,7 +172,7 @@ async function partsOf(
     do {
       const fields = { ...query.fields, ...fieldsAt(address), group, resume };
       const { body, code } = await requests.ask(address, request, fields, more).catch((error: unknown) => {
-        throw query.needsV2 && errorText(error).includes('action must be one of') ? tooOld(address) : error;
+        throw query.needsV2 && errorText(error).includes('action must be one of') ? new OldBrokerError(address) : error;
       });
       if (code === SUBSCRIPTION_GROUP_NOT_EXIST) break;
       if (code === REQUEST_CODE_NOT_SUPPORTED) {
@@ -182,7 +182,7 @@ async function partsOf(
         );
       }
       const part = parseJson(body) as unknown as BrokerJobs;
-      if (query.needsV2 && part.matched === undefined) throw tooOld(address);
+      if (query.needsV2 && part.matched === undefined) throw new OldBrokerError(address);
       parts.push(part);
       note?.(part);
       resume = part.resume;
@@ -192,11 +192,21 @@ async function partsOf(
   return parts;
 }
 
-function tooOld(address: string): GantryError {
-  return new GantryError(
-    'RESPONSE',
-    `${address} runs Gantry 0.9.0, which takes only one id and one key, has no --limit, and cannot safely combine a reset with --drop-retries; upgrade it first`,
-  );
+/** A broker runs version 0.9.0, which would misunderstand the request. */
+export class OldBrokerError extends GantryError {
+  constructor(address: string) {
+    super(
+      'RESPONSE',
+      `${address} runs Gantry 0.9.0, which takes only one id and one key, has no --limit, and cannot ` +
+        'safely combine the reset of an ordered group with --drop-retries; upgrade it first',
+    );
+  }
+}
+
+/** Returns whether a group has ordered jobs in a topic. Version 0.9.0 shows that only in the rank of a listed job. */
+export async function hasOrderedJobs(scope: JobScope, topic: string): Promise<boolean> {
+  const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', queryOf({ topic }), () => ({ count: MAX_JOB_PAGE }));
+  return parts.some(({ jobs }) => jobs.some(({ rank }) => /,head,\d+$/.test(rank)));
 }
 
 /** @throws GantryError RESPONSE if the group only pulls. */
@@ -210,7 +220,9 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
   for (const name of leftOut) notes.push(`${name} is not running, so its jobs are left out`);
   if (parts.some((part) => part.hasHiddenTopics)) notes.push(HIDDEN_TOPICS_NOTE);
 
-  const errors = new ErrorCounts();
+  const hasOldBroker = parts.some(({ matched }) => matched === undefined);
+  // Version 0.9.0 can't select jobs by a kind of error, so its errors are listed with their exact texts.
+  const errors = new ErrorCounts(hasOldBroker ? (error) => error : undefined);
   for (const { count, error } of parts.flatMap((part) => part.errors)) errors.add(error, count);
   const left = new Map<string, JobsLeft>();
   for (const { count, isDue, msgIds, reason } of parts.flatMap((part) => part.left)) {
@@ -224,7 +236,7 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
   }
   const unmatched = unmatchedOf(names, parts);
   const hasUnmatched = unmatched.msgIds.length + unmatched.keys.length > 0;
-  if (hasUnmatched && parts.some(({ matched }) => matched === undefined)) {
+  if (hasUnmatched && hasOldBroker) {
     notes.push(
       'a broker runs Gantry 0.9.0, which cannot select jobs by offset id, and matches ' +
         'a key only against the one key that the list of jobs shows',

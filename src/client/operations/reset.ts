@@ -232,7 +232,7 @@ export async function saveOffset(
   await requests.ask(address, 'UPDATE_CONSUMER_OFFSET', fields, { what: `an offset of ${group}` });
 }
 
-async function resetAt(
+export async function resetAt(
   requests: AdminRequests,
   address: string,
   spec: ResetSpec,

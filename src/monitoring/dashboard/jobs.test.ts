@@ -141,6 +141,15 @@ test('an action needs a login, changes nothing without "apply", and reports its 
   assert.equal(failed.answer.error, 'there is no group nobody.');
 });
 
+test('a parameter that bypasses caches is accepted, and so is null beside a field that names the jobs', async (t) => {
+  const { api } = await outage(t, 3);
+  await api.logIn();
+  assert.equal((await api.get('jobs', { name, _: '17' })).list!.waiting, 3);
+  const drop = (fields: object) => api.post('changeJobs', { group, action: 'drop', apply: true, ...fields });
+  await assert.rejects(drop({ topic, key: null }), /400 /);
+  assert.equal((await drop({ key: 'k1', topic: null, state: null, msgId: null, error: null })).changed, 1);
+});
+
 test('an unknown, repeated or empty field is refused, and an action takes several keys and a limit', async (t) => {
   const { api, mq } = await outage(t, 5);
   await api.logIn();

@@ -23,14 +23,30 @@ export function keyName(key: string): string {
   return Buffer.from(`${key.slice(0, MAX_KEY_CHARS)}…${javaStringHash(key) >>> 0}`).toString();
 }
 
-/** Returns the name of a message's sharding key, which is empty if it has none. */
-export function shardingKeyOf(properties: ReadonlyMap<string, string>): string {
-  return keyName(properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '');
+/** Returns whether `keyName` has shortened a key to this name. */
+export function isShortened(name: string): boolean {
+  return name.length > MAX_KEY_CHARS;
 }
 
-/** Returns the key that `gantry jobs` shows for a message: its sharding key, or else its KEYS property. */
-export function shownKeyOf(properties: ReadonlyMap<string, string>): string | undefined {
-  return shardingKeyOf(properties) || keyName(properties.get(PropertyName.KEYS) ?? '') || undefined;
+function wholeShardingKeyOf(properties: ReadonlyMap<string, string>): string {
+  return properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '';
+}
+
+/** Returns the name of a message's sharding key, which is empty if it has none. */
+export function shardingKeyOf(properties: ReadonlyMap<string, string>): string {
+  return keyName(wholeShardingKeyOf(properties));
+}
+
+/**
+ * Returns the key that tools show for a message: its sharding key, or else its KEYS property. A key of more than
+ * `maxChars` characters is shortened by `keyName`.
+ */
+export function shownKeyOf(
+  properties: ReadonlyMap<string, string>,
+  maxChars: number = MAX_KEY_CHARS,
+): string | undefined {
+  const key = wholeShardingKeyOf(properties) || properties.get(PropertyName.KEYS) || undefined;
+  return key !== undefined && key.length > maxChars ? keyName(key) : key;
 }
 
 /**
@@ -38,7 +54,7 @@ export function shownKeyOf(properties: ReadonlyMap<string, string>): string | un
  * property.
  */
 export function selectableKeysOf(properties: ReadonlyMap<string, string>): string[] {
-  const shardingKey = properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '';
+  const shardingKey = wholeShardingKeyOf(properties);
   const keys = properties.get(PropertyName.KEYS) ?? '';
   // RocketMQ separates keys by spaces. But a caller of Java's `setKeys("New York")` means a single key, so the unsplit
   // text is included too.

@@ -4,9 +4,12 @@
 
 import type { BrokerJobs } from '../../../protocol/index.ts';
 import { detailsOf, type FoundJob } from '../../consume/pending/job-list.ts';
+import { isShortened, shownKeyOf } from '../../consume/popped/key-names.ts';
 import { messageOf, originOf, type ReadContext, recordOf } from './found-job.ts';
 
 const TIME_DIGITS = 16;
+/** Longer keys stay shortened, so that the largest page fits into a response. */
+const MAX_LISTED_KEY_CHARS = 1024;
 
 interface Ranked {
   readonly rank: string;
@@ -54,9 +57,13 @@ export class JobPage {
     for (const { job, rank } of this.#first) {
       const { dueMs, queue } = job;
       const state = job.state === 'waiting' ? 'waiting' : 'running';
-      const details = await detailsOf(job, () => messageOf(context, job).catch(() => undefined));
+      const readMessage = () => messageOf(context, job).catch(() => undefined);
+      const details = await detailsOf(job, readMessage);
+      // A script may pass the listed key to an action, which compares only whole keys.
+      const message = isShortened(details.key ?? '') ? await readMessage() : undefined;
+      const key = message === undefined ? details.key : shownKeyOf(message.properties, MAX_LISTED_KEY_CHARS);
       const record = withRecords ? await recordOf(context, job).catch(() => undefined) : undefined;
-      jobs.push({ rank, record, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, ...details });
+      jobs.push({ rank, record, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, ...details, key });
     }
     return jobs;
   }

@@ -22,7 +22,8 @@ export async function jobs(call: SiteCall): Promise<JobPage> {
   const { brokers, input, roll, visitor } = call;
   const group = input.required('name');
   visitor.requireVisible('Group', group);
-  input.expectOnly(['name', 'after', ...SELECTION_FIELDS]);
+  // HTTP clients such as jQuery add `_` to a query to bypass caches.
+  input.expectOnly(['name', 'after', '_', ...SELECTION_FIELDS]);
   const selection = selectionIn(input);
   if (await selectsHiddenTopics(call, group, selection)) return { unlisted: 'hidden-topics' };
   const { masters, missing } = mastersOf(roll);
@@ -66,11 +67,12 @@ export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
 }
 
 function selectionIn(input: Input): JobSelection {
-  // Elsewhere an empty value counts as missing, but here that would select every job. The operations refuse it.
-  const text = (name: string): string | undefined => {
-    const value = input.toJSON()[name];
-    return value === '' || value === null ? '' : input.text(name);
-  };
+  // Elsewhere an empty value counts as missing, but here that would select every job. The operations refuse it. Many
+  // serializers write an unset field as null, so null does count as missing if the request names an id, key or error.
+  const fields = input.toJSON();
+  const namesJobs = ['msgId', 'msgIds', 'key', 'keys', 'error'].some((name) => fields[name]);
+  const text = (name: string): string | undefined =>
+    fields[name] === '' || (fields[name] === null && !namesJobs) ? '' : input.text(name);
   const state = text('state');
   if (state !== undefined && state !== 'running' && state !== 'waiting')
     refuseValue('state must be running or waiting.');
