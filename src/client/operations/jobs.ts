@@ -205,8 +205,14 @@ export class OldBrokerError extends GantryError {
 
 /** Returns whether a group has ordered jobs in a topic. Version 0.9.0 shows that only in the rank of a listed job. */
 export async function hasOrderedJobs(scope: JobScope, topic: string): Promise<boolean> {
-  const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', queryOf({ topic }), () => ({ count: MAX_JOB_PAGE }));
-  return parts.some(({ jobs }) => jobs.some(({ rank }) => /,head,\d+$/.test(rank)));
+  let after: string | undefined;
+  do {
+    const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', queryOf({ topic }), () => ({ after, count: MAX_JOB_PAGE }));
+    const ranks = parts.flatMap(({ jobs }) => jobs.map(({ rank }) => rank)).sort();
+    if (ranks.some((rank) => /,head,\d+$/.test(rank))) return true;
+    after = ranks[MAX_JOB_PAGE - 1];
+  } while (after !== undefined);
+  return false;
 }
 
 /** @throws GantryError RESPONSE if the group only pulls. */
