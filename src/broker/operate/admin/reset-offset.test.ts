@@ -181,6 +181,21 @@ test('useServerSideResetOffset=false: every client of the group is told, and not
   assert.match(offline.remark!, /Consumer not online, so can not reset offset, Group: G Topic: T/);
 });
 
+test('useServerSideResetOffset=false: a group that pops is moved here, and without force only back', async () => {
+  const broker = await open({ useServerSideResetOffset: false });
+  const { offsets, subscriptions } = broker.context;
+  await fill(broker);
+  await join(broker, new Client('c1', 50_001));
+  subscriptions.note('G', 'T', { mode: 'pop' });
+  for (const queueId of [0, 1]) offsets.commit('test', 'G', 'T', queueId, queueId === 0 ? 4 : 0);
+  await reset(broker, { isForce: false });
+  assert.equal(offsets.query('G', 'T', 0), 4);
+  await reset(broker, { isForce: false, timestamp: broker.clock.now() - 8000 });
+  assert.equal(offsets.query('G', 'T', 0), 2);
+  await reset(broker);
+  assert.equal(offsets.query('G', 'T', 0), 10);
+});
+
 test('the clients of a group say where they are, one by one or all', async () => {
   const broker = await open();
   const ask = (clientAddr?: string): Promise<Answer> =>

@@ -5,7 +5,7 @@
 //       └ else, or if the group broadcasts ─► RESET_CONSUMER_CLIENT_OFFSET (220) to every client, which moves itself
 //   223 ─► GET_CONSUMER_STATUS_FROM_CLIENT (221) to one client or all, their answers in one body
 
-import { errorText, GantryError, isJsonObject, listText } from '../../../common/index.ts';
+import { errorText, GantryError, isJsonObject, isSlaveRole, listText } from '../../../common/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
 import { broadcastGroup } from '../../../protocol/index.ts';
 import {
@@ -197,9 +197,14 @@ function resetAtClients(context: Context, request: Request): void {
     const targets = new Map(Array.from(offsetTable, ([{ queueId }, offset]) => [queueId, offset]));
     await recordReset(context, { by, group, topic }, targets, context.consumers.find(group)!.isBroadcasting);
     noteReset(context, group, topic, targets);
-    for (const { queueId } of offsetTable.keys()) {
+    // A consumer that pops has no offset of its own. Unlike Gantry, RocketMQ reports success and leaves it where it is.
+    const isMovedHere = popsHere(context, group, topic);
+    for (const [queueId, offset] of targets) {
       context.limits.membersWereReset(group, topic, queueId);
       context.moves.end(group, topic, queueId);
+      if (!isMovedHere) continue;
+      context.offsets.assignReset(group, topic, queueId, offset);
+      context.pop.wakeIfAny(topic, group, queueId);
     }
     const body = toJsonBytes({ offsetTable: asList ? listOf(offsetTable) : offsetTable });
     const ext = { topic, group, timestamp, isForce: false, queueId: -1 };
@@ -209,6 +214,12 @@ function resetAtClients(context: Context, request: Request): void {
     });
     responder.respond(ResponseCode.SUCCESS, null, timeOfReset(), toJsonBytes({ offsetTable }));
   });
+}
+
+/** Returns whether a group pops a topic, and this broker is the master that keeps its offsets. */
+function popsHere({ store, subscriptions }: Context, group: string, topic: string): boolean {
+  const mode = subscriptions.find(group, topic)?.mode;
+  return (mode === 'pop' || mode === 'ordered-pop') && !isSlaveRole(store.config.brokerRole);
 }
 
 /** Builds the form that C++ clients read. RocketMQ calls this ResetOffsetBodyForC. */
