@@ -158,9 +158,10 @@ test('jobs exits with 1 and names a job that stays', async (t) => {
   );
 });
 
-test('--id and --key may be repeated, any other repeated option is refused, and --limit holds over two brokers', async (t) => {
-  const { gantry, ids, waitingKeys } = await withWaitingJobs(t, ['a', 'b']);
-  for (const words of ['--error user --error REFUSED', '--topic a --topic b', '--limit 1 --limit 9', '-b a -b b']) {
+test('--id and --key may be repeated, any other selecting option may not, and --limit holds over two brokers', async (t) => {
+  const { gantry, ids, waitingKeys, world } = await withWaitingJobs(t, ['a', 'b']);
+  const repeats = ['--error user --error REFUSED', '--topic a --topic b', '--state waiting --state running'];
+  for (const words of [...repeats, '--limit 1 --limit 9', '-b a -b b', '--cluster a --cluster b']) {
     assert.match(await gantry.run(`jobs drop ${group} ${words} --yes`, 2), /is given more than once/);
   }
   assert.match(
@@ -168,6 +169,9 @@ test('--id and --key may be repeated, any other repeated option is refused, and 
     /^Done: 2 jobs dropped/,
   );
   assert.deepEqual((await gantry.json(`jobs list ${group} --key a1 --key b2`)).waiting, 2);
+  // A script may override what its wrapper has set, as in every other command.
+  const overridden = await gantry.json(`jobs list ${group} -n 127.0.0.1:1 -n ${world.namesrvAddr} --count 9 --count 1`);
+  assert.equal(overridden.jobs.length, 1);
   assert.match(await gantry.run(`jobs drop ${group} --limit 3`), /^3 jobs would be dropped/);
   assert.match(await gantry.run(`jobs drop ${group} --limit 3 --yes`), /^Done: 3 jobs dropped/);
   assert.equal((await waitingKeys()).length, 1);
@@ -252,6 +256,39 @@ test('the preview of a reset has the counts of its result, with and without orde
     }
   }
 });
+
+for (const order of [undefined, 'key', 'queue'] as const) {
+  test(`with useServerSideResetOffset=false, a reset moves a group that pops with order ${order ?? 'none'}`, async (t) => {
+    const { admin, base, gantry, started } = await withWaitingJobs(t, ['a'], { useServerSideResetOffset: 'false' });
+    const finished: string[] = [];
+    const worker = new Worker({
+      ...base,
+      ...FIRST,
+      group: 'moved',
+      order,
+      retryDelayMs: HOUR_MS,
+      handler(message) {
+        if (message.text() !== 'new') throw new Error('later');
+        finished.push(message.text());
+      },
+    });
+    worker.subscribe(topic);
+    await started(worker);
+    // The messages have no sharding key, so with either order the first failure blocks the others.
+    const failed = order === undefined ? 3 : 1;
+    const waiting = async () => (await admin.listJobs('moved').catch(() => undefined))?.waiting;
+    await until(async () => (await waiting()) === failed);
+
+    assert.match(await gantry.run(`reset moved ${topic} --to end --drop-retries --yes`), /Done\./);
+    assert.equal(await waiting(), 0);
+    const producer = await started(new Producer({ ...base, group: 'later', sendTimeoutMs: 60_000 }));
+    await producer.send({ topic, body: 'new' }, { queue: { topic, brokerName: 'a', queueId: 0 } });
+    await until(() => finished.length === 1);
+
+    await gantry.run(`reset moved ${topic} --to start --yes`);
+    await until(async () => (await waiting()) === failed);
+  });
+}
 
 test('Get on a group lists its jobs, only Update changes them, and the event and the trace name the user', async (t) => {
   const { admin, brokers, ids, waitingKeys, world } = await withWaitingJobs(t, ['a'], ACL_CONF);

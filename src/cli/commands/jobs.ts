@@ -11,7 +11,8 @@ import { command, wholeNumber, yesOption } from './frame.ts';
 
 type Selecting = Pick<JobSelection, 'error' | 'state' | 'topic'> & { id?: string[]; key?: string[] };
 
-const REPEATABLE = ['--id', '--key'];
+/** These options select jobs, and take a single value. */
+const UNREPEATABLE = ['--topic', '--state', '--error', '--limit', '--broker', '--cluster'];
 
 const ACTIONS: Readonly<Record<JobAction, { description: string; example: string; would: string; done: string }>> = {
   retry: {
@@ -95,14 +96,11 @@ function appended(value: string, before: string[] = []): string[] {
 
 /** Commander keeps only the last value of a repeated option, so the command would mean other jobs than were named. */
 function refuseRepeats(of: Command): void {
-  // A script may override the time-out that its wrapper has set, which selects no other jobs.
-  const exempt = [...REPEATABLE, '--timeout'];
-  for (const option of of.options.filter(({ long, required }) => required && !exempt.includes(long!))) {
+  for (const option of of.options.filter(({ long }) => UNREPEATABLE.includes(long!))) {
     let first: string | undefined;
     of.on(`option:${option.name()}`, (value: string) => {
       first ??= value;
-      if (value !== first)
-        of.error(`${option.long} is given more than once; only ${REPEATABLE.join(' and ')} may be repeated`);
+      if (value !== first) of.error(`${option.long} is given more than once, but takes only one value`);
     });
   }
 }

@@ -77,7 +77,8 @@ test('unknown settings and other defaults are only noted', () => {
   const { verdicts, findings } = check('noSuchSetting=1');
   assert.deepEqual(verdicts, [{ key: 'noSuchSetting', line: 1, verdict: 'unknown' }]);
   assert.ok(isHealthy(findings));
-  assert.match(findings.at(-1)!.text, /syncFlushTimeout=2500 \(RocketMQ: 5000\)/);
+  // A script may take the first finding, so the notes that every check has come last.
+  assert.match(check('').findings[0]!.text, /syncFlushTimeout=2500 \(RocketMQ: 5000\)/);
 });
 
 test('the differences in memory mapping and concurrent dispatch are named, and do not prevent a migration', () => {

@@ -65,12 +65,12 @@ export function checkSettings({ configFile }: { configFile?: string }): Settings
   if (settings === undefined) return { verdicts, findings };
   for (const check of START_CHECKS) attempt(() => check(settings));
   for (const warning of settings.warnings) add('note', warning);
-  for (const difference of STORAGE_DIFFERENCES) add('note', difference);
   const otherDefaults = BROKER_TABLES.flatMap((table) => table.settings)
     .filter(({ key, rocketmq, state }) => rocketmq !== undefined && state === 'honoured' && !settings.isGiven(key))
     .map((setting) => `${setting.key}=${setting.default ?? ''} (RocketMQ: ${setting.rocketmq})`);
   if (configFile !== undefined && otherDefaults.length > 0) {
     add('note', `These defaults differ: ${otherDefaults.join(', ')}`);
   }
+  for (const difference of STORAGE_DIFFERENCES) add('note', difference);
   return { settings, verdicts, findings };
 }
