@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { cpSync, existsSync } from 'node:fs';
 import type { TestContext } from 'node:test';
+import { ledgerGroup } from '../../src/broker/cluster/replication/handover/elected.test.support.ts';
 import { Group, stored } from '../../src/broker/cluster/replication/role/group.test.support.ts';
 import type { Broker } from '../../src/broker/index.ts';
 import { base, Run } from '../../src/cli/run.test.support.ts';
@@ -48,6 +49,19 @@ async function pairFor(book: Runbook, t: TestContext) {
   const restartController = (isEmpty: boolean): Promise<Controller> =>
     startController(isEmpty ? new MemoryFileSystem({ clock: systemClock }) : disk, portOf(controller));
   return { controller, group, master, restartController, slave, start };
+}
+
+/** Starts a DLedger group of three brokers, in which every member has one message. */
+async function ledgerFor(book: Runbook, t: TestContext) {
+  const group = new Group(t);
+  book.use({ namesrvAddress: await group.namesrvAddr() });
+  const members = await ledgerGroup(t, group);
+  const isMaster = ({ internals: { role } }: Broker): boolean => role.isOnline && !role.isSlave;
+  await group.until(() => members.some(isMaster));
+  const master = members.find(isMaster)!;
+  await group.until(async () => (await group.send(master)) === 0);
+  await group.until(() => members.every((member) => stored(member) === 1));
+  return { followers: members.filter((member) => member !== master), group, isMaster, master };
 }
 
 const portOf = ({ address }: { address: string }): number => splitAddress(address).port;
@@ -135,6 +149,16 @@ follow('Replica behind', 'a slave whose disk is full', async (book, t) => {
   assert.equal(await inSync(), 2);
 });
 
+follow('Replica behind', 'a DLedger follower that is down', async (book, t) => {
+  const { followers, group, master } = await ledgerFor(book, t);
+  const countCaughtUp = async () =>
+    (await book.run('gantry status', { exitCode: ANY })).match(/\S+:\d+ is 0 B behind/g)?.length;
+  await group.until(async () => (await countCaughtUp()) === 2);
+  await followers[0]!.stop();
+  assert.equal(await group.send(master), 0);
+  await group.until(async () => (await countCaughtUp()) === 1);
+});
+
 follow('Disk lost', 'one replica, which comes back at another address', async (book, t) => {
   const { group, master, slave, start } = await pairFor(book, t);
   await group.send(master);
@@ -188,6 +212,21 @@ follow('No master', 'a master that is gone for good, and a slave that is out of 
   await book.run('gantry replicas elect -b BROKER ID');
   await group.until(async () => (await group.send(left)) === 0);
   assert.doesNotMatch(JSON.stringify(await book.findings()), /group-without-master/);
+});
+
+follow('No master', 'a DLedger group that has lost two of its three stores', async (book, t) => {
+  const { followers, group, isMaster, master } = await ledgerFor(book, t);
+  const [survivor, lost] = followers as [Broker, Broker];
+  await Promise.all([master.stop(), lost.stop()]);
+  // With one replacement there is a quorum, but its empty store waits for the third member.
+  const { dLegerGroup, dLegerPeers, dLegerSelfId } = lost.internals.store.config;
+  const replacement = await group.start({}, { enableDLegerCommitLog: true, dLegerGroup, dLegerPeers, dLegerSelfId });
+  await book.sees('election-waits', `-b ${replacement.address}`);
+  assert.equal(isMaster(survivor), false);
+  book.names['HOST:PORT'] = replacement.address;
+  await book.run('gantry config set gantryUncleanElections true -b HOST:PORT');
+  await group.until(() => isMaster(survivor) && stored(replacement) === 1);
+  await group.until(async () => (await group.send(survivor)) === 0);
 });
 
 const isOutOfSync = (replica: object): boolean => /"inSync":false/i.test(JSON.stringify(replica));

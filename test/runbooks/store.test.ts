@@ -144,6 +144,9 @@ follow('Cold tier failing', 'a bucket that is away, and then has lost an object'
   await world.restart();
   assert.equal(await pulls(), false);
   await book.sees('cold-read-failed');
+  // The runbook warns that this check passes for a directory that is not mounted.
+  const unmounted = { more: `--from file://${base}/unmounted` };
+  assert.match(await book.run('gantry backup check', unmounted), /is missing, and is created now/);
   world.bucket.outage = undefined;
   await world.group.until(pulls);
   await world.settle();
