@@ -38,6 +38,9 @@ for (const name of needed) {
       throw new Error(`the declarations of src/${name}.ts import ${specifier}, which users don't have`);
     }
   }
+  if (/\bNodeJS\./.test(codeOf(text))) {
+    throw new Error(`the declarations of src/${name}.ts use the namespace NodeJS, which needs @types/node`);
+  }
   texts.set(name, text);
 }
 for (const [name, text] of texts) {

@@ -50,7 +50,7 @@ export async function listenOn(server: Server, wanted: WantedPort, backlog?: num
 export async function claimPort(
   wanted: WantedPort,
   bind: () => Promise<void>,
-  platform: NodeJS.Platform = process.platform,
+  platform: string = process.platform,
 ): Promise<void> {
   const { host = '0.0.0.0', port, from, option } = wanted;
   const name = `port ${port} on ${host}${from === undefined ? '' : ` (${from})`}`;
