@@ -171,6 +171,30 @@ export const javaRest: Suite = {
       },
     },
     {
+      name: 'with useServerSideResetOffset=false Gantry moves a group that pops, and RocketMQ does not',
+      async run(env) {
+        const { brokerAddr, namesrvAddr: namesrv } = env.broker;
+        const topic = 'RestPopped';
+        const group = 'G-RestPopped';
+        const indexes = (rows: readonly Row[]): number[] => received(rows).map(indexOf);
+        await env.java.run('produce', { namesrv, topic, count: 16 });
+        const mode = ['-b', brokerAddr, '-n', namesrv, '-t', topic, '-g', group, '-m', 'POP', '-q', '0'];
+        assert.match(await env.java.mqadmin(['setConsumeMode', ...mode]), /success/i);
+        const consumer = env.java.start('consume', { namesrv, topic, group, pop: true });
+        await consumer.until('all of them', (rows) => new Set(indexes(rows)).size === 16);
+        await untilConsumed(brokerAddr, group, topic);
+        await groupSteps(env, topic, group, ['config=useServerSideResetOffset:false', 'reset=0']);
+        // Each queue gets new messages. A group that was moved receives the old messages of a queue before those.
+        await env.java.run('produce', { namesrv, topic, start: 16, count: 16 });
+        await consumer.until('the new ones', (rows) => new Set(indexes(rows)).size === 32);
+        await untilConsumed(brokerAddr, group, topic);
+        await consumer.close();
+        await groupSteps(env, topic, group, ['config=useServerSideResetOffset:true']);
+        const deliveries = env.sutKind === 'java' ? 1 : 2;
+        assert.deepEqual(counts(consumer.rows).slice(0, 16), new Array(16).fill(deliveries));
+      },
+    },
+    {
       name: 'a traced send is found in the trace topic',
       async run(env) {
         const { namesrvAddr } = env.broker;

@@ -196,6 +196,24 @@ test('useServerSideResetOffset=false: a group that pops is moved here, and witho
   assert.equal(offsets.query('G', 'T', 0), 10);
 });
 
+test('useServerSideResetOffset=false: a slave leaves the offsets of a group that pops to its master', async () => {
+  const broker = await BrokerFixture.open({
+    broker: { brokerId: 1, useServerSideResetOffset: false },
+    store: { brokerRole: 'SLAVE' },
+  });
+  broker.registerRest();
+  const { offsets, subscriptions, topics } = broker.context;
+  topics.createInSend('T', 'TBW102', 'test', 2, 0);
+  const client = new Client('c1', 50_001);
+  await join(broker, client);
+  // A slave notes no subscription itself, so the test stores what it would copy from its master.
+  subscriptions.change('G', 'T', { mode: 'pop' });
+  for (const queueId of [0, 1]) offsets.commit('test', 'G', 'T', queueId, 4);
+  assert.equal((await reset(broker)).code, 0);
+  assert.equal(client.told.length, 1);
+  assert.deepEqual([offsets.query('G', 'T', 0), offsets.hasReset('G', 'T', 0)], [4, false]);
+});
+
 test('the clients of a group say where they are, one by one or all', async () => {
   const broker = await open();
   const ask = (clientAddr?: string): Promise<Answer> =>
