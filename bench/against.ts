@@ -3,9 +3,9 @@
 // next, so only that gives both the same conditions. The times are higher than those of a broker that runs alone.
 
 import { join } from 'node:path';
+import { Ports } from '../src/common/free-ports.test.support.ts';
 import { errorText } from '../src/common/index.ts';
 import { GantrySystem } from '../test/interop/gantry-system.ts';
-import { Ports } from '../test/interop/ports.ts';
 import { build, RELEASES } from '../test/promises/releases.ts';
 import { DAY_COST, DAY_SETUPS, DAY_TAIL, dayRounds } from './day/rounds.ts';
 import { spread } from './report.ts';

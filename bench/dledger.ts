@@ -3,8 +3,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { cpuMicros } from '../src/cli/bench/index.ts';
+import { Ports } from '../src/common/free-ports.test.support.ts';
 import { RequestCode } from '../src/remoting/index.ts';
-import { Ports } from '../test/interop/ports.ts';
 import { call, storedMessages } from '../test/interop/probe.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
 import { until } from '../test/interop/wait.ts';

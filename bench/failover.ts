@@ -3,7 +3,7 @@
 
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Ports, portOf } from '../test/interop/ports.ts';
+import { Ports, portOf } from '../src/common/free-ports.test.support.ts';
 import { brokersOf } from '../test/interop/probe.ts';
 import { untilInSync } from '../test/interop/replicas.ts';
 import type { RunningBroker, RunningNamesrv, System } from '../test/interop/system.ts';

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { memory } from '../src/cli/bench/index.ts';
-import type { Ports } from '../test/interop/ports.ts';
+import type { Ports } from '../src/common/free-ports.test.support.ts';
 import type { System } from '../test/interop/system.ts';
 import { hasCommand } from '../test/interop/toolchain.ts';
 import { measureBacklog } from './backlog.ts';

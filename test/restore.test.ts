@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { Group, stored } from '../src/broker/cluster/replication/role/group.test.support.ts';
+import { ledgerPeers } from '../src/broker/cluster/replication/role/ledger-peers.test.support.ts';
 import { type Broker, brokerSnapshot, diagnose } from '../src/broker/index.ts';
 import { type RestoreOptions, restoreStore } from '../src/bucket/index.ts';
 import { SimpleConsumer, TransactionProducer } from '../src/client/index.ts';
@@ -12,7 +13,7 @@ import { CollectingLogger, onlyLogging, silentLogger, systemClock, systemRandom 
 import { until } from '../src/common/until.test.support.ts';
 import { type FileSystem, MemoryFileSystem, readWhole, writeWhole } from '../src/io/index.ts';
 import { checkStore, StoreDirectory } from '../src/offline/index.ts';
-import { RemotingServer, RequestCode } from '../src/remoting/index.ts';
+import { RequestCode } from '../src/remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../src/testing/index.ts';
 import { TestClock } from '../src/testing/test-clock.ts';
 
@@ -171,17 +172,13 @@ test('under a controller, a restored store that starts first is not elected, and
 
 test('a DLedger log above a plain one is restored whole, and its store has no vote before it has heard the others', async (t) => {
   const group = new Group(t);
-  // These ports stand for members that are down. They stay taken, and answer nothing of DLedger's.
-  const holders = [0, 1, 2].map(() => new RemotingServer(deps));
-  t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
-  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
-  const peers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`);
+  // Only n0 ever runs. The other two stand for members that are down.
+  const peers = (await ledgerPeers(t)).split(';');
   const ledger = { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerSelfId: 'n0', gantryElectionWaitMillis: 0 };
 
   const plain = await group.start({ brokerName: 'b' });
   assert.equal(await group.send(plain), 0);
   await plain.stop();
-  await holders[0]!.close(0);
   const alone = await group.start({ ...BUCKET, brokerName: 'b' }, { ...ledger, dLegerPeers: peers[0]! }, plain);
   await group.until(async () => (await group.send(alone)) === 0);
   const { config, ledger: entries } = alone.internals.store;

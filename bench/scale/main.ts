@@ -3,8 +3,8 @@
 // bytes and memory. Other work on the machine raises the CPU time of a turn too, so it can make a run fail.
 // So can a hypervisor that pauses the machine, which the column "without steal" shows.
 
+import { Ports } from '../../src/common/free-ports.test.support.ts';
 import { errorText } from '../../src/common/index.ts';
-import { Ports } from '../../test/interop/ports.ts';
 import { DIMENSIONS } from './dimensions.ts';
 import { type Phase, runDimension } from './run.ts';
 import type { Cost } from './servers.ts';

@@ -2,9 +2,9 @@
 
 import { AdminRequests } from '../../src/client/index.ts';
 import { FAILOVER_TIMES, replicaSettings } from '../../src/common/config/index.ts';
+import { Ports } from '../../src/common/free-ports.test.support.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { type Credentials, RemotingClient } from '../../src/remoting/index.ts';
-import { Ports } from '../interop/ports.ts';
 import type { Conf } from '../interop/replicas.ts';
 import { DnsServers, NAME, resolveAt } from './dns.ts';
 import { cutOff } from './loose-cables.ts';

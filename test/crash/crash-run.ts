@@ -8,8 +8,8 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Ports } from '../../src/common/free-ports.test.support.ts';
 import { SeededRandom, systemClock } from '../../src/common/index.ts';
-import type { Ports } from '../interop/ports.ts';
 import type { DeleterState } from './deleter.ts';
 import type { KillMoment, LoadOptions, LoadReport } from './load.ts';
 import { Expectation } from './manifest.ts';

@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { Ports } from '../../src/common/free-ports.test.support.ts';
 import { systemClock } from '../../src/common/index.ts';
-import { Ports } from '../interop/ports.ts';
 import { crashRun, type RunFigures, type StartFindings } from './crash-run.ts';
 
 const HELP = `npm run crash -- [options]

@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Ports } from './ports.ts';
+import type { Ports } from '../../src/common/free-ports.test.support.ts';
 import { Env } from './runner.ts';
 import type { JavaTools, Tools } from './toolchain.ts';
 

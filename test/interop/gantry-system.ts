@@ -2,9 +2,9 @@
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { type PortSource, portOf } from '../../src/common/free-ports.test.support.ts';
 import { Child } from './child.ts';
 import { untilReady } from './java-system.ts';
-import { type PortSource, portOf } from './ports.ts';
 import { brokersOf, isRegistered } from './probe.ts';
 import {
   type BrokerOptions,

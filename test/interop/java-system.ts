@@ -3,8 +3,8 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { PortSource } from '../../src/common/free-ports.test.support.ts';
 import { Child } from './child.ts';
-import type { PortSource } from './ports.ts';
 import { brokersOf, call, isRegistered } from './probe.ts';
 import {
   type BrokerOptions,

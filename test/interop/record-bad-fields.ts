@@ -5,10 +5,10 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Ports } from '../../src/common/free-ports.test.support.ts';
 import { askAll, prepare } from '../e2e/bad-fields.ts';
 import { WirePeer } from '../e2e/wire-peer.ts';
 import { JavaSystem } from './java-system.ts';
-import { Ports } from './ports.ts';
 import { prepareJava } from './toolchain.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'gantry-record-'));

@@ -5,9 +5,9 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Ports } from '../../src/common/free-ports.test.support.ts';
 import { converse, DELAY_LEVELS } from '../e2e/conversation.ts';
 import { JavaSystem } from './java-system.ts';
-import { Ports } from './ports.ts';
 import { prepareJava } from './toolchain.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'gantry-record-'));

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { portOf } from './ports.ts';
+import { portOf } from '../../src/common/free-ports.test.support.ts';
 import { call } from './probe.ts';
 import type { Env } from './runner.ts';
 import type { RunningBroker, SystemKind } from './system.ts';

@@ -3,12 +3,12 @@
 
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import type { PortLease, Ports } from '../../src/common/free-ports.test.support.ts';
 import { errorText } from '../../src/common/index.ts';
 import { Child } from './child.ts';
 import { GoClient, GrpcNodeClient, JavaClient, PythonClient } from './clients.ts';
 import { GantrySystem } from './gantry-system.ts';
 import { JavaSystem } from './java-system.ts';
-import type { PortLease, Ports } from './ports.ts';
 import type { BrokerOptions, RunningBroker, RunningNamesrv, System, SystemKind } from './system.ts';
 import type { Need, Tools } from './toolchain.ts';
 

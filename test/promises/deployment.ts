@@ -3,6 +3,7 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Ports } from '../../src/common/free-ports.test.support.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import {
@@ -13,7 +14,6 @@ import {
   type RemotingResponse,
   RequestCode,
 } from '../../src/remoting/index.ts';
-import { Ports } from '../interop/ports.ts';
 import { Run } from './process.ts';
 import type { Package } from './releases.ts';
 

@@ -5,9 +5,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import type { TestContext } from 'node:test';
 import { base, program, Run, succeed } from '../../src/cli/run.test.support.ts';
 import { Producer, PushConsumer } from '../../src/client/index.ts';
+import { Ports } from '../../src/common/free-ports.test.support.ts';
 import { silentLogger } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { Ports } from '../interop/ports.ts';
 import { Gantry } from '../monitoring/gantry.ts';
 
 type Edits = Readonly<Record<string, string | number | boolean>>;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { guardChanges, ReplicaAccess, reportExposure, tlsOf } from '../../src/auth/index.ts';
+import { ledgerPeers } from '../../src/broker/cluster/replication/role/ledger-peers.test.support.ts';
 import type { Broker } from '../../src/broker/index.ts';
 import { Controller } from '../../src/cluster/controller/index.ts';
 import { CONTROLLER_RAFT_MESSAGE } from '../../src/cluster/controller/raft-wire.ts';
@@ -155,16 +156,14 @@ test("DLedger's port serves only the allowed addresses, certificates and signatu
 
 test('the members of a DLedger group log in to each other, and a stranger is refused', async (t) => {
   const world = new World(t);
-  const holders = [0, 1].map(() => new RemotingServer(world.deps));
-  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
-  const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';');
+  const dLegerPeers = await ledgerPeers(t, 2);
   const conf = { ...ACL_CONF, gantryHaLoginRequired: true, enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers };
   const brokers: Broker[] = [];
-  for (const [i, holder] of holders.entries()) {
-    await holder.close(0);
+  for (const i of [0, 1]) {
     brokers.push(await world.broker({ ...conf, dLegerSelfId: `n${i}` }, `/n${i}`));
   }
-  assert.equal(await outcome(world.asker(`127.0.0.1:${ports[0]}`)(50_000, {}, { group: 'g', remoteId: 'n0' })), 16);
+  const first = dLegerPeers.split(';')[0]!.slice('n0-'.length);
+  assert.equal(await outcome(world.asker(first)(50_000, {}, { group: 'g', remoteId: 'n0' })), 16);
   await until(() => brokers.some(({ internals: context }) => !context.role.isSlave));
 });
 

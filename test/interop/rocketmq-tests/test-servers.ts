@@ -1,7 +1,7 @@
 // Starts, changes and stops the servers that RocketMQ's integration tests ask for through our stand-ins.
 
+import { portOf } from '../../../src/common/free-ports.test.support.ts';
 import type { Row } from '../child.ts';
-import { portOf } from '../ports.ts';
 import { call } from '../probe.ts';
 import type { Env } from '../runner.ts';
 import type { RunningBroker } from '../system.ts';

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { AdminClient } from '../../../src/client/index.ts';
+import { portOf } from '../../../src/common/free-ports.test.support.ts';
 import { RawClient } from '../../../src/proxy/grpc-client.test.support.ts';
 import { ClientType, Code, FilterType } from '../../../src/proxy/protocol/codes.ts';
 import type { ReceiveMessageResponse } from '../../../src/proxy/protocol/responses.test.support.ts';
 import type { StatusResponse } from '../../../src/proxy/protocol/types.ts';
 import type { Child, Row } from '../child.ts';
 import type { Options } from '../clients.ts';
-import { portOf } from '../ports.ts';
 import { range, received, sent } from '../rows.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
 import type { RunningBroker, SystemKind } from '../system.ts';

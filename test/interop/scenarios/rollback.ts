@@ -6,6 +6,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminClient, Producer, PullConsumer, Worker, type WorkerOptions } from '../../../src/client/index.ts';
+import { portOf } from '../../../src/common/free-ports.test.support.ts';
 import { silentLogger } from '../../../src/common/index.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
 import { shiftingOption } from '../../promises/deployment.ts';
@@ -13,7 +14,6 @@ import { KILLED_JOBS_CONF, rollBackKilledJobs } from '../../promises/killed-jobs
 import { build, RELEASES } from '../../promises/releases.ts';
 import { ACL_CONF, ADMIN, SHOP } from '../../security/world.ts';
 import { GANTRY_ENTRY, GantrySystem } from '../gantry-system.ts';
-import { portOf } from '../ports.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
 import type { BrokerOptions, RunningBroker } from '../system.ts';
 import { until } from '../wait.ts';

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { AdminClient } from '../../../src/client/index.ts';
+import { portOf } from '../../../src/common/free-ports.test.support.ts';
 import { heartbeatBody } from '../../../src/proxy/brokers/heartbeat.ts';
 import { RawClient } from '../../../src/proxy/grpc-client.test.support.ts';
 import { ClientType, Code, FilterType } from '../../../src/proxy/protocol/codes.ts';
 import type { ReceiveMessageResponse } from '../../../src/proxy/protocol/responses.test.support.ts';
 import { RequestCode } from '../../../src/remoting/index.ts';
-import { portOf } from '../ports.ts';
 import { membersOf, RawConnection } from '../probe.ts';
 import type { Suite } from '../runner.ts';
 import { until } from '../wait.ts';

@@ -3,17 +3,11 @@ import type { TestContext } from 'node:test';
 import type { Broker } from '../../../src/broker/broker.ts';
 import { Group, HOUR_MS, stored } from '../../../src/broker/cluster/replication/role/group.test.support.ts';
 import { hostOf } from '../../../src/broker/cluster/replication/role/host.test.support.ts';
+import { ledgerPeers } from '../../../src/broker/cluster/replication/role/ledger-peers.test.support.ts';
 import { replicationState } from '../../../src/broker/operate/diagnosis/replication.ts';
 import { readBrokerSettings } from '../../../src/common/config/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
-import {
-  MASTER_ID,
-  parseJson,
-  RemotingClient,
-  RemotingServer,
-  RequestCode,
-  ResponseCode,
-} from '../../../src/remoting/index.ts';
+import { MASTER_ID, parseJson, RemotingClient, RequestCode, ResponseCode } from '../../../src/remoting/index.ts';
 import { test } from './simulated-host.ts';
 
 test('the next leader has the topic, and delivers the delayed and timed messages of the last', (t) =>
@@ -27,14 +21,9 @@ async function startMembers(
   settings: object,
   prepare?: (broker: Broker) => void,
 ): Promise<Broker[]> {
-  // Each port stays taken until its broker needs it.
-  const holders = [0, 1, 2].map(() => new RemotingServer({ ...hostOf(t).deps, logger: silentLogger }));
-  t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
-  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
-  const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';');
+  const dLegerPeers = await ledgerPeers(t);
   const brokers: Broker[] = [];
-  for (const [i, holder] of holders.entries()) {
-    await holder.close(0);
+  for (const i of [0, 1, 2]) {
     const member = { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` };
     brokers.push(await group.start({}, { ...settings, ...member }));
     prepare?.(brokers[i]!);

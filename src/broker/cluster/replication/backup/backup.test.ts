@@ -8,11 +8,12 @@ import { Controller } from '../../../../cluster/controller/index.ts';
 import { readBrokerSettings, readNamesrvSettings } from '../../../../common/config/index.ts';
 import { type GantryError, onlyLogging, silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../../io/index.ts';
-import { RemotingServer, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
+import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import { Broker } from '../../../broker.ts';
 import { TopicConfig } from '../../../state/topic/topic-config.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
+import { ledgerPeers } from '../role/ledger-peers.test.support.ts';
 import { ColdWorld, range } from './cold-world.test.support.ts';
 
 /** Rounds run only when a test asks for one. */
@@ -152,14 +153,9 @@ test('under a controller only the master uploads, and its successor goes on with
 
 test('the same in a DLedger group', async (t) => {
   const group = new Group(t);
-  // Each port stays taken until its broker needs it.
-  const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
-  t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
-  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
-  const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';');
+  const dLegerPeers = await ledgerPeers(t);
   const brokers: Broker[] = [];
-  for (const [i, holder] of holders.entries()) {
-    await holder.close(0);
+  for (const i of [0, 1, 2]) {
     brokers.push(
       await group.start(ON, { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` }),
     );

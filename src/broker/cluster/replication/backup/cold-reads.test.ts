@@ -6,15 +6,16 @@ import { BucketLog, openBucket } from '../../../../bucket/index.ts';
 import { FAKE_BUCKET, FAKE_CREDENTIALS, refuse, startFakeS3 } from '../../../../bucket/target/fake-s3.test.support.ts';
 import { Controller } from '../../../../cluster/controller/index.ts';
 import { readNamesrvSettings } from '../../../../common/config/index.ts';
-import { onlyLogging, silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
+import { onlyLogging, systemClock, systemRandom } from '../../../../common/index.ts';
 import { until } from '../../../../common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
-import { RemotingServer, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
+import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import type { OlderRun } from '../../../../store/index.ts';
 import type { Broker } from '../../../broker.ts';
 import { untilFit } from '../handover/elected.test.support.ts';
 import { HOUR_MS } from '../role/group.test.support.ts';
+import { ledgerPeers } from '../role/ledger-peers.test.support.ts';
 import { ColdWorld, range } from './cold-world.test.support.ts';
 
 const MIB = 1 << 20;
@@ -155,15 +156,10 @@ test('under a controller, the next master goes on with the cold tier, and the ol
 
 test('in a DLedger group, the next leader goes on with the cold tier, and its follower reads it', async (t) => {
   const world = new ColdWorld(t);
-  // Each port stays taken until its broker needs it.
-  const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
-  t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
-  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
-  const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';');
+  const dLegerPeers = await ledgerPeers(t);
   const store = (i: number) => ({ enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` });
   const brokers: Broker[] = [];
-  for (const [i, holder] of holders.entries()) {
-    await holder.close(0);
+  for (const i of [0, 1, 2]) {
     brokers.push(await world.add({ store: store(i) }));
   }
   await checkFailover(world, brokers, async (leader) => {

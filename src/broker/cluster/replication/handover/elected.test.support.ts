@@ -3,13 +3,14 @@
 import type { TestContext } from 'node:test';
 import { Controller } from '../../../../cluster/controller/index.ts';
 import { readNamesrvSettings } from '../../../../common/config/index.ts';
-import { onlyLogging, silentLogger } from '../../../../common/index.ts';
+import { onlyLogging } from '../../../../common/index.ts';
 import type { MemoryFileSystem } from '../../../../io/index.ts';
-import { type ExtFields, RemotingServer, RequestCode } from '../../../../remoting/index.ts';
+import { type ExtFields, RequestCode } from '../../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../../store/index.ts';
 import type { Broker } from '../../../broker.ts';
 import type { Group } from '../role/group.test.support.ts';
 import { hostOf } from '../role/host.test.support.ts';
+import { ledgerPeers } from '../role/ledger-peers.test.support.ts';
 import type { HandoverState } from './types.ts';
 
 /** A loaded machine must not make a handover give up. */
@@ -55,14 +56,9 @@ export async function ledgerGroup(
   disks: MemoryFileSystem[] = [],
   settings: Partial<MessageStoreConfig> = {},
 ): Promise<Broker[]> {
-  // Each port stays taken until its broker needs it.
-  const holders = [0, 1, 2].map(() => new RemotingServer({ ...hostOf(t).deps, logger: silentLogger }));
-  t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
-  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
-  const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';');
+  const dLegerPeers = await ledgerPeers(t);
   const brokers: Broker[] = [];
-  for (const [i, holder] of holders.entries()) {
-    await holder.close(0);
+  for (const i of [0, 1, 2]) {
     const store = { ...settings, enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` };
     brokers.push(await group.start({}, store, disks[i] && { internals: { fs: disks[i] } }));
   }

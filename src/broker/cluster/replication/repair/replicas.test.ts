@@ -14,12 +14,13 @@ import {
 } from '../../../../common/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
-import { RemotingClient, RemotingServer, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
+import { RemotingClient, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { flip, flipMany, logBytes } from '../../../../store/repair/rot.test.support.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import type { Broker } from '../../../broker.ts';
 import { replicationState } from '../../../operate/diagnosis/replication.ts';
 import { Group, stored } from '../role/group.test.support.ts';
+import { ledgerPeers } from '../role/ledger-peers.test.support.ts';
 import { replicaSource } from './replica-source.ts';
 
 const FILE = 65_536;
@@ -48,19 +49,9 @@ async function underController(group: Group, t: TestContext): Promise<Start> {
 }
 
 async function inLedger(group: Group, t: TestContext): Promise<Start> {
-  // Each port stays taken until its broker needs it.
-  const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
-  t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
-  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
-  const ledger = {
-    enableDLegerCommitLog: true,
-    dLegerGroup: 'g',
-    dLegerPeers: ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';'),
-  };
-  return async (member, before) => {
-    await holders[member]!.close(0);
-    return group.start({}, { ...STORE, ...ledger, dLegerSelfId: `n${member}` }, before);
-  };
+  const dLegerPeers = await ledgerPeers(t);
+  const ledger = { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers };
+  return (member, before) => group.start({}, { ...STORE, ...ledger, dLegerSelfId: `n${member}` }, before);
 }
 
 /** Flips 1,000 bits in the log of the running master, and then 1,000 in that of a stopped slave. */

@@ -1,11 +1,13 @@
 // Ports for brokers and name servers on loopback. A Java broker takes four neighbours: its port, two below for its second
 // listener, one above for replication, so ports are given out in blocks. GANTRY_INTEROP_PORTS=FROM-TO moves the range.
 //
+// The range lies below the ephemeral ports. An ephemeral port that a test releases for its server can go to any socket of
+// the machine before that server listens.
+//
 // A port also looks free while its server is still starting, or is down between a kill and a restart. So the fifth port of
 // a block is its lock: whoever listens on that one owns the block, in this process or in another.
 
 import { createServer, type Server } from 'node:net';
-import { InteropError } from './wait.ts';
 
 const BLOCK = 5;
 
@@ -28,7 +30,7 @@ export class Ports implements PortSource {
   constructor(range: string | undefined = process.env['GANTRY_INTEROP_PORTS'], seed: number = process.pid) {
     const [from, to] = (range ?? '21000-21999').split('-').map(Number);
     if (from === undefined || to === undefined || !(to - from >= BLOCK)) {
-      throw new InteropError(`not a range of ports: ${range}`);
+      throw new Error(`not a range of ports: ${range}`);
     }
     this.#from = from;
     this.#blocks = Math.floor((to - from + 1) / BLOCK);
@@ -60,7 +62,7 @@ export class Ports implements PortSource {
       locks.push(...taken);
       return ports[0]!;
     }
-    throw new InteropError('no free ports');
+    throw new Error('no free ports');
   }
 }
 
