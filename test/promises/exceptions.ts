@@ -158,12 +158,14 @@ export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; ins
     reason:
       'It demands that the test covers every method, and so fails before it has tried any if one was added since.',
   })),
-  ...['2dfedd74', '4327c724', '516793fa', '48ef251a', 'af0b3b6d', 'c9660e9d', 'a51c6e2c'].map((release) => ({
-    release,
-    source: "test('offsets out of order fail the consumer",
-    reason:
-      "It causes its fault by replacing a getter of a class that is not exported, which can't reach today's package.",
-  })),
+  ...['2dfedd74', '4327c724', '516793fa', '48ef251a', 'af0b3b6d', 'c9660e9d', 'a51c6e2c', '8293a9ea'].map(
+    (release) => ({
+      release,
+      source: "test('offsets out of order fail the consumer",
+      reason:
+        "It causes its fault by replacing a getter of a class that is not exported, which can't reach today's package.",
+    }),
+  ),
   {
     release: 'a51c6e2c',
     source: "errors: ['2 RetryLaterError: no 1', '2 RetryLaterError: no 2']",

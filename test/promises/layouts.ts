@@ -44,7 +44,7 @@ export const ACCESS_CONTROL: Settings = {
 
 export const FILES: Layout = {
   name: 'files',
-  quickFor: [1, 4, 5, 6, 7, 8, 9],
+  quickFor: [1, 4, 5, 6, 7, 8, 9, 10],
   since: 1,
   paths: ['consumequeue_ext', 'batchconsumequeue', 'compaction', 'index', 'timerlog', 'gantry/deleted-topics.json'],
   settings: { enableConsumeQueueExt: true, enableCalcFilterBitMap: true },
@@ -71,7 +71,7 @@ export const LAYOUTS: readonly Layout[] = [
   },
   {
     name: 'controller',
-    quickFor: [5, 6, 7, 8, 9],
+    quickFor: [5, 6, 7, 8, 9, 10],
     since: 2,
     replicas: 'controller',
     paths: ['brokerIdentity', 'epochFileCheckpoint', '../controller/gantry-n0/raft.log'],

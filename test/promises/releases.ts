@@ -21,6 +21,7 @@ export interface Release {
    * 4: the journal, snapshots and deletions. 5: quotas, the history of events, limits of offsets and changes of tables.
    * 6: order by key, and leases. 7: keys across queues, copies of waiting retries, and settings in the store.
    * 8: failures without an error text in check points, and the origin of kept settings. 9: the notes of dropped jobs.
+   * 10: the timer ids of retries, and pops of single messages from batches.
    */
   readonly storeFormat: number;
 }
@@ -35,6 +36,7 @@ export const RELEASES: readonly Release[] = [
   { commit: 'af0b3b6d', storeFormat: 7 },
   { commit: 'c9660e9d', storeFormat: 8 },
   { commit: 'a51c6e2c', storeFormat: 9 },
+  { commit: '8293a9ea', storeFormat: 10 },
 ];
 
 /** It lies inside the checkout, so that the releases find today's `node_modules`. */
