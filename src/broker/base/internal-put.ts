@@ -31,6 +31,8 @@ export interface InternalMessage {
   properties: Map<string, string>;
   /** If false, the response doesn't wait for a flush. */
   waitStoreMsgOK: boolean;
+  /** Set if a client has just sent the message. The store's limits for new messages apply only then. */
+  isNew?: boolean;
 }
 
 /** These fields decide where a message is stored. The functions that delay a message need no others. */
@@ -78,6 +80,7 @@ export function toPutRequest(message: InternalMessage, storeHost: Uint8Array): P
   request.properties = Buffer.from(propertiesTextInJavaOrder(message.properties), 'utf8');
   request.propertiesEnd = request.properties.length;
   request.waitStoreMsgOK = message.waitStoreMsgOK;
+  request.isAccepted = message.isNew !== true;
   return request;
 }
 

@@ -106,7 +106,7 @@ export class MessageAppender {
       const size = recordBytes(own, recordVersion(own.topic, autoMessageVersionOnTopicLen), propertyBytes);
       // As in RocketMQ, the whole record of a message with light queues must fit into maxMessageSize, not only its
       // body. Properties that are too long also give MESSAGE_ILLEGAL here.
-      if (propertyBytes > MAX_PROPERTIES_BYTES || size > maxMessageSize) {
+      if (propertyBytes > MAX_PROPERTIES_BYTES || (size > maxMessageSize && !own.isAccepted)) {
         result.reason = `the record has ${size} bytes, ${propertyBytes} of them properties; the limits are ${maxMessageSize} and ${MAX_PROPERTIES_BYTES}`;
         return PutMessageStatus.MESSAGE_ILLEGAL;
       }
@@ -174,7 +174,7 @@ export class MessageAppender {
       return PutMessageStatus.PROPERTIES_SIZE_EXCEEDED;
     }
     const bodyBytes = request.bodyEnd - request.bodyStart;
-    if (bodyBytes > config.maxMessageSize) {
+    if (bodyBytes > config.maxMessageSize && !request.isAccepted) {
       result.reason = `the body has ${bodyBytes} bytes, the limit maxMessageSize is ${config.maxMessageSize}`;
       return PutMessageStatus.MESSAGE_ILLEGAL;
     }

@@ -77,6 +77,12 @@ export class PutRequest extends RecordSource {
   queues: readonly ConsumeQueue[] | undefined = undefined;
   /** @internal See `trustedRequest`. */
   isTrusted = false;
+  /**
+   * Marks a copy of a message that the broker has accepted earlier, or a record of the broker's own. The limits for new
+   * messages don't apply, because they may have been lowered since: `maxMessageSize` and `maxLmqConsumeQueueNum`.
+   * @internal
+   */
+  isAccepted = false;
 }
 
 /** Returns a request whose fields the store does not check, for Gantry's own hot paths. */

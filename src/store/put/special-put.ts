@@ -111,7 +111,7 @@ export class SpecialPuts {
       result.reason = `the light queue ${deleted} is being deleted`;
       return PutMessageStatus.SERVICE_NOT_AVAILABLE;
     }
-    const quota = this.#overQuota(names);
+    const quota = request.isAccepted ? undefined : this.#overQuota(names);
     if (quota !== undefined) {
       result.reason = quota;
       return PutMessageStatus.LMQ_CONSUME_QUEUE_NUM_EXCEEDED;
@@ -250,6 +250,7 @@ export class SpecialPuts {
     own.bodyStart = request.bodyStart;
     own.bodyEnd = request.bodyEnd;
     own.propertyTable = table;
+    own.isAccepted = request.isAccepted;
     return own;
   }
 }

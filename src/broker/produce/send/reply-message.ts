@@ -156,7 +156,7 @@ export class ReplyMessageProcessor {
   #store(message: InternalMessage, done: (stored: PutResult | undefined) => void): void {
     const { logger, schedule, stats, store, storeHost, traffic } = this.#context;
     applyDelayLevel(message, schedule.maxDelayLevel);
-    putInternal(store, message, storeHost, (status, result, reason) => {
+    putInternal(store, { ...message, isNew: true }, storeHost, (status, result, reason) => {
       if (!isStored(status)) {
         stats.putFailed++;
         logger.warn(`a reply to ${message.topic} is not stored: ${reason}`);
