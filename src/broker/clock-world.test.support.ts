@@ -34,6 +34,13 @@ export class ClockWorld {
     this.broker = await BrokerFixture.open({ fs: this.fs, clock: this.clock, store: this.store, broker: this.config });
   }
 
+  /** Gives the broker topics of eight queues, as if it had loaded them from its file. */
+  protected haveTopics(...names: string[]): void {
+    for (const topicName of names) {
+      this.broker.context.topics.adoptEntry(topicName, { topicName, readQueueNums: 8, writeQueueNums: 8, perm: 6 });
+    }
+  }
+
   /** Ends the process abruptly. `how` decides what happens to its files. Its timers no longer run. */
   die(how: (fs: MemoryFileSystem) => void): void {
     how(this.fs);

@@ -167,7 +167,7 @@ export const POP = {
   popConsumerKVServiceInit: {
     type: 'bool',
     default: false,
-    text: 'Open the RocksDB database kvStore, and deliver the unacknowledged pop messages in it again.',
+    text: 'Open the RocksDB database kvStore, and deliver the unacknowledged pop messages in it again. A start also opens it without this setting, while it holds such messages.',
   },
   popConsumerKVServiceLog: {
     type: 'bool',

@@ -62,7 +62,7 @@ export const DELAY_AND_TIMER = {
     min: 1,
     config: 'broker',
     fixed: true,
-    text: 'How exactly timer messages are delivered: 100, 200, 500 or 1000. Other values are rounded down to one of these. Change it only while no timer messages are waiting.',
+    text: 'How exactly timer messages are delivered: 100, 200, 500 or 1000. Other values are rounded down to one of these. After a change, the next start rebuilds the timer from its queue. If you lower it, the messages that already wait can come up to one old step early.',
   },
   timerRollWindowSlot: {
     type: 'int',

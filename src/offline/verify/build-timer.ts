@@ -6,6 +6,7 @@ import { makeDirectoryDurably } from '../../io/index.ts';
 import { PropertyName, type StoredMessage, toMessage } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import {
+  EarlierProgress,
   openTimedInRows,
   rollSlot,
   rollWindow,
@@ -52,6 +53,7 @@ export async function buildTimer(
   const log = new TimerLog(fs, target, settings.mappedFileSizeTimerLog);
   const wheel = new TimerWheel(fs, target, precision);
   let waiting = 0;
+  const earlier = new EarlierProgress(fs, input.config.storePathRootDir);
   const inRows = openTimedInRows(input, input.config.storePathRootDir);
   try {
     log.load(0);
@@ -59,7 +61,8 @@ export async function buildTimer(
     for (const message of timed()) {
       if (message.topic !== TIMER_TOPIC || message.queueOffset >= taken) continue;
       const dueMs = dueOf(message);
-      if (dueMs >= readMs && !inRows?.has(message) && roundOf(message) >= (rounds.get(identityOf(message)) ?? 0)) {
+      const isDone = dueMs < readMs || earlier.covers(message.queueOffset, dueMs);
+      if (!isDone && !inRows?.has(message) && roundOf(message) >= (rounds.get(identityOf(message)) ?? 0)) {
         // A slave computes the intermediate slot from the store time, and waits there until its master has rolled the
         // message. So the slot here should not be later.
         const starts = [readMs, message.storeTimestamp - (message.storeTimestamp % precision)];

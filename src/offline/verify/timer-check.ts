@@ -10,6 +10,7 @@ import { TIMER_TOPIC } from '../../protocol/index.ts';
 import {
   basesIn,
   CQ_UNIT_BYTES,
+  EarlierProgress,
   FILLER_BYTES,
   holdsRows,
   isFiller,
@@ -62,6 +63,7 @@ export class TimerCheck {
   /** Undefined if the files are missing or inconsistent. */
   readonly #log: TimerLog | undefined;
   readonly #wheel: TimerWheel;
+  readonly #earlier: EarlierProgress;
   /**
    * The next four come from the checkpoint: the time before which slots are done, the timer log's valid length, and the
    * next queue offset of this broker and of its master. Without a checkpoint the time is 0, and the rest Infinity.
@@ -91,6 +93,7 @@ export class TimerCheck {
     this.#root = root;
     this.#precisionMs = precisionMs;
     this.#wheel = new TimerWheel(fs, root, precisionMs);
+    this.#earlier = new EarlierProgress(fs, root, (problem) => this.notes.push(problem));
     this.#readCheckpoint();
     this.#log = this.#open();
   }
@@ -102,7 +105,8 @@ export class TimerCheck {
     this.#max = queueOffset + 1;
     if (this.#log === undefined || queueOffset >= this.#queueOffset) return;
     this.#properties.read(bytes, propertiesStart, propertiesEnd);
-    if (!(this.#tick(Number(this.#properties.get(TIMER_OUT_MS))) >= this.#readMs)) return;
+    const dueMs = Number(this.#properties.get(TIMER_OUT_MS));
+    if (!(this.#tick(dueMs) >= this.#readMs) || this.#earlier.covers(queueOffset, dueMs)) return;
     if (this.#firstOffset < 0) this.#firstOffset = queueOffset;
     const bit = queueOffset - this.#firstOffset;
     if (bit < 0 || bit >= 2 ** 30) return;

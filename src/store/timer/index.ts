@@ -1,5 +1,13 @@
+export { EarlierProgress } from './earlier-progress.ts';
 export { TimerMagic, TimerUnit } from './timer-format.ts';
 export { TimerLog } from './timer-log.ts';
-export { checkTimerFiles, type IdleTimer, type RecoveredTimer, readIdleTimer, recoverTimer } from './timer-recovery.ts';
+export {
+  checkTimerFiles,
+  type IdleTimer,
+  MAX_CLOCK_STEP_MS,
+  type RecoveredTimer,
+  readIdleTimer,
+  recoverTimer,
+} from './timer-recovery.ts';
 export { TimerSlot, TimerWheel } from './timer-wheel.ts';
 export { rollSlot, rollWindow } from './wheel-slot.ts';

@@ -7,18 +7,26 @@
 //            wheel is a snapshot, the newer units are added. Without a usable wheel, one is built from the timer log.
 //   queue    Reading goes on after the newest message with a unit, or where the checkpoint says if that is earlier.
 //
+// Units and slots are computed from the precision and the clock. If the precision differs or the clock has been set
+// back, they are discarded, and the waiting messages are read from the queue again.
+//
 // By contrast, RocketMQ's TimerMessageStore#recover trusts the saved offset when the log is empty, and goes back seven
 // days at most.
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
+import { EarlierProgress } from './earlier-progress.ts';
 import { TimerCheckpoint } from './timer-checkpoint.ts';
 import { TimerMagic, TimerUnit } from './timer-format.ts';
 import { TimerLog } from './timer-log.ts';
-import { BLANK_SLOTS, TimerSlot, TimerWheel, WHEEL_SLOTS_TOTAL } from './timer-wheel.ts';
+import { BLANK_SLOTS, SLOTS, TimerSlot, TimerWheel, WHEEL_SLOTS_TOTAL } from './timer-wheel.ts';
 
 /** Scanning this many bytes of the log takes as long as reading a single unit. */
 const BYTES_A_READ = 8192;
+/** If the clock is behind the timer by no more than this, the timer stays where it is and waits for the clock. */
+export const MAX_CLOCK_STEP_MS = 5000;
+const MAX_PRECISION_MS = 1000;
+const REBUILT = 'the wheel is rebuilt from the messages that wait';
 
 export interface TimerOptions {
   readonly fs: FileSystem;
@@ -48,6 +56,8 @@ export interface RecoveredTimer {
   readonly queueOffset: number;
   /** Messages before this one were handled by an earlier run, if they were due before `readMs`. */
   readonly knownOffset: number;
+  /** Names the messages that are delivered although they are due at `readMs` or later. */
+  readonly earlier: EarlierProgress;
   /**
    * Messages from `queueOffset` up to this one have their units already. That happens when a replica starts with an
    * outdated confirm offset, so that its queue is shorter than the one that the timer had read.
@@ -107,8 +117,10 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   const known = checkpoint.load();
   log.load(known ? checkpoint.lastTimerLogFlushPos : 0);
   const hasWheel = wheel.load();
-  const now = floor(truth.nowMs, precisionMs);
-  const readMs = readTime(checkpoint.lastReadTimeMs, now, precisionMs, logger);
+  const savedMs = checkpoint.lastReadTimeMs;
+  const hasOtherPrecision = wheel.hasOtherPrecision(savedMs || truth.nowMs);
+  const isClockBehind = savedMs > truth.nowMs + MAX_CLOCK_STEP_MS;
+  const isDiscarded = hasOtherPrecision || isClockBehind;
 
   let { end, newestPos, postponed } = findEnd(log, known ? checkpoint.lastTimerLogFlushPos : log.last, truth.logEnd);
   if (known && end < checkpoint.lastTimerLogFlushPos) {
@@ -116,21 +128,24 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
       `the timer log ends at ${end}, before ${checkpoint.lastTimerLogFlushPos} which was saved: what is missing is taken from the queue again`,
     );
   }
-  let whole = hasWheel || end === log.first;
-  if (hasWheel) {
-    whole = shortenSlots(wheel, log, end, readMs);
-  } else if (end > log.first) {
-    logger.warn(`${wheel.path} is missing or of a wrong length and is built from the timer log`);
-  }
-  const since = whole ? wheel.loadedTo : undefined;
-  if (!whole || (since !== undefined && since < end)) {
-    const built = buildWheel(wheel, log, readMs, end, since);
-    if (built < end) {
-      logger.warn(`the timer log is corrupt at ${built}: what it held from there on is taken from the queue again`);
-      ({ end, newestPos, postponed } = findEnd(log, built, truth.logEnd));
-    }
-  }
+  const doneMs = isDiscarded ? doneTime(log, end, savedMs) : savedMs;
+  const readMs = readTime(isClockBehind ? Math.min(doneMs, truth.nowMs) : doneMs, truth.nowMs, precisionMs);
+  const earlier = new EarlierProgress(fs, root, (problem) => logger.warn(`${problem}; timed messages may come twice`));
+  const knownOffset = Math.min(checkpoint.lastTimerQueueOffset, truth.queueMax);
+  earlier.update({ queueOffset: knownOffset, readMs: doneMs, logEnd: truth.logEnd }, readMs, logger);
+
+  let usable: number;
+  if (isDiscarded) {
+    if (hasOtherPrecision) logger.info(`timerPrecisionMs has changed to ${precisionMs}: ${REBUILT}`);
+    if (isClockBehind) logger.warn(clockWarning(savedMs, truth.nowMs));
+    usable = hasOtherPrecision ? log.first : firstUnitFrom(log, end, readMs);
+    // The units are about to go, and only they say that some messages before the saved time are not delivered.
+    if (doneMs < savedMs) await Object.assign(checkpoint, { lastReadTimeMs: doneMs }).flush();
+  } else usable = repairWheel(wheel, log, { end, readMs, hasWheel }, logger);
+  if (usable < end) ({ end, newestPos, postponed } = findEnd(log, usable, truth.logEnd));
   log.cut(end);
+  // The wheel goes after the log. Otherwise a crash in between would leave no sign of the old precision.
+  if (isDiscarded) wheel.remove();
   const isWhole = known && end >= checkpoint.lastTimerLogFlushPos;
 
   const saved = checkpoint.lastTimerQueueOffset;
@@ -140,7 +155,6 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     );
     checkpoint.lastTimerQueueOffset = truth.queueMax;
   }
-  const knownOffset = Math.min(saved, truth.queueMax);
   let queueOffset = knownOffset;
   let linkedOffset = 0;
   if (newestPos >= 0) {
@@ -155,14 +169,68 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   }
   queueOffset = Math.min(Math.max(queueOffset, truth.queueMin), Math.max(truth.queueMin, truth.queueMax));
   let checkpointWaits = false;
-  if (known && (checkpoint.lastTimerLogFlushPos !== end || saved > truth.queueMax)) {
+  if (isDiscarded) checkpoint.lastReadTimeMs = readMs;
+  if (known && (checkpoint.lastTimerLogFlushPos !== end || saved > truth.queueMax || isDiscarded)) {
     // The log now ends before the position in the checkpoint. That position is lowered first, or a later start would
     // mistake new, unsynced units there for synced ones.
     checkpoint.lastTimerLogFlushPos = end;
     checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
   }
   const moves = movesOf(log, postponed, readMs);
-  return { wheel, log, checkpoint, queueOffset, knownOffset, linkedOffset, readMs, moves, isWhole, checkpointWaits };
+  const files = { wheel, log, checkpoint, earlier };
+  return { ...files, queueOffset, knownOffset, linkedOffset, readMs, moves, isWhole, checkpointWaits };
+}
+
+function clockWarning(savedMs: number, nowMs: number): string {
+  return (
+    `the timer had come to ${new Date(savedMs).toISOString()}, and the clock has been set back by ` +
+    `${Math.round((savedMs - nowMs) / 1000)} s or more: ${REBUILT}. Those keep the due times that they were given`
+  );
+}
+
+/** Makes the wheel match the log's units before `end`. Returns where the units end that can be used. */
+function repairWheel(
+  wheel: TimerWheel,
+  log: TimerLog,
+  { end, readMs, hasWheel }: { end: number; readMs: number; hasWheel: boolean },
+  logger: Logger,
+): number {
+  if (!hasWheel && end > log.first) {
+    logger.warn(`${wheel.path} is missing or of a wrong length and is built from the timer log`);
+  }
+  const isWhole = hasWheel ? shortenSlots(wheel, log, end, readMs) : end === log.first;
+  const since = isWhole ? wheel.loadedTo : undefined;
+  if (isWhole && (since === undefined || since >= end)) return end;
+  const built = buildWheel(wheel, log, readMs, end, since);
+  if (built < end) {
+    logger.warn(
+      `the timer log is corrupt at ${built}, or has another precision: what it held from there on is taken from the queue again`,
+    );
+  }
+  return built;
+}
+
+/**
+ * Returns the time before which all messages are delivered. That is the saved time, unless a message that was due
+ * earlier waits in a later slot: because it was postponed, or because it arrived while its own slot was being delivered.
+ */
+function doneTime(log: TimerLog, end: number, savedMs: number): number {
+  const postponed = new Map<number, number>();
+  let doneMs = savedMs;
+  const visit = (position: number, { delay, isPostponed, offset, slotTime }: TimerUnit): boolean => {
+    if (position >= end) return false;
+    if (isPostponed) postponed.set(offset, slotTime);
+    else if (slotTime === savedMs && delay <= 0) doneMs = savedMs - MAX_PRECISION_MS;
+    return true;
+  };
+  log.scan(log.first, visit, new TimerUnit(), () => {});
+  return Math.min(doneMs, ...movesOf(log, postponed, savedMs).values());
+}
+
+/** Returns the position of the first unit whose slot is at `readMs` or later, or else `end`. */
+function firstUnitFrom(log: TimerLog, end: number, readMs: number): number {
+  const visit = (position: number, { slotTime }: TimerUnit): boolean => position < end && slotTime < readMs;
+  return Math.min(end, log.scan(log.first, visit, new TimerUnit()));
 }
 
 /** The first unit of a postponed message names its original slot. The whole log is read only if such a message waits. */
@@ -197,15 +265,10 @@ function floor(timeMs: number, precisionMs: number): number {
   return Math.floor(timeMs / precisionMs) * precisionMs;
 }
 
-function readTime(saved: number, now: number, precisionMs: number, logger: Logger): number {
-  if (saved > now) {
-    logger.warn(
-      `the timer had come to ${new Date(saved).toISOString()}, which is in the future; it continues from now`,
-    );
-    return now;
-  }
-  const oldest = now - (WHEEL_SLOTS_TOTAL - BLANK_SLOTS) * precisionMs;
-  return saved > 0 ? floor(saved, precisionMs) : Math.max(0, oldest);
+/** Returns the first slot that is not done. Without a saved time, that is the oldest slot that the wheel can hold. */
+function readTime(doneMs: number, nowMs: number, precisionMs: number): number {
+  const oldest = floor(nowMs, precisionMs) - (WHEEL_SLOTS_TOTAL - BLANK_SLOTS) * precisionMs;
+  return doneMs > 0 ? floor(doneMs, precisionMs) : Math.max(0, oldest);
 }
 
 /**
@@ -303,7 +366,10 @@ function slotsFit(wheel: TimerWheel, log: TimerLog, readMs: number, count: numbe
   return found === count;
 }
 
-/** Adds the log's units in [since, limit) to the wheel. Returns where it has stopped: at the first damaged unit. */
+/**
+ * Adds the log's units in [since, limit) to the wheel. Returns where it has stopped: at the first unit that is damaged,
+ * or for which a wheel of this precision has no slot.
+ */
 function buildWheel(wheel: TimerWheel, log: TimerLog, readMs: number, limit: number, since?: number): number {
   if (since === undefined) wheel.clear();
   const slot = new TimerSlot();
@@ -313,6 +379,7 @@ function buildWheel(wheel: TimerWheel, log: TimerLog, readMs: number, limit: num
       if (position >= limit) return false;
       const { slotTime } = unit;
       if (slotTime < readMs || position < (since ?? 0)) return true;
+      if (slotTime % wheel.precisionMs !== 0 || unit.delay >= SLOTS * wheel.precisionMs) return false;
       wheel.read(slotTime, slot);
       slot.lastPos = position;
       if (slot.firstPos < 0) slot.firstPos = position;

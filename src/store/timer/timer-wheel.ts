@@ -123,6 +123,31 @@ export class TimerWheel {
     this.#onDisk = false;
   }
 
+  /** Forgets everything, and durably removes the file and its snapshots. @throws GantryError IO. */
+  remove(): void {
+    this.clear();
+    this.isFileNewest = false;
+    this.removeSnapshots();
+    if (this.#fs.stat(this.path) === undefined) return;
+    this.#fs.remove(this.path);
+    this.#fs.syncDirectory(this.#root);
+  }
+
+  /**
+   * Returns whether a slot was written with another precision. A slot holds its time divided by the precision, and two
+   * precisions differ by a factor of two or more. So such a slot seems to lie decades away from `recentMs`.
+   */
+  hasOtherPrecision(recentMs: number): boolean {
+    const recentTick = recentMs / this.precisionMs;
+    for (const page of this.#pages) {
+      for (let at = 0; page !== undefined && at < PAGE_BYTES; at += SLOT_BYTES) {
+        const tick = peekI64(page, at);
+        if (tick > 0 && (tick > 1.5 * recentTick || 1.5 * tick < recentTick)) return true;
+      }
+    }
+    return false;
+  }
+
   /** Reads the slot of a time. If nothing is due then, empties `slot` and returns false. */
   read(timeMs: number, slot: TimerSlot): boolean {
     const tick = Math.floor(timeMs / this.precisionMs);

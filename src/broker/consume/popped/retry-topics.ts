@@ -70,5 +70,5 @@ export async function makeRetryTopic(deps: RetryTopicDependencies, topic: string
   for (let queueId = 0; queueId < wanted; queueId++) {
     if (offsets.query(group, topic, queueId) < 0) offsets.commit('revive', group, topic, queueId, 0);
   }
-  await (wanted === 0 ? topics.durable(topic) : topics.createForPops(topic, wanted));
+  await (wanted === 0 ? topics.durable(topic) : topics.createImplicitly(topic, wanted));
 }

@@ -17,6 +17,7 @@ import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { Job, Place } from './job.ts';
 import { Step } from './job-table.ts';
+import { KvPut } from './kv/kv-put.ts';
 import { messagesOf } from './matcher.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
@@ -105,10 +106,10 @@ export class PopBufferMerge {
   /** Returns whether a popped message can be acknowledged in memory, without storing a record. */
   accepts(job: Job | undefined): boolean {
     if (!(job instanceof BufferedJob)) return false;
-    const { clock, config } = this.#deps;
+    const { clock, config, revive } = this.#deps;
     // In kvStore (RocksDB) an acknowledgement deletes a row, and a pop in memory has no row yet. So its
     // acknowledgements must stay in memory too.
-    if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) return true;
+    if (revive instanceof KvPut) return true;
     const now = clock.now();
     const isNearlyDue = job.dueMs - now < config.popCkStayBufferTimeOut + MARGIN_MS;
     return !isNearlyDue && now - job.popTime <= config.popCkStayBufferTime - MARGIN_MS;

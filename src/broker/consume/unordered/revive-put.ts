@@ -26,7 +26,7 @@ import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../..
 import type { BrokerStats } from '../../base/broker-stats.ts';
 import { OwnLog } from '../../base/own-log.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
-import { slotHoweverFull, timerSlotOf } from '../../produce/timer/timer-put.ts';
+import { ownSlotOf, timerSlotOf } from '../../produce/timer/timer-put.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
 import type { Receipt } from '../popped/tracker.ts';
 import { Place } from './job.ts';
@@ -79,6 +79,7 @@ export class RevivePut {
     request.storeHost = deps.storeHost;
     request.plain = true;
     request.isOwn = true;
+    request.isAccepted = true;
   }
 
   /** Where `checkPoint` currently stores pops: in the log, or in kvStore (RocksDB). */
@@ -93,7 +94,7 @@ export class RevivePut {
 
   /** Records a pop, or a change of its invisible time. Returns false if that fails; see `reason`. */
   checkPoint(ck: PopCheckPoint, reviveQueueId: number, _origin?: PopOrigin): boolean {
-    return this.checkPointInLog(ck, reviveQueueId);
+    return this.checkPointInLog(ck, reviveQueueId, true);
   }
 
   /**
@@ -115,11 +116,12 @@ export class RevivePut {
 
   /**
    * Appends a check point to the log. If it returns true, `recordEnd` says where the record ends; it is not written to
-   * the file yet. If it returns false, `reason` says why.
+   * the file yet. If it returns false, `reason` says why. The timer's limits apply only if `isNew` says that a client has
+   * just asked for this check point.
    */
-  checkPointInLog(ck: PopCheckPoint, reviveQueueId: number): boolean {
+  checkPointInLog(ck: PopCheckPoint, reviveQueueId: number, isNew = false): boolean {
     const due = reviveTimeOf(ck) - ACK_TIME_INTERVAL_MS;
-    const isStored = this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due);
+    const isStored = this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due, isNew);
     this.#deps.stats.events?.reviveWritten(ck, 'CK', this.result.status);
     return isStored;
   }
@@ -170,7 +172,7 @@ export class RevivePut {
     return reason === '' ? putStatusName(status) : reason;
   }
 
-  #put(body: string, uniqKey: string, tag: string, reviveQueueId: number, due: number): boolean {
+  #put(body: string, uniqKey: string, tag: string, reviveQueueId: number, due: number, isNew = false): boolean {
     const { clock, timer } = this.#deps;
     const { result } = this;
     // Group and broker name come from the client's receipt handle. A separator in them would add properties, such as
@@ -186,7 +188,7 @@ export class RevivePut {
     if (isLater) {
       // Unlike in RocketMQ, an acknowledgement is accepted even if its slot of the timer wheel is congested. Refusing
       // it would redeliver the message, which adds to the load.
-      const out = tag === CK_TAG ? timerSlotOf(this.#deps, due, now) : slotHoweverFull(this.#deps.config, due, now);
+      const out = isNew ? timerSlotOf(this.#deps, due, now) : ownSlotOf(this.#deps.config, due, now);
       if (typeof out !== 'number') {
         result.status = out.status;
         result.reason = out.reason;

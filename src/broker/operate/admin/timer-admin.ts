@@ -1,7 +1,7 @@
 // Slaves and tools ask about the timer with these requests. RocketMQ has them in AdminBrokerProcessor.
 
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'settings' | 'store' | 'timer'>;
@@ -17,11 +17,23 @@ export function registerTimerAdmin(registry: HandlerRegistry, context: Context):
     if (checkpoint === undefined) request.respond(ResponseCode.SYSTEM_ERROR, 'The checkpoint is null');
     else request.respond(ResponseCode.SUCCESS, null, null, checkpoint);
   });
-  registry.register(RequestCode.GET_TIMER_METRICS, (request) => {
-    if (!context.timer.enabled) request.respond(ResponseCode.SYSTEM_ERROR, 'The timer message store is null');
-    else request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(context.timer.metrics.text(), 'utf8'));
-  });
+  registry.register(RequestCode.GET_TIMER_METRICS, (request) => answerMetrics(context, request));
   registry.register(RequestCode.SWITCH_TIMER_ENGINE, (request) => switchEngine(context, request));
+}
+
+/**
+ * With the field `gantryTopic`, the answer has only that topic, and its messages are counted in the timer itself. Other
+ * brokers ignore the field, and answer with their statistics in the same form.
+ */
+function answerMetrics({ clock, timer }: Context, request: Request): void {
+  if (!timer.enabled) return request.respond(ResponseCode.SYSTEM_ERROR, 'The timer message store is null');
+  const topic = request.header.get('gantryTopic');
+  if (topic === undefined) return request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(timer.metrics.text()));
+  answerLater(request, async (responder) => {
+    const count = (await timer.countWaiting(new Set([topic]))).get(topic)?.count ?? 0;
+    const timingCount = { [topic]: { count, timeStamp: clock.now() } };
+    responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify({ timingCount })));
+  });
 }
 
 function switchEngine(context: Context, request: Request): void {

@@ -180,3 +180,17 @@ for (const [kind, delay] of [
     await addRetry(2);
   });
 }
+
+test("a drain waits for a timed message that the timer's statistics have missed", async (t) => {
+  const group = new Group(t);
+  const broker = await group.start();
+  const { metrics } = broker.internals.timer;
+  assert.equal(await group.send(broker, { TIMER_DELAY_SEC: '86400' }), 0);
+  await group.until(() => metrics.count(TOPIC) === 1);
+  metrics.set(TOPIC, 0);
+  const { remains } = await stateOf(group, broker);
+  assert.deepEqual(
+    remains.map(({ count, name }) => [name, count]),
+    [['timers', 1]],
+  );
+});

@@ -3,8 +3,7 @@
 import { countOf, GantryError, listText, sumBy, timeText } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import {
-  isRetryTopic,
-  REVIVE_TOPIC_PREFIX,
+  isReviveTopic,
   type Remainder,
   SCHEDULE_TOPIC,
   TIMER_TOPIC,
@@ -12,18 +11,14 @@ import {
 } from '../../../protocol/index.ts';
 import { isDeletedRetry } from '../../base/deleted-retries.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
-import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { type GroupSource, groupSnapshots } from '../diagnosis/group-snapshots.ts';
 import { topicSnapshots } from '../diagnosis/topic-snapshots.ts';
 import type { GroupSnapshot, TopicSnapshot } from '../diagnosis/types.ts';
-import { delayLevels, timerState, transactionState, type WaitingSource } from '../diagnosis/waiting-messages.ts';
+import { delayLevels, transactionState, type WaitingSource } from '../diagnosis/waiting-messages.ts';
 
 export type RemainsSource = GroupSource & WaitingSource & Pick<BrokerContext, 'revive'>;
 
-/** The search for the latest delivery time reads only the newest timed messages, up to this count and size. */
-const MAX_TIMED_READ = 256;
-const MAX_TIMED_BYTES = 4 * 1024 * 1024;
 /** A queue with more deleted retries than this is awaited, because reading them all would delay the answer. */
 const MAX_DELETED_READ = 100_000;
 const MAX_POP_ROWS = 1000;
@@ -97,8 +92,9 @@ async function ofPops(source: RemainsSource, groups: readonly GroupSnapshot[]): 
   const { queries } = pop.pending;
   const mayBeOpen =
     config.enableSlaveActingMaster || [...queries.queuesWithJobs()].some((queue) => queries.hasPopped(queue));
-  for (const topic of mayBeOpen ? timer.metrics.topics : []) {
-    if (topic.startsWith(REVIVE_TOPIC_PREFIX)) count += Math.max(0, timer.metrics.count(topic));
+  if (mayBeOpen && timer.enabled) {
+    const records = await timer.countWaiting({ has: isReviveTopic }).catch(unlessUnreadable);
+    count += records === undefined ? 1 : sumBy(records.values(), (ofTopic) => ofTopic.count);
   }
   const text = 'notes of pops and acknowledgements, which end with their invisible time';
   return { kind: 'pops', name: 'pops', count, text, isStuck: false };
@@ -141,23 +137,26 @@ async function hasOnlyDeletedRetries(
   return count > 0;
 }
 
-async function ofTimers(source: RemainsSource): Promise<Remainder> {
-  const { clock, store, timer } = source;
-  const { unread = 0 } = (await timerState(source)) ?? {};
-  const topics: string[] = [];
-  for (const topic of [...timer.metrics.topics]) {
-    if (topic.startsWith(REVIVE_TOPIC_PREFIX) || timer.metrics.count(topic) <= 0) continue;
-    const wasDeleted = isRetryTopic(topic) && store.deletedBelow(topic) > 0;
-    if (wasDeleted && (await hasOnlyDeletedRetries(source, timer.pending(new Set([topic]))))) continue;
-    topics.push(topic);
+async function ofTimers({ clock, timer }: RemainsSource): Promise<Remainder> {
+  const remainder = { kind: 'timers', name: 'timers', isStuck: false } as const;
+  const waiting = await timer.countWaiting({ has: (topic) => !isReviveTopic(topic) }).catch(unlessUnreadable);
+  if (waiting === undefined) {
+    return { ...remainder, count: 1, text: 'an unknown number of timed messages, which cannot be read now' };
   }
-  const waiting = sumBy(topics, (topic) => Math.max(0, timer.metrics.count(topic)));
-  const untilMs = waiting === 0 ? 0 : await latestTimer(source, new Set(topics));
+  const topics = [...waiting.keys()];
+  const count = sumBy(waiting.values(), (ofTopic) => ofTopic.count);
+  const untilMs = [...waiting.values()].reduce((latest, { lastDueMs }) => Math.max(latest, lastDueMs), 0);
   const named = topics.length === 0 ? '' : ` for ${topics.slice(0, MAX_NAMED_TOPICS).join(', ')}`;
   const more = topics.length > MAX_NAMED_TOPICS ? ` and ${countOf(topics.length - MAX_NAMED_TOPICS, 'other')}` : '';
   const isAhead = untilMs > clock.now();
   const text = `timed messages${named}${more}${isAhead ? `; one is due only at ${timeText(untilMs)}` : ''}`;
-  return { kind: 'timers', name: 'timers', count: waiting + unread, text, isStuck: false, ...(isAhead && { untilMs }) };
+  return { ...remainder, count, text, ...(isAhead && { untilMs }) };
+}
+
+/** A message that cannot be read now may be needed, so the drain waits for it. */
+function unlessUnreadable(error: unknown): undefined {
+  if (!(error instanceof GantryError)) throw error;
+  return undefined;
 }
 
 /** A timer that is switched off keeps no figures, but knows what it would lose with the whole log. */
@@ -171,22 +170,6 @@ async function ofIdleTimer({ store, timer }: RemainsSource): Promise<Remainder> 
   for (const rows of store.rows?.timer.counts.values() ?? []) count += rows;
   const text = 'timed messages and notes of pops, which wait until timerWheelEnable is true';
   return { kind: 'timers', name: 'timers', count, text, isStuck: true };
-}
-
-/** Returns the latest time of delivery among the newest timed messages for these topics, or 0. */
-async function latestTimer({ store }: RemainsSource, topics: ReadonlySet<string>): Promise<number> {
-  const from = Math.max(
-    store.minOffsetInQueue(TIMER_TOPIC, 0),
-    store.maxOffsetInQueue(TIMER_TOPIC, 0) - MAX_TIMED_READ,
-  );
-  const messages = await selectLater(store, TIMER_TOPIC, 0, from, MAX_TIMED_READ, MAX_TIMED_BYTES)
-    .then((selected) => messagesOf(store, selected))
-    // The time is only a hint. The count is right without it.
-    .catch(() => []);
-  const times = messages
-    .filter(({ properties }) => topics.has(properties.get(PropertyName.REAL_TOPIC) ?? ''))
-    .map(({ properties }) => Number(properties.get(PropertyName.TIMER_OUT_MS)) || 0);
-  return Math.max(0, ...times);
 }
 
 async function ofTransactions(source: RemainsSource): Promise<Remainder> {

@@ -12,6 +12,7 @@ import { copyOf, parseJavaInt, toPutRequest } from '../../base/internal-put.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
+import { type DestinationDependencies, prepareTopic, readableQueue } from '../../state/topic/destination.ts';
 import { CancelledMessages } from './cancelled-messages.ts';
 
 /** `deliver` returns this if the message is left out for good. */
@@ -22,7 +23,7 @@ export const RETRY = -1;
 const MAX_LOGGED = 1000;
 
 /** The parts of the broker that the delay levels use. */
-export interface ScheduleDependencies extends PutDependencies {
+export interface ScheduleDependencies extends PutDependencies, DestinationDependencies {
   readonly stats: BrokerStats;
   readonly traffic: TrafficStats;
 }
@@ -61,8 +62,12 @@ export class DelayDelivery {
       this.#warnings.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
       return DROPPED;
     }
+    // A slave that acts as master sends the message to another broker, and so needs no topic of its own.
+    const isStoredHere = this.#log.sink === this.#deps.store;
+    if (isStoredHere && !prepareTopic(this.#deps, topic, queueId, message.physicalOffset)) return RETRY;
     // The properties DELAY, REAL_TOPIC and REAL_QID are kept, as in RocketMQ.
-    const copy = { ...copyOf(message), topic, queueId, preparedTransactionOffset: 0 };
+    const copy = { ...copyOf(message), topic, preparedTransactionOffset: 0 };
+    copy.queueId = readableQueue(this.#deps.topics, topic, queueId);
     const request = toPutRequest(copy, this.#deps.storeHost);
     const result = new PutResult();
     this.#log.put(request, result);

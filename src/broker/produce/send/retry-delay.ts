@@ -6,16 +6,13 @@ import { applyDelayLevel, type Destination } from '../../base/internal-put.ts';
 import type { ScheduleMessageService } from '../schedule/schedule-message-service.ts';
 import type { TimerMessageService } from '../timer/timer-message-service.ts';
 import type { TimerPutDependencies } from '../timer/timer-put.ts';
-import { timerSlotOf, toTimerTopic } from '../timer/timer-put.ts';
+import { MAX_OWN_DELAY_MS, timerSlotOf, toTimerTopic } from '../timer/timer-put.ts';
 
 export type RetryDelayContext = TimerPutDependencies & {
   readonly clock: Clock;
   readonly timer: TimerMessageService;
   readonly schedule: ScheduleMessageService;
 };
-
-/** The timer stores a message again every two days, so a wait needs an end. This is a year. */
-const MAX_RETRY_MS = 366 * 86_400_000;
 
 /** An earlier wait has left these in the message, and they would decide the next one too. */
 const OF_EARLIER_WAITS = [
@@ -57,7 +54,7 @@ export function delayRetry(
   const level = levels.find((one) => schedule.delayOf(one) >= delayMs) ?? levels.at(-1) ?? 0;
   const now = clock.now();
   const fitsLevel = !isRecallable && schedule.delayOf(level) === delayMs;
-  const slot = fitsLevel ? undefined : timerSlotOf(context, now + delayMs, now, MAX_RETRY_MS);
+  const slot = fitsLevel ? undefined : timerSlotOf(context, now + delayMs, now, MAX_OWN_DELAY_MS);
   if (typeof slot === 'number') {
     retry.properties.set(PropertyName.TIMER_DELIVER_MS, String(now + delayMs));
     toTimerTopic(retry, slot);

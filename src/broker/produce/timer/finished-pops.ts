@@ -122,6 +122,7 @@ export class FinishedPops {
     this.#waiting.clear();
     this.#dropped.clear();
     this.#numbers = 0;
+    this.#begunMs = 0;
     this.#intactFrom = logEnd;
   }
 

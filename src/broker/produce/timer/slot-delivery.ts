@@ -10,20 +10,14 @@ import type { FinishedPops } from './finished-pops.ts';
 import { Pace } from './pace.ts';
 import type { Fetched, Missing, RecordFetch } from './record-fetch.ts';
 import { DROPPED, RETRY, type TimerDelivery } from './timer-delivery.ts';
-import { deleteKey } from './timer-put.ts';
+import { deleteKeys } from './timer-put.ts';
 import type { TimerQueue } from './timer-queue.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
 /** A shutdown waits at most this long for the slot of the timer wheel that is being delivered. */
 const STOP_MS = 1500;
-/**
- * A slave that acts as master can't store a long-delayed message again in its log, and moves it to a later slot of the
- * timer wheel instead. Each move is at most this long, so that the message is soon stored again if the slave is
- * promoted.
- */
-const ACTING_POSTPONE_MS = 300_000;
-const { UNIQ_KEY, REAL_QID, TIMER_OUT_MS, TIMER_ROLL_TIMES } = PropertyBytes;
+const { UNIQ_KEY, REAL_QID, TIMER_ROLL_TIMES } = PropertyBytes;
 const MAY_BE_RECALLED: Missing = {
   isLater: true,
   reason: 'the timer may have a cancellation for it that cannot be read',
@@ -175,7 +169,7 @@ export class SlotDelivery {
     const message = this.#record;
     for (let k = lost; k < batch.length; k++) {
       if (ends[k] === 0 || batch.open(k, message) !== undefined) continue;
-      this.#deps.state.metrics.add(message.realTopic.name, 1);
+      this.#deps.state.metrics.add(message.realTopic.name, countOf(message));
     }
   }
 
@@ -209,11 +203,10 @@ export class SlotDelivery {
     const message = this.#record;
     const topic = message.realTopic.name;
     const roll = rollsOn(state, due.magics[i]!, message);
-    if (roll && state.isOnSlave) return this.#keepUntilDue(due, i);
     if (!roll && message.isCancellation) return DROPPED;
     if (!roll && (deletes !== undefined || cancelled !== undefined)) {
-      const key = deleteKey(state.config, topic, message.properties.get(UNIQ_KEY) ?? '');
-      if (deletes?.has(key) || cancelled?.has(key)) {
+      const keys = deleteKeys(topic, message.properties.get(UNIQ_KEY) ?? '');
+      if (keys.some((key) => deletes?.has(key) || cancelled?.has(key))) {
         figures.deleted++;
         metrics.add(topic, -1);
         return DROPPED;
@@ -223,25 +216,11 @@ export class SlotDelivery {
     const isRepeat = due.rows > 0 && due.rows < due.count && this.#isRepeat(isRow);
     const end = isRepeat ? DROPPED : delivery.deliver(message, isRow ? undefined : String(due.writeTimes[i]), roll);
     if (end === RETRY) return RETRY;
-    metrics.add(topic, -1);
+    metrics.add(topic, -countOf(message));
     if (end === DROPPED) return DROPPED;
     if (roll) queue.noted();
     else figures.lateness.add(Math.max(0, state.clock.now() - lateFrom));
     return end;
-  }
-
-  /**
-   * A message that is due beyond the timer wheel's range is normally stored again in the log. A slave that acts as
-   * master cannot do that. It must not hand the message to another broker group either, because a later cancellation
-   * comes to this group. So it moves the message, and likewise its cancellation, to later slots until the due time.
-   * Meanwhile the progress that it reports stays at the original slot, so that a returning master stores the message
-   * again itself.
-   */
-  #keepUntilDue(due: DueUnits, i: number): number {
-    const { state } = this.#deps;
-    const slotMs = state.tick(Math.min(this.#record.number(TIMER_OUT_MS), state.writeMs + ACTING_POSTPONE_MS));
-    state.slots.postpone(due, i, slotMs, this.#record.isCancellation ? -1 : 1);
-    return DROPPED;
   }
 
   /**
@@ -309,4 +288,9 @@ export class SlotDelivery {
       logger.error(`timer: ${done} messages due at ${slotMs} come again after the start (${errorText(error)})`);
     }
   }
+}
+
+/** Returns what a record adds to the statistics while it waits. */
+function countOf({ isCancellation }: TimerRecord): number {
+  return isCancellation ? -1 : 1;
 }

@@ -2,11 +2,12 @@
 // again, for another round ("roll"). RocketMQ calls this TimerMessageStore#convert and doPut.
 
 import { copyBytes } from '../../../common/index.ts';
-import { type NameBytes, nameBytes, PropertyBytes, PropertyName } from '../../../message/index.ts';
+import { type NameBytes, nameBytes, PropertyBytes, PropertyName, reviveTopic } from '../../../message/index.ts';
 import { isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../../../store/index.ts';
 import { isDeletedRetry } from '../../base/deleted-retries.ts';
 import { maxPropertiesBytes } from '../../base/internal-put.ts';
+import { prepareTopic, readableQueue } from '../../state/topic/destination.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -53,16 +54,21 @@ export class TimerDelivery {
   readonly #enqueued = new Stamp(PropertyName.TIMER_ENQUEUE_MS);
   readonly #dequeued = new Stamp(PropertyName.TIMER_DEQUEUE_MS);
   readonly #timerTopic: Uint8Array = Buffer.from(TIMER_TOPIC, 'utf8');
+  readonly #reviveTopic: string;
+  readonly #reviveTopicBytes: Uint8Array;
   readonly #request = trustedRequest();
   readonly #result = new PutResult();
   #text: Uint8Array = new Uint8Array(1024);
 
   constructor(state: TimerState) {
     this.#state = state;
+    this.#reviveTopic = reviveTopic(state.config.brokerClusterName);
+    this.#reviveTopicBytes = Buffer.from(this.#reviveTopic, 'utf8');
     const request = this.#request;
     request.storeHost = state.storeHost;
     request.waitStoreMsgOK = false;
     request.isOwn = true;
+    request.isAccepted = true;
   }
 
   /**
@@ -91,10 +97,8 @@ export class TimerDelivery {
         );
         return DROPPED;
       }
+      if (!this.#address(message)) return RETRY;
       if (isRetryTopic(realTopic.name)) restoreId(message);
-      request.topic = realTopic.name;
-      request.topicBytes = realTopic.bytes;
-      request.queueId = message.number(REAL_QID);
     }
     this.#stamp(message, enqueueMs, roll);
     request.flag = record.flag;
@@ -133,6 +137,23 @@ export class TimerDelivery {
         state.warnings.warn('put', `timer messages wait: ${putStatusName(result.status)} ${result.reason}`);
         return RETRY;
     }
+  }
+
+  /** Writes the topic and the queue of a due message into the put request. Returns false if the message must wait. */
+  #address(message: TimerRecord): boolean {
+    const state = this.#state;
+    const request = this.#request;
+    const { properties, realTopic } = message;
+    // A check point must meet its acknowledgements, also if the cluster was renamed between the two.
+    request.topic = realTopic.isRevive ? this.#reviveTopic : realTopic.name;
+    request.topicBytes = realTopic.isRevive ? this.#reviveTopicBytes : realTopic.bytes;
+    request.queueId = message.number(REAL_QID);
+    // A slave that acts as master sends the message to another broker, and chooses a queue there.
+    if (realTopic.isRevive || state.isOnSlave) return true;
+    const hasRolled = properties.find(TIMER_ROLL_TIMES) >= 0 || properties.find(TIMER_ROLL_LABEL) >= 0;
+    if (!prepareTopic(state, realTopic.name, request.queueId, hasRolled ? 0 : message.physicalOffset)) return false;
+    request.queueId = readableQueue(state.topics, realTopic.name, request.queueId);
+    return true;
   }
 
   /** Writes the message's properties, with the timer's changes to them, into the put request. */

@@ -23,6 +23,7 @@ import {
   type JsonObject,
   RateLimitedWarning,
   RETRY_MS,
+  saveFailed,
   type Timer,
   waitFor,
 } from '../../../common/index.ts';
@@ -46,9 +47,10 @@ import { TimerMetrics } from './timer-metrics.ts';
 import { slotOf, timerPrecision } from './timer-put.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { TimerRetention } from './timer-retention.ts';
-import { TimerSaving } from './timer-saving.ts';
+import { SAVED, TimerSaving } from './timer-saving.ts';
 import { type TimerDependencies, TimerState } from './timer-state.ts';
-import { undeliveredMessages } from './undelivered-messages.ts';
+import { type TopicChoice, undeliveredMessages } from './undelivered-messages.ts';
+import { type WaitingCount, waitingCounts } from './waiting-counts.ts';
 
 /** How many ticks ahead the timer wheel is searched for the next slot with messages, before the timer sleeps. */
 const HORIZON_TICKS = 4096;
@@ -102,8 +104,11 @@ export class TimerMessageService implements RetentionFloor {
    */
   #drainFor = -1;
   #drainTo = 0;
-  /** Nothing is delivered before this time, in ms since 1970. */
+  /** Nothing is delivered before this monotonic time. */
   #startAt = 0;
+  /** Is set while the timer is loaded again because the clock was set back. */
+  #reloading: Promise<void> | undefined;
+  #isStopWanted = false;
   #wakeTimer: Timer | undefined;
   #wakeMs = Number.POSITIVE_INFINITY;
   #beatTimer: Timer | undefined;
@@ -128,10 +133,7 @@ export class TimerMessageService implements RetentionFloor {
   get position(): TimerPosition | undefined {
     if (this.#work === undefined) return undefined;
     const { state } = this.#work;
-    const appendedMs = state.appendedMs();
-    // A slave that acts as master moves long-delayed messages to later slots, which holds `appendedMs` back. Those
-    // messages are not due yet, so they must not make its timer look late.
-    const readMs = state.isOnSlave ? state.readMs : appendedMs;
+    const readMs = state.appendedMs();
     const { queueOffset, slotMs } = state;
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
@@ -179,9 +181,19 @@ export class TimerMessageService implements RetentionFloor {
    * if the timer is switched off.
    * @internal
    */
-  async *pending(topics: ReadonlySet<string>): AsyncGenerator<StoredMessage[]> {
+  async *pending(topics: TopicChoice): AsyncGenerator<StoredMessage[]> {
     if (this.#work !== undefined) yield* undeliveredMessages(this.#work, topics);
     else if (this.#deps.config.timerWheelEnable) throw new GantryError('IO', 'the timer is not loaded');
+  }
+
+  /**
+   * Counts the messages that wait for each of some topics (see `waitingCounts`).
+   * @internal
+   * @throws GantryError IO
+   */
+  async countWaiting(topics: TopicChoice): Promise<Map<string, WaitingCount>> {
+    if (this.#work === undefined) throw new GantryError('IO', 'the timer is not loaded');
+    return await waitingCounts(this.#work, topics);
   }
 
   /** Returns the checkpoint file's content, for a slave, or undefined if the timer is off. */
@@ -417,12 +429,45 @@ export class TimerMessageService implements RetentionFloor {
 
   /** Repairs the timer's files after a truncation of the log, and continues. @throws GantryError as `load`. */
   async reload(cut: Cut): Promise<void> {
+    await this.stop();
     if (this.#work === undefined) return;
     const { state } = this.#work;
-    await this.stop();
     await this.#reopen(this.#work, cut);
-    if (state.follows) this.follow();
+    this.#resume(state);
+  }
+
+  #resume({ follows }: TimerState): void {
+    if (follows) this.follow();
     else this.start();
+  }
+
+  /** Begins to load the timer again if the clock has been set far back, and returns whether it does so. */
+  #followsClockBack(work: Work): boolean {
+    const { state } = work;
+    if (!state.running || state.slotMs >= 0 || !state.isClockBehind) return false;
+    this.#isStopWanted = false;
+    this.#reloading = this.#reloadForClock(work).finally(() => {
+      this.#reloading = undefined;
+    });
+    return true;
+  }
+
+  async #reloadForClock({ state, saving }: Work): Promise<void> {
+    await this.#halt();
+    await saving.awaitDeliveries();
+    // Loading reads the statistics from their file. A failure to save them is reported by the table.
+    await this.metrics.saved().catch(() => {});
+    await saving.close();
+    this.release();
+    do {
+      try {
+        await this.#loadAgain();
+        return this.#resume(state);
+      } catch (error) {
+        saveFailed(state.findings, SAVED, error);
+        await state.pause(RETRY_MS);
+      }
+    } while (!this.#isStopWanted);
   }
 
   /**
@@ -441,6 +486,10 @@ export class TimerMessageService implements RetentionFloor {
   async #reopen({ saving }: Work, cut?: Cut): Promise<void> {
     await saving.close();
     this.release();
+    await this.#loadAgain(cut);
+  }
+
+  async #loadAgain(cut?: Cut): Promise<void> {
     // The timer's rows in RocksDB must be counted again. The timer queries RocksDB only for the ticks in which it has
     // counted rows, and those counts were discarded with the old timer state.
     const { store } = this.#deps;
@@ -455,7 +504,7 @@ export class TimerMessageService implements RetentionFloor {
     this.#drainFor = -1;
     this.#rollCheck = new RollCheck(state);
     state.running = true;
-    this.#startAt = state.clock.now() + state.config.disappearTimeAfterStart;
+    this.#startAt = state.clock.monotonic() + state.config.disappearTimeAfterStart;
     this.#beatTimer = everyLive(
       state.clock,
       () => state.config.timerFlushIntervalMs,
@@ -469,6 +518,12 @@ export class TimerMessageService implements RetentionFloor {
    * interrupted.
    */
   async stop(): Promise<void> {
+    this.#isStopWanted = true;
+    if (this.#reloading !== undefined) await this.#reloading;
+    await this.#halt();
+  }
+
+  async #halt(): Promise<void> {
     if (this.#work === undefined) return;
     this.#work.state.running = false;
     this.#work.queue.stop();
@@ -585,13 +640,14 @@ export class TimerMessageService implements RetentionFloor {
   /** Delivers the timer wheel's next slot whose time is over, or sleeps until a slot with messages is due. */
   #wake(): void {
     const work = this.#work;
-    if (work === undefined) return;
+    if (work === undefined || this.#followsClockBack(work)) return;
     const { state } = work;
     if (!state.running || state.follows || state.slotMs >= 0 || state.config.timerStopDequeue || state.catchingUp) {
       return;
     }
-    if (state.clock.now() < this.#startAt) {
-      this.#sleepUntil(state, this.#startAt);
+    const hiddenMs = this.#startAt - state.clock.monotonic();
+    if (hiddenMs > 0) {
+      this.#sleepUntil(state, state.clock.now() + hiddenMs);
       return;
     }
     state.advance();
@@ -644,11 +700,12 @@ export class TimerMessageService implements RetentionFloor {
 
   /** The timer's periodic work, such as saving its progress. It runs every `timerFlushIntervalMs`. */
   #beat(): void {
-    if (this.#work === undefined) return;
+    if (this.#work === undefined || this.#followsClockBack(this.#work)) return;
     const { state, queue, saving, rolling } = this.#work;
     if (state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset) queue.noted();
     // The wake-up timer measures a duration, so it doesn't notice if the wall clock is set ahead.
     if (state.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.#wake();
+    if (!state.running) return;
     saving.begin();
     this.metrics.persistInSlices();
     rolling.rollIfDue();

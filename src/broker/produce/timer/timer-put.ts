@@ -11,6 +11,11 @@ import { type Destination, delayLevelOf } from '../../base/internal-put.ts';
 const { TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS, TIMER_DEL_UNIQKEY, TIMER_OUT_MS } = PropertyName;
 const PRECISIONS = [1000, 500, 200];
 const MIN_PRECISION = 100;
+/**
+ * `timerMaxDelaySec` limits only what clients ask for. The broker's own records may wait for a year. They need some
+ * limit, because the timer stores a message again every two days.
+ */
+export const MAX_OWN_DELAY_MS: number = 366 * 86_400_000;
 
 /** The parts of the broker that are needed to redirect a message. */
 export interface TimerPutDependencies {
@@ -72,8 +77,15 @@ export function timerSlotOf(
   return typeof out === 'number' ? (congested(deps, deps.timer.pendingAt(out)) ?? out) : out;
 }
 
-/** Works like `timerSlotOf`, but ignores timerCongestNumEachSlot. */
-export function slotHoweverFull(
+/**
+ * Works like `timerSlotOf` for a record about a message or a pop that the broker has accepted earlier. The limits for new
+ * messages, `timerMaxDelaySec` and `timerCongestNumEachSlot`, don't apply.
+ */
+export function ownSlotOf(config: BrokerConfig, deliver: number, now: number): number | TimerRefusal {
+  return slotHoweverFull(config, deliver, now, Math.max(MAX_OWN_DELAY_MS, config.timerMaxDelaySec * 1000));
+}
+
+function slotHoweverFull(
   config: BrokerConfig,
   deliver: number,
   now: number,
@@ -104,6 +116,14 @@ export function toTimerTopic(message: Destination, out: number): void {
 /** Returns the key by which a cancellation names a message. RocketMQ calls this buildDeleteKey. */
 export function deleteKey(config: BrokerConfig, topic: string, uniqKey: string): string {
   return config.appendTopicForTimerDeleteKey ? `${topic}+${uniqKey}` : uniqKey;
+}
+
+/**
+ * Returns the keys by which a cancellation may name a message. Both forms count, because `appendTopicForTimerDeleteKey`
+ * may have changed since the cancellation was stored.
+ */
+export function deleteKeys(topic: string, uniqKey: string): [string, string] {
+  return [uniqKey, `${topic}+${uniqKey}`];
 }
 
 /**

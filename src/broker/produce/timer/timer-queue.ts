@@ -4,7 +4,7 @@ import { assert, errorText, RETRY_MS, type Timer } from '../../../common/index.t
 import { PropertyBytes } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
-import { after, GetMessageStatus, GetResult, type RecoveredTimer } from '../../../store/index.ts';
+import { after, type EarlierProgress, GetMessageStatus, GetResult, type RecoveredTimer } from '../../../store/index.ts';
 import { RolledRecords } from './rolled-records.ts';
 import { RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { NO_TOPIC, TimerRecord } from './timer-record.ts';
@@ -38,6 +38,9 @@ export class TimerQueue {
    */
   #knownOffset: number;
   #handledMs: number;
+  readonly #earlier: EarlierProgress;
+  /** Whether the start has found units missing, whose messages may have been stored again under other settings. */
+  readonly #isRebuilt: boolean;
   /**
    * A message that is due beyond the timer wheel's range is "rolled": stored again later in the timer's queue. When the
    * queue is read again after a restart, or behind a master, only the newest record of such a message may go into the
@@ -65,6 +68,8 @@ export class TimerQueue {
     this.#delivery = delivery;
     this.#knownOffset = recovered.knownOffset;
     this.#handledMs = recovered.readMs;
+    this.#earlier = recovered.earlier;
+    this.#isRebuilt = !recovered.isWhole;
     this.linked = { from: recovered.queueOffset, to: recovered.linkedOffset ?? 0 };
     this.#wake = wake;
     this.#rolled = new RolledRecords(state);
@@ -73,7 +78,7 @@ export class TimerQueue {
 
   /**
    * Returns whether reading is stuck at a message. Either its place in the wheel still holds undelivered messages from
-   * the wheel's previous revolution, or the message could not be stored.
+   * the wheel's previous revolution, or the message could not be stored, or the clock is behind the timer.
    */
   get blocked(): boolean {
     return this.#blocked;
@@ -93,8 +98,8 @@ export class TimerQueue {
   }
 
   /** Whether a message that is read again was delivered before the last restart, or by another master. */
-  wasHandled(queueOffset: number, slotMs: number): boolean {
-    return queueOffset < this.#knownOffset && slotMs < this.#handledMs;
+  wasHandled(queueOffset: number, dueMs: number): boolean {
+    return (queueOffset < this.#knownOffset && dueMs < this.#handledMs) || this.#earlier.covers(queueOffset, dueMs);
   }
 
   /** Reads the timer's queue after a delay of `ms`, unless a read is in progress or planned. */
@@ -276,7 +281,7 @@ export class TimerQueue {
     }
     const slotMs = state.tick(dueMs);
     const known = message.queueOffset < this.#knownOffset;
-    if (this.wasHandled(message.queueOffset, slotMs)) return true;
+    if (this.wasHandled(message.queueOffset, dueMs)) return true;
     try {
       if (slotMs >= state.openFrom && state.timeline?.take(message, dueMs)) return true;
     } catch (error) {
@@ -290,6 +295,9 @@ export class TimerQueue {
       if (this.#isSearching) return false;
     }
     if (slotMs < state.openFrom) {
+      // The timer has passed a slot whose time is not over, so the clock was set back. The message stays in the queue
+      // until the clock has caught up, or until the timer has been loaded again.
+      if (slotMs + state.precisionMs > state.clock.now()) return false;
       if (message.isCancellation) return true;
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
       // The message's own slot of the timer wheel is currently being delivered, so the message goes into the next slot.
@@ -302,7 +310,7 @@ export class TimerQueue {
       state.catchUpTo = 0;
       return false;
     }
-    state.slots.link(message, slotMs);
+    state.slots.link(message, slotMs, known);
     state.stats.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
     return true;
   }
@@ -349,7 +357,8 @@ export class TimerQueue {
    */
   #mayBeRolled({ properties, storeTimestamp }: TimerRecord, slotMs: number): boolean {
     const { precisionMs, slots } = this.#state;
-    return slotMs - storeTimestamp >= slots.windowMs - precisionMs && properties.find(UNIQ_KEY) >= 0;
+    const isFar = slotMs - storeTimestamp >= slots.windowMs - precisionMs;
+    return (isFar || (this.#isRebuilt && this.#isRecovering)) && properties.find(UNIQ_KEY) >= 0;
   }
 
   /**

@@ -12,7 +12,7 @@ import {
   toMessage,
   Verify,
 } from '../../../message/index.ts';
-import { isDeliverableTopicName, isNotAllowedSendTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
+import { isDeliverableTopicName, isNotAllowedSendTopic, isReviveTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 
 /** A time has at most this many digits. */
 const MAX_DIGITS = 15;
@@ -30,10 +30,12 @@ export interface RealTopic {
   readonly hash: number;
   /** Whether messages may be delivered to this topic. */
   readonly isGood: boolean;
+  /** Whether the topic takes the records of pops, under this name of the cluster or an earlier name. */
+  readonly isRevive: boolean;
 }
 
 /** The placeholder for a record that has no REAL_TOPIC property. */
-export const NO_TOPIC: RealTopic = { name: '', bytes: NO_BYTES, hash: 0, isGood: false };
+export const NO_TOPIC: RealTopic = { name: '', bytes: NO_BYTES, hash: 0, isGood: false, isRevive: false };
 
 export class TimerRecord {
   readonly record: RecordView = new RecordView();
@@ -126,7 +128,7 @@ export class TimerRecord {
     const isGood = name !== TIMER_TOPIC && !isNotAllowedSendTopic(name) && isDeliverableTopicName(name);
     // The name is encoded again, since the bytes in the record may be invalid UTF-8.
     const bytes = Buffer.from(name, 'utf8');
-    const topic = { name, bytes, hash: javaStringHash(name), isGood };
+    const topic = { name, bytes, hash: javaStringHash(name), isGood, isRevive: isReviveTopic(name) };
     this.#lastTopic = topic;
     return topic;
   }

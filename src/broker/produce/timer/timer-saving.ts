@@ -1,7 +1,7 @@
 // Saves the timer's progress: first the timer log, then the wheel, then the checkpoint. Each is on disk before the next
 // one refers to it, and none is ahead of the CommitLog (invariant I5 in ARCHITECTURE.md).
 
-import { saveFailed, saveSucceeded } from '../../../common/index.ts';
+import { saveFailed, saveSucceeded, waitFor } from '../../../common/index.ts';
 import { type RecoveredTimer, type TimerLog, TimerUnit } from '../../../store/index.ts';
 import type { TimerQueue } from './timer-queue.ts';
 import type { TimerProgress } from './timer-retention.ts';
@@ -18,7 +18,10 @@ interface Mark {
   readonly rowsMs: number;
 }
 
-const SAVED = 'the timer';
+/** The subject of the finding about failed saves. */
+export const SAVED = 'the timer';
+/** How long, and in which steps, `awaitDeliveries` waits for the disk and the replicas. */
+const DELIVERIES_WAIT = { limitMs: 5000, everyMs: 10 };
 
 export class TimerSaving implements TimerProgress {
   readonly #state: TimerState;
@@ -100,6 +103,24 @@ export class TimerSaving implements TimerProgress {
     const save = this.#save();
     this.#track(save);
     await save;
+  }
+
+  /**
+   * Waits until the deliveries of a stopped timer are durable, so that `close` can save the exact progress although the
+   * log goes on growing. If that takes too long, `close` saves an earlier progress, and the last deliveries are repeated.
+   */
+  async awaitDeliveries(): Promise<void> {
+    const { clock, sink } = this.#state;
+    await this.#flushing;
+    if (this.#queue.isRecovering) return;
+    this.#settlePending();
+    const mark = this.#mark(sink.watermarks.wrote);
+    this.#pending = mark;
+    const isDurable = (): boolean => {
+      sink.requestFlush();
+      return sink.safeEnd >= mark.end;
+    };
+    await waitFor(clock, isDurable, DELIVERIES_WAIT);
   }
 
   /**

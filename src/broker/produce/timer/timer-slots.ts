@@ -87,13 +87,14 @@ export class TimerSlots {
     return occupant >= readMs && occupant < writeMs && occupant !== slotMs;
   }
 
-  /** Puts a message into its slot. */
-  link({ isCancellation, physicalOffset, realTopic, storeSize, storeTimestamp }: TimerRecord, dueMs: number): void {
+  /** Puts a message into its slot. With `isCounted`, the statistics have the message from an earlier read. */
+  link(message: TimerRecord, dueMs: number, isCounted = false): void {
+    const { isCancellation, physicalOffset, realTopic, storeSize, storeTimestamp } = message;
     const slotMs = this.#slotOf(dueMs, storeTimestamp);
     const magic = TimerMagic.DEFAULT | (this.#rolls ? TimerMagic.ROLL : 0) | (isCancellation ? TimerMagic.DELETE : 0);
     const count = isCancellation ? -1 : 1;
     this.#append(slotMs, magic, physicalOffset, storeSize, realTopic.hash, count);
-    this.count(realTopic.name, slotMs, count);
+    this.count(realTopic.name, slotMs, isCounted ? 0 : count);
   }
 
   /**

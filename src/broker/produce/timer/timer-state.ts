@@ -12,11 +12,18 @@ import {
   recordDiscarded,
 } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
-import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../../store/index.ts';
+import {
+  MAX_CLOCK_STEP_MS,
+  type MessageStore,
+  type RecoveredTimer,
+  type TimerLog,
+  type TimerWheel,
+} from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
+import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
 import { Timeline } from './timeline.ts';
 import type { TimerFigures } from './timer-figures.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
@@ -24,6 +31,7 @@ import { TimerSlots } from './timer-slots.ts';
 
 export interface TimerDependencies extends PutDependencies {
   readonly stats: BrokerStats;
+  readonly topics: TopicConfigManager;
 }
 
 export class TimerState {
@@ -31,6 +39,7 @@ export class TimerState {
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
   readonly stats: BrokerStats;
+  readonly topics: TopicConfigManager;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly findings: Findings;
@@ -79,12 +88,12 @@ export class TimerState {
   readMs: number;
   /** The slot of the timer wheel that is being delivered, or -1. */
   slotMs = -1;
-  /** The start of the current tick. It never goes back, even if the clock does. */
+  /** The start of the current tick. It never goes back, even if the clock does (`isClockBehind`). */
   writeMs: number;
 
   constructor(
     { clock, logger, findings, failStop, recordEvent }: Reporters & { readonly clock: Clock },
-    { config, stats, store, storeHost }: TimerDependencies,
+    { config, stats, store, storeHost, topics }: TimerDependencies,
     { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
     recovered: RecoveredTimer,
     queueMax: number,
@@ -94,6 +103,7 @@ export class TimerState {
     this.store = store;
     this.storeHost = storeHost;
     this.stats = stats;
+    this.topics = topics;
     this.clock = clock;
     this.logger = logger;
     this.findings = findings;
@@ -121,6 +131,11 @@ export class TimerState {
   /** Returns whether this broker is a slave, which either follows its master or acts as master. */
   get isOnSlave(): boolean {
     return this.follows || this.sink.sink !== this.store;
+  }
+
+  /** Returns whether the clock has been set back so far that the timer must be loaded again. */
+  get isClockBehind(): boolean {
+    return Math.max(this.readMs, this.writeMs) > this.clock.now() + MAX_CLOCK_STEP_MS;
   }
 
   get precisionMs(): number {

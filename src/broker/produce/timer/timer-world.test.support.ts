@@ -13,6 +13,7 @@ export class TimerWorld extends ClockWorld {
 
   async start(): Promise<this> {
     await this.open();
+    this.haveTopics('T', 'U');
     await this.broker.context.timer.load();
     this.broker.context.timer.start();
     await this.pass(0);

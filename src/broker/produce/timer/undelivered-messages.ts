@@ -15,13 +15,18 @@ import type { TimerState } from './timer-state.ts';
 
 type Batches = AsyncGenerator<StoredMessage[]>;
 
+/** Says which topics are wanted. A set of names will do. */
+export interface TopicChoice {
+  has(topic: string): boolean;
+}
+
 /**
  * Yields first the messages in the wheel, roughly by due time, then the messages in RocksDB, and finally the messages
  * that the timer has not read yet. A message may be yielded twice, and a message that is delivered meanwhile may be
  * missing. Cancellations are included. A batch is valid only until the next batch is requested.
  * @throws GantryError IO if a message can't be read now, or the timer stops
  */
-export async function* undeliveredMessages({ queue, state }: SlotDependencies, topics: ReadonlySet<string>): Batches {
+export async function* undeliveredMessages({ queue, state }: SlotDependencies, topics: TopicChoice): Batches {
   const { queueOffset, store, timeline } = state;
   yield* inWheel(state, topics);
   if (timeline !== undefined && state.running) {
@@ -30,7 +35,7 @@ export async function* undeliveredMessages({ queue, state }: SlotDependencies, t
   if (!state.running) throw new GantryError('IO', 'the timer has stopped');
   const isPending = (message: StoredMessage): boolean =>
     topics.has(message.properties.get(PropertyName.REAL_TOPIC) ?? '') &&
-    !queue.wasHandled(message.queueOffset, state.tick(dueOf(message)));
+    !queue.wasHandled(message.queueOffset, dueOf(message));
   // The unread part of the timer's queue is read last, so that it includes the long-delayed messages that the timer has
   // stored again in the meantime.
   for await (const batch of batchesFrom(store, TIMER_TOPIC, 0, queueOffset)) yield batch.filter(isPending);
@@ -42,13 +47,13 @@ export async function* undeliveredMessages({ queue, state }: SlotDependencies, t
  * two messages with the same due time can be in slots that are a day apart. Within each of these three kinds, messages
  * with the same delay are sorted by due time. So the kinds are read as three streams, and merged.
  */
-async function* inWheel(state: TimerState, topics: ReadonlySet<string>): Batches {
-  const hashes = new Set(Array.from(topics, (topic) => javaStringHash(topic)));
+async function* inWheel(state: TimerState, topics: TopicChoice): Batches {
+  const unwanted = unwantedHashes(state, topics);
   const { windowMs } = state.slots;
   const kindOf = ({ delay, magic, topicHash }: TimerUnit): string | undefined => {
     // The timer log's entry for a postponed message has the topic hash 0. It may belong to any topic, so it is not
     // filtered out here.
-    if (topicHash !== 0 && !hashes.has(topicHash)) return undefined;
+    if (topicHash !== 0 && unwanted.has(topicHash)) return undefined;
     if ((magic & TimerMagic.ROLL) === 0) return 'own slot';
     return delay < 0.75 * windowMs ? 'half a window' : 'a window';
   };
@@ -57,6 +62,17 @@ async function* inWheel(state: TimerState, topics: ReadonlySet<string>): Batches
     return messagesAt(state, units, topics);
   });
   yield* earliestFirst(streams);
+}
+
+/**
+ * An entry of the timer log has only the hash of its topic. Returns the hashes whose records need not be read. The hash
+ * of an unknown topic is not among them, because messages can wait for a topic that the broker lacks.
+ */
+function unwantedHashes(state: TimerState, topics: TopicChoice): Set<number> {
+  const known = [...state.topics.names(), ...state.metrics.topics];
+  const hashes = new Set(known.map((topic) => javaStringHash(topic)));
+  for (const topic of known) if (topics.has(topic)) hashes.delete(javaStringHash(topic));
+  return hashes;
 }
 
 /**
@@ -108,7 +124,7 @@ async function* unitsIn(
   }
 }
 
-async function* messagesAt(state: TimerState, places: AsyncIterable<DueUnits>, topics: ReadonlySet<string>): Batches {
+async function* messagesAt(state: TimerState, places: AsyncIterable<DueUnits>, topics: TopicChoice): Batches {
   const fetch = new RecordFetch(state.store, state.clock);
   const slice = new TimeSlice(state.clock);
   const message = new TimerRecord();

@@ -2,7 +2,8 @@
 // RocketMQ calls this EndTransactionProcessor.
 //
 //   fast (this file)      a commit, and the half message is still in memory ─► store its bytes again, without two properties
-//   slow (slow-ends.ts)   a rollback, or it is on disk, invalid, checked before, or has its own immunity time ─► decode it first
+//   slow (slow-ends.ts)   a rollback, or it is on disk, invalid, checked before, has its own immunity time,
+//                         or its queue is gone ─► decode it first
 //
 // The fast way creates no objects per message: it reuses this processor's property table, request and result.
 
@@ -91,6 +92,7 @@ export class EndTransactionProcessor {
     put.storeHost = context.storeHost;
     put.waitStoreMsgOK = false;
     put.plain = true;
+    put.isAccepted = true;
     put.propertyTable = this.#table;
   }
 
@@ -150,7 +152,7 @@ export class EndTransactionProcessor {
     for (const name of this.#slowNames) if (table.find(name) >= 0) return false;
     const queueId = this.#queueId(table);
     const origin = this.#topics.topicOf(bytes, table.valueStart(topic), table.valueEnd(topic));
-    if (queueId < 0 || origin.name === TRANS_HALF_TOPIC) return false;
+    if (queueId < 0 || queueId >= (origin.config?.readQueueNums ?? 0) || origin.name === TRANS_HALF_TOPIC) return false;
     if (rights.knowsUsers && !rights.mayPublish(rights.callerOf(request), origin.name)) return false;
     const halfQueueId = record.queueId;
     const queue = transactions.queue(halfQueueId);

@@ -11,11 +11,15 @@ import { namesOtherMessage } from '../../base/message-identity.ts';
 import { answerLater, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { messageAt, recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { prepareTopic, readableQueue } from '../../state/topic/destination.ts';
 import { refusalOf } from './end-outcome.ts';
 import { isListedLater } from './half-listing.ts';
 import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';
 import { type Decider, identityOf, type Outcome } from './outcomes.ts';
 import type { RowTransactions } from './row-transactions.ts';
+
+/** A half message has one of these properties once a check has stored it again. */
+const RENEWED = [PropertyName.TRANSACTION_CHECK_TIMES, PropertyName.TRAN_PREPARED_QUEUE_OFFSET];
 
 type Context = Pick<
   BrokerContext,
@@ -28,6 +32,7 @@ type Context = Pick<
   | 'stats'
   | 'store'
   | 'storeHost'
+  | 'topics'
   | 'traffic'
   | 'transactions'
   | 'recordEvent'
@@ -85,6 +90,8 @@ export class SlowEnds {
         return;
       }
       if (end.fromOperator) await this.#context.state.journalFirst();
+      const unsaved = end.commit ? this.#prepareTopic(half!) : undefined;
+      if (unsaved !== undefined) await this.#context.topics.durable(unsaved);
       // An operator must not be told that a rollback is done, if the message was committed before a failover.
       const doubtful =
         (end.commit || end.fromOperator) &&
@@ -92,6 +99,15 @@ export class SlowEnds {
       const isInIndex = doubtful && (await this.#isInIndex(half!));
       await this.#settle(responder, half!, end, isInIndex);
     });
+  }
+
+  /** Creates the topic of a half message if a failover has lost it. Returns its name while it is not on disk. */
+  #prepareTopic(half: StoredMessage): string | undefined {
+    const origin = originOf(half);
+    if (origin === undefined) return undefined;
+    const isRenewed = RENEWED.some((name) => half.properties.has(name));
+    const isReady = prepareTopic(this.#context, origin.topic, origin.queueId, isRenewed ? 0 : half.physicalOffset);
+    return isReady ? undefined : origin.topic;
   }
 
   /** Returns undefined unless the transaction is kept in RocksDB. */
@@ -223,8 +239,9 @@ export class SlowEnds {
     hasEnded: boolean,
     first?: Outcome,
   ): void {
-    const { transactions, store, storeHost, schedule, stats, traffic, logger } = this.#context;
-    const message = committed(half, origin, schedule.maxDelayLevel);
+    const { transactions, store, storeHost, schedule, stats, topics, traffic, logger } = this.#context;
+    const queueId = readableQueue(topics, origin.topic, origin.queueId);
+    const message = committed(half, { ...origin, queueId }, schedule.maxDelayLevel);
     // A producer's commit that is lost is asked for again. An operator's is not, so it waits for the disk as a send does.
     message.waitStoreMsgOK = end.fromOperator && !this.#context.state.hasReplicas();
     const result = putInternal(store, message, storeHost, (status, put, reason) => {

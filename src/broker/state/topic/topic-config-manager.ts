@@ -22,7 +22,14 @@ import {
   toJson,
 } from '../../../common/index.ts';
 import { ANY_NAME, nameFault } from '../../../io/index.ts';
-import { isLightQueue, isRetryTopic, topicNames as names, replyTopic, SystemTopics } from '../../../protocol/index.ts';
+import {
+  isLightQueue,
+  isRetryTopic,
+  isReviveTopic,
+  topicNames as names,
+  replyTopic,
+  SystemTopics,
+} from '../../../protocol/index.ts';
 import { tableFileName } from '../../../store/tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
@@ -96,7 +103,7 @@ export class TopicConfigManager extends KeyedManager {
   }
 
   /**
-   * Calls `listener` for each topic that a send or the retry of a pop has created, once it is on disk and before it gets
+   * Calls `listener` for each topic that a send or the broker itself has created, once it is on disk and before it gets
    * a message. @internal
    */
   whenCreatedImplicitly(listener: (topic: string) => void): void {
@@ -223,8 +230,12 @@ export class TopicConfigManager extends KeyedManager {
     return created;
   }
 
-  /** Creates a retry topic of pops, or gives it more queues. Resolves and throws as `update` does. @internal */
-  async createForPops(topic: string, queues: number): Promise<void> {
+  /**
+   * Creates a topic that the broker itself needs, such as a retry topic of pops, or gives it more queues. Resolves and
+   * throws as `update` does.
+   * @internal
+   */
+  async createImplicitly(topic: string, queues: number): Promise<void> {
     const made = new TopicConfig(topic, { readQueueNums: queues, writeQueueNums: queues });
     this.#implicit.add(topic);
     await this.update([{ topic: made, attributes: new Map() }]);
@@ -367,8 +378,23 @@ export class TopicConfigManager extends KeyedManager {
       }
     }
     for (const [name, topic] of loaded) this.#table.set(name, topic);
+    this.#widenReviveTopic();
     if (version !== undefined) this.dataVersion.assign(version);
     this.version++;
+  }
+
+  /**
+   * Gives the revive topic the most queues that it has had under any name of the cluster. Receipt handles name these
+   * queues, and stay valid when `reviveQueueNum` is lowered.
+   */
+  #widenReviveTopic(): void {
+    const own = this.#table.get(names.REVIVE_TOPIC_PREFIX + this.#config.brokerClusterName);
+    let queues = this.#config.reviveQueueNum;
+    for (const [name, { writeQueueNums }] of this.#table)
+      if (isReviveTopic(name)) queues = Math.max(queues, writeQueueNums);
+    if (own === undefined || own.writeQueueNums === queues) return;
+    this.#table.set(own.topicName, own.with({ readQueueNums: queues, writeQueueNums: queues }));
+    this.markChanged();
   }
 
   /**

@@ -91,7 +91,11 @@ async function timedAt(
   if (product === 'RocketMQ 4' || settings.get('timerWheelEnable') === 'false') return 0;
   const figures = await cluster.json<{ table?: Record<string, string> }>(address, 'GET_BROKER_RUNTIME_INFO');
   const backlog = Number(figures?.table?.['timerOffsetBehind'] ?? 0);
-  const metrics = await cluster.json<{ timingCount?: Record<string, { count: number }> }>(address, 'GET_TIMER_METRICS');
+  const metrics = await cluster.json<{ timingCount?: Record<string, { count: number }> }>(
+    address,
+    'GET_TIMER_METRICS',
+    { gantryTopic: topic },
+  );
   return Math.max(0, backlog) + Math.max(0, metrics?.timingCount?.[topic]?.count ?? 0);
 }
 

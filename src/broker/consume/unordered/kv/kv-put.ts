@@ -37,19 +37,31 @@ interface KvDependencies extends RevivePutDependencies {
   readonly logger: Logger;
 }
 
-/** Opens the RocksDB database kvStore. Returns undefined unless a setting enables that database. */
+/**
+ * Opens the RocksDB database kvStore if a setting enables it, or if it still holds pops from a time when it was enabled.
+ * Otherwise returns undefined.
+ */
 export function openKvStore(deps: KvDependencies): KvPut | undefined {
   const { config, fs, logger, store } = deps;
   const path = `${store.config.storePathRootDir}/kvStore`;
   if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) {
     return new KvPut(deps, new PopRows(deps, path));
   }
-  if (isDatabase(fs, path)) {
+  if (!isDatabase(fs, path)) return undefined;
+  let rows: PopRows | undefined;
+  try {
+    rows = new PopRows(deps, path);
+    if (!rows.keys().next().done) {
+      logger.info(`${path} is turned off, but holds unacknowledged messages, and so stays open until the next start`);
+      return new KvPut(deps, rows);
+    }
+  } catch (error) {
     logger.warn(
-      `${path} is not read, so unacknowledged messages in it don't come back; ` +
-        'set popConsumerKVServiceInit=true, or remove the folder if "gantry maintain export-pops" has emptied it',
+      `${path} is not read, so unacknowledged messages in it don't come back (${errorText(error)}); ` +
+        'remove the folder if "gantry maintain export-pops" has emptied it',
     );
   }
+  rows?.close().catch((error: unknown) => logger.warn(`${path} cannot be closed: ${errorText(error)}`));
   return undefined;
 }
 
@@ -137,7 +149,7 @@ export class KvPut extends RevivePut {
     if (!this.#accepts(ck.group)) return false;
     if (!this.#usesRows) {
       this.#loggedMs = Math.max(this.#loggedMs, ck.popTime);
-      return this.checkPointInLog(ck, reviveQueueId);
+      return this.checkPointInLog(ck, reviveQueueId, true);
     }
     const retryFlag = origin === undefined || origin.topic === ck.topic ? 0 : Number(retryFlagOf(ck.topic));
     const offsets = messagesOf(ck);

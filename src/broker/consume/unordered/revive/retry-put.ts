@@ -98,8 +98,7 @@ export class RetryPut {
     const now = this.#state.deps.clock.now();
     const times = rePutTimesOf(ck);
     const startOffset = messages.reduce((a, b) => Math.min(a, b), Number.MAX_SAFE_INTEGER);
-    const maxMs = (this.#state.deps.config.timerMaxDelaySec - 1) * 1000;
-    const waitMs = Math.min(INTERVALS_S[Math.min(times, INTERVALS_S.length - 1)]! * 1000, maxMs);
+    const waitMs = INTERVALS_S[Math.min(times, INTERVALS_S.length - 1)]! * 1000;
     // The wait is counted from now. RocketMQ adds it to the old deadline, and so tries several times in a row if that
     // deadline is long past.
     const invisibleTimeMs = failed ? Math.max(ck.invisibleTimeMs, now - ck.popTime) + waitMs : ck.invisibleTimeMs;
