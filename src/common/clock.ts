@@ -29,6 +29,22 @@ export function wallTimeOf(clock: Clock, monotonic: number): number {
   return Math.round(clock.now() - (clock.monotonic() - monotonic));
 }
 
+/**
+ * Notes the present moment, and returns a function that gives its wall time. If the clock is set back later, that time
+ * goes back with the clock, so that what happens afterwards still counts as later.
+ */
+export function noteMoment(clock: Clock): () => number {
+  const wallMs = clock.now();
+  const monotonic = clock.monotonic();
+  // The two clocks are read one after the other, so small differences are no step.
+  return () => {
+    const shownMs = wallTimeOf(clock, monotonic);
+    return shownMs < wallMs - MIN_STEP_MS ? shownMs : wallMs;
+  };
+}
+
+const MIN_STEP_MS = 100;
+
 /** Node's longest timer delay. With a longer one, a timer fires immediately and an interval fires continuously. */
 const MAX_MS = 2 ** 31 - 1;
 

@@ -19,7 +19,16 @@ export {
   writeI32,
   writeI64,
 } from './bytes.ts';
-export { type Clock, FakeClock, onceEvery, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
+export {
+  type Clock,
+  FakeClock,
+  noteMoment,
+  onceEvery,
+  systemClock,
+  type Timer,
+  wallTimeOf,
+  withWallTime,
+} from './clock.ts';
 export {
   getOrCreate,
   groupBy,

@@ -143,8 +143,8 @@ export class PopState {
   }
 
   /**
-   * Returns whether a revive queue id from a receipt handle is valid on this broker. Any queue that the topic has is
-   * accepted, because `reviveQueueNum` may have been higher earlier.
+   * Returns whether a revive queue id from a receipt handle is valid on this broker. `reviveQueueNum` may have been
+   * higher when the handle was made, so the topic keeps the highest number that it has had.
    */
   isReviveQueue(queueId: number): boolean {
     const { config, topics } = this.#deps;

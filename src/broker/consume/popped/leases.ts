@@ -2,7 +2,7 @@
 // lease while there is no master. So a broker that becomes master grants a grace period, during which earlier leases
 // don't expire.
 
-import { type Clock, isSlaveRole, type Timer } from '../../../common/index.ts';
+import { type Clock, isSlaveRole, noteMoment, type Timer } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 
 const GRACE_MS = 5000;
@@ -25,8 +25,8 @@ export class Leases {
    * The wall-clock times at which this broker became master, and at which its grace period ended. During that period,
    * consumers may still renew their expired leases on messages that they popped earlier.
    */
-  #leadMs = Number.NEGATIVE_INFINITY;
-  #graceEndMs = 0;
+  #leadMs = (): number => Number.NEGATIVE_INFINITY;
+  #graceEndMs = (): number => 0;
   /**
    * The timer that ends the grace period, in which a new master lets consumers renew their expired leases on popped
    * messages. It is undefined outside that period.
@@ -44,10 +44,10 @@ export class Leases {
   start(): void {
     this.inheritedTo = this.#store.watermarks.wrote;
     if (this.inheritedTo === 0) return;
-    this.#leadMs = this.#clock.now();
+    this.#leadMs = noteMoment(this.#clock);
     this.#timer = this.#clock.after(GRACE_MS, () => {
       this.#timer = undefined;
-      this.#graceEndMs = this.#clock.now();
+      this.#graceEndMs = noteMoment(this.#clock);
       this.#onGraceEnd();
     });
   }
@@ -73,7 +73,7 @@ export class Leases {
 
   /** Returns whether a pop was made before this broker became master. */
   isInherited(popTime: number): boolean {
-    return popTime <= this.#leadMs;
+    return popTime <= this.#leadMs();
   }
 
   /**
@@ -81,7 +81,7 @@ export class Leases {
    * broker became master and the grace period for renewing it is still running.
    */
   protects(popTime: number): boolean {
-    return this.#timer !== undefined && popTime <= this.#leadMs;
+    return this.#timer !== undefined && popTime <= this.#leadMs();
   }
 
   /**
@@ -90,10 +90,10 @@ export class Leases {
    * protected until that caller has read past the end of the grace period.
    */
   protectedAt(popTime: number, knownMs: number): boolean {
-    return popTime <= this.#leadMs && (this.#timer !== undefined || knownMs < this.#graceEndMs);
+    return popTime <= this.#leadMs() && (this.#timer !== undefined || knownMs < this.#graceEndMs());
   }
 
   mayAdopt(popTime: number): boolean {
-    return !this.#knowsAllPops && popTime <= this.#leadMs && this.#clock.now() - this.#leadMs < ADOPTION_MS;
+    return !this.#knowsAllPops && popTime <= this.#leadMs() && this.#clock.now() - this.#leadMs() < ADOPTION_MS;
   }
 }

@@ -17,6 +17,7 @@ import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { JobHandle } from './job.ts';
 import { MAX_TRACKED } from './job-table.ts';
 import { RebuildAttempt, type RebuildDependencies } from './rebuild-attempt.ts';
+import { reviveTopicsOf } from './revive-topics.ts';
 
 const MAX_RETRY_MS = 60_000;
 /** If a group had more unfinished messages than a JobTable can track, its tables are rebuilt after this time. */
@@ -154,9 +155,9 @@ export class JobRebuild {
   }
 
   #mayHavePops(): boolean {
-    const { revive, rows, store } = this.#deps;
+    const { rows, store } = this.#deps;
     if (rows !== undefined || store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > 0) return true;
-    return store.queueIdsOf(revive.topic).length > 0;
+    return reviveTopicsOf(this.#deps).some((topic) => store.queueIdsOf(topic).length > 0);
   }
 
   #cancel(): void {

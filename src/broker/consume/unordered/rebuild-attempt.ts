@@ -17,7 +17,7 @@
 
 import { type BaseDependencies, bufferOf, getOrCreate, innerMap, TimeSlice } from '../../../common/index.ts';
 import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '../../../message/index.ts';
-import { isRetryTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
+import { isRetryTopic, isReviveTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import { isDeletedRetry } from '../../base/deleted-retries.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
@@ -32,6 +32,7 @@ import type { PopRows } from './kv/pop-rows.ts';
 import { decodePopRecord, Matcher, makesSense, type OpenPoint } from './matcher.ts';
 import type { PopQueues } from './pop-queues.ts';
 import type { RevivePut } from './revive-put.ts';
+import { reviveTopicsOf } from './revive-topics.ts';
 
 export interface RebuildDependencies extends BaseDependencies, PopTables, DelayServices {
   readonly queues: PopQueues;
@@ -104,15 +105,13 @@ export class RebuildAttempt {
    * @throws if a record can't be read now, or if this attempt is cancelled
    */
   async run(): Promise<void> {
-    const { config, offsets, queues, revive, rows, schedule, store, topics } = this.#deps;
+    const { config, offsets, queues, rows, schedule, store, topics } = this.#deps;
     // The positions of the revive service are copied at the start. Otherwise the service could move past an
     // acknowledgement whose check point has already been read here, and the rebuild would miss that acknowledgement.
-    const positions = new Map(offsets.find(REVIVE_GROUP, revive.topic)?.committed);
-    const { wrote } = store.watermarks;
-    // Only the retry topics of pops are needed. Their names have "_" or "+" between the group and the topic.
-    const retryTopics = Array.from(topics.all(), ({ topicName }) => topicName).filter(
-      (name) => isRetryTopic(name) && /[_+]/.test(name),
+    const positions = new Map(
+      reviveTopicsOf(this.#deps).map((topic) => [topic, new Map(offsets.find(REVIVE_GROUP, topic)?.committed)]),
     );
+    const { wrote } = store.watermarks;
     // All delayed retries are forgotten and read again. A truncation may have removed some of them, and the JobTable
     // has no log position by which to tell which.
     for (const { group, jobs } of queues.all())
@@ -123,13 +122,15 @@ export class RebuildAttempt {
       if (ck !== undefined && makesSense(ck)) this.#addPoint(ROWS, ck, wrote);
     });
     this.#phase = 'first pass';
-    await this.#pass(positions, retryTopics);
+    await this.#pass(positions, (topic) => isReviveTopic(topic) || isPopRetryTopic(topic));
     this.#phase = 'second pass';
     await this.#endCancelledRetries();
-    for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC)) {
+    const hasRetries = [...topics.names()].some(isPopRetryTopic);
+    for (const queueId of hasRetries ? store.queueIdsOf(SCHEDULE_TOPIC) : []) {
       await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
     }
-    if (this.#allMatchers().some(([id, { size }]) => id !== ROWS && size > 0)) await this.#pass(positions, []);
+    if (this.#allMatchers().some(([id, { size }]) => id !== ROWS && size > 0))
+      await this.#pass(positions, isReviveTopic);
     await this.#enterAll();
   }
 
@@ -154,15 +155,19 @@ export class RebuildAttempt {
   }
 
   /**
-   * Reads the check points and acknowledgements in the timer, and in the revive topic from `positions` on. Also reads
-   * the timer's delayed retries for `retryTopics`.
+   * Reads the timer's records for the wanted topics, and then the check points and acknowledgements in the revive topics,
+   * after the position that `positions` has for each topic and queue.
    */
-  async #pass(positions: ReadonlyMap<number, number>, retryTopics: readonly string[]): Promise<void> {
-    const { revive, store, timer } = this.#deps;
-    const { topic } = revive;
-    await this.#read(timer.pending(new Set([topic, ...retryTopics])));
-    for (const queueId of store.queueIdsOf(topic)) {
-      await this.#read(batchesFrom(store, topic, queueId, (positions.get(queueId) ?? -1) + 1));
+  async #pass(
+    positions: ReadonlyMap<string, ReadonlyMap<number, number>>,
+    isWanted: (topic: string) => boolean,
+  ): Promise<void> {
+    const { store, timer } = this.#deps;
+    await this.#read(timer.pending({ has: isWanted }));
+    for (const [topic, ofTopic] of positions) {
+      for (const queueId of store.queueIdsOf(topic)) {
+        await this.#read(batchesFrom(store, topic, queueId, (ofTopic.get(queueId) ?? -1) + 1));
+      }
     }
   }
 
@@ -179,11 +184,11 @@ export class RebuildAttempt {
   }
 
   #take(record: StoredMessage): void {
-    const { queues, revive, store, timer } = this.#deps;
+    const { queues, store, timer } = this.#deps;
     const { physicalOffset, properties, topic } = record;
-    if (topic === revive.topic) return this.#match(record.queueId, record);
+    if (isReviveTopic(topic)) return this.#match(record.queueId, record);
     const realTopic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
-    if (realTopic === revive.topic) return this.#match(Number(properties.get(PropertyName.REAL_QID)), record);
+    if (isReviveTopic(realTopic)) return this.#match(Number(properties.get(PropertyName.REAL_QID)), record);
     if (!isRetryTopic(realTopic)) return;
     const recalled = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
     if (recalled !== undefined) return timer.recalled(Number(properties.get(PropertyName.TIMER_OUT_MS)), recalled);
@@ -252,4 +257,9 @@ export class RebuildAttempt {
       if (!jobs.change(Step.FIND, offset, undefined, job)) this.full.add(group);
     }
   }
+}
+
+/** The name of a retry topic of pops has "_" or "+" between the group and the topic. */
+function isPopRetryTopic(topic: string): boolean {
+  return isRetryTopic(topic) && /[_+]/.test(topic);
 }

@@ -23,6 +23,7 @@ import {
 import { RequestCode, ResponseCode, splitAddress } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { reviveTopicsOf } from '../../consume/unordered/revive-topics.ts';
 import { checkTimesOf } from '../../produce/transaction/half-message.ts';
 import { awaitsItsTime, type Copy, isRecall, Search } from './copies.ts';
 import { type Drop, lastDrop } from './drop-notes.ts';
@@ -145,7 +146,7 @@ async function findingOf(
     copy.topic === TIMER_TOPIC &&
     cancellations.some((one) => slotOf(one) === slotOf(copy) && timerIdOf(one) === timerIdOf(copy));
   const retries = copies.filter((copy) => copy.group !== undefined && !isRecalled(copy));
-  const notes = await search.lookUp(context.pop.revive.topic, msgId);
+  const notes = (await Promise.all(reviveTopicsOf(context).map((topic) => search.lookUp(topic, msgId)))).flat();
   for (const group of groups.keys()) {
     const reads =
       [group, broadcastGroup(group)].some((name) => offsets.find(name, sentTo)?.committed.size) ||

@@ -3,6 +3,7 @@
 // class looks for an earlier retry near the end of the retry queue, by unique key, delivery count, body CRC and store
 // time. RocketMQ stores the message twice in this case.
 
+import { noteMoment } from '../../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../../message/index.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';
@@ -31,7 +32,7 @@ type Retry = Pick<StoredMessage, 'physicalOffset' | 'storeTimestamp'>;
 
 export class EarlierRetries {
   readonly #deps: ReviveDependencies;
-  readonly #startMs: number;
+  readonly #startMs: () => number;
   /**
    * Where the log ended when the revive service started. Only retries before this offset were stored before the restart
    * or failover. Store times can't decide that, because a former master's clock may have been ahead.
@@ -46,7 +47,7 @@ export class EarlierRetries {
   constructor(deps: ReviveDependencies, maxRetries: number = MAX_RETRIES) {
     this.#deps = deps;
     this.#maxRetries = maxRetries;
-    this.#startMs = deps.clock.now();
+    this.#startMs = noteMoment(deps.clock);
     this.#startEnd = deps.store.watermarks.wrote;
   }
 
@@ -56,9 +57,9 @@ export class EarlierRetries {
    * @throws GantryError IO.
    */
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {
-    const nowMs = this.#deps.clock.now();
+    const nowMs = this.#deps.clock.monotonic();
     const key = message.properties.get(PropertyName.UNIQ_KEY);
-    if (reviveMs > this.#startMs + MAX_SKEW_MS || key === undefined) {
+    if (reviveMs > this.#startMs() + MAX_SKEW_MS || key === undefined) {
       if (this.#kept > 0 && nowMs > this.#usedMs + KEPT_MS) {
         this.#queues.clear();
         this.#kept = 0;
@@ -77,9 +78,11 @@ export class EarlierRetries {
     }
     const retry = (await retries).get(nameOf(key, tries, message.bodyCrc));
     // A message that is given back unprocessed keeps its `reconsumeTimes`. If it was popped from the retry topic, and
-    // was stored by a clock that was ahead, it could be mistaken for its own retry. Comparing the physical offsets
-    // prevents that.
-    return retry !== undefined && retry.physicalOffset !== message.physicalOffset && retry.storeTimestamp >= reviveMs;
+    // was stored by a clock that was ahead, it could be mistaken for its own retry, and so could an earlier record of
+    // it. Comparing the physical offsets prevents that.
+    if (retry === undefined || (message.topic === topic && retry.physicalOffset <= message.physicalOffset))
+      return false;
+    return retry.storeTimestamp >= reviveMs;
   }
 
   async #read(topic: string, queueId: number): Promise<Map<string, Retry>> {

@@ -1,7 +1,8 @@
 // Revives messages: if they were popped but not acknowledged in time, it makes them available again. Each pop stores a
 // check point, and each acknowledgement stores a record too. The timer delivers both into the revive topic when the
 // pop's time is up. Every `reviveInterval` ms, each queue of that topic is read from the offset of the group
-// CID_RMQ_SYS_REVIVE_GROUP.
+// CID_RMQ_SYS_REVIVE_GROUP. So is every other revive queue that the store holds, since `reviveQueueNum` may have been
+// higher, and the topic's name changes with that of the cluster.
 //
 //   pop ─► check point ─┐                                    ┌─ acknowledged: nothing to do
 //   ack ─► ack record ──┴► timer ─► revive topic ─► round ───┼─ not acknowledged: copy it into the retry topic
@@ -15,10 +16,11 @@
 // all later records again every second. In RocketMQ, a record that can't be parsed or read stops all that follow.
 
 import { errorText, type Timer } from '../../../../common/index.ts';
-import { type PopCheckPoint, reviveTopic } from '../../../../message/index.ts';
+import type { PopCheckPoint } from '../../../../message/index.ts';
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
 import type { Removal, RetentionFloor } from '../../../../store/index.ts';
 import { KvPut } from '../kv/kv-put.ts';
+import { reviveTopicsOf } from '../revive-topics.ts';
 import { EarlierRetries } from './earlier-retries.ts';
 import { KvRevive } from './kv-revive.ts';
 import { MessageReviver } from './message-reviver.ts';
@@ -28,6 +30,8 @@ import { ReviveFrontier } from './revive-frontier.ts';
 import { ReviveQueue } from './revive-queue.ts';
 import { ReviveState } from './revive-state.ts';
 
+type Positions = ReadonlyMap<ReviveQueue, number>;
+
 export class PopReviveService implements RetentionFloor {
   readonly name = 'pops under way';
   /** Revives the pops that are recorded in kvStore (RocksDB). Undefined unless that database is open. */
@@ -35,11 +39,14 @@ export class PopReviveService implements RetentionFloor {
   readonly #state: ReviveState;
   readonly #put: RetryPut;
   readonly #frontier: ReviveFrontier;
-  #queues: ReviveQueue[] = [];
+  /** The revive topics that the store held when the service started. */
+  #topics: readonly string[] = [];
+  /** The revive queues, by `keyOf`. */
+  #queues = new Map<string, ReviveQueue>();
   #maxOpen: number | undefined;
   #timer: Timer | undefined;
   #round: Promise<void> = Promise.resolve();
-  /** Nothing is revived before this time, in ms since 1970. */
+  /** Nothing is revived before this monotonic time. */
   #startAt = 0;
   /**
    * The number of consecutive passes over the revive queues that found nothing to do. It lengthens the pause between
@@ -47,10 +54,10 @@ export class PopReviveService implements RetentionFloor {
    */
   #quiet = 0;
   /** The positions in the revive queues that will be committed once the log is synced up to `end`. */
-  #pending: { readonly positions: readonly number[]; readonly end: number } | undefined;
+  #pending: { readonly positions: Positions; readonly end: number } | undefined;
 
   constructor(deps: ReviveDependencies) {
-    this.#state = new ReviveState(deps, reviveTopic(deps.config.brokerClusterName));
+    this.#state = new ReviveState(deps);
     this.#put = new RetryPut(this.#state);
     if (deps.checkPoints instanceof KvPut) this.kv = new KvRevive(this.#state, this.#put, deps.checkPoints);
     this.#frontier = new ReviveFrontier(deps);
@@ -76,9 +83,10 @@ export class PopReviveService implements RetentionFloor {
     const { deps } = this.#state;
     if (!deps.config.timerWheelEnable) return;
     this.#maxOpen = maxOpen;
+    this.#lowerPositions();
     this.#openQueues();
     this.#state.running = true;
-    this.#startAt = deps.clock.now() + deps.config.disappearTimeAfterStart;
+    this.#startAt = deps.clock.monotonic() + deps.config.disappearTimeAfterStart;
     this.#quiet = 0;
     this.#sleep();
     this.kv?.start();
@@ -86,42 +94,43 @@ export class PopReviveService implements RetentionFloor {
 
   #openQueues(): void {
     const { deps } = this.#state;
-    this.#queues = Array.from(
-      { length: this.#queueCount },
-      (_, queueId) => new ReviveQueue(this.#state, this.#put, queueId, this.#savedPosition(queueId), this.#maxOpen),
-    );
+    this.#topics = reviveTopicsOf(deps);
+    this.#queues = new Map();
+    this.#openNewQueues();
     this.#state.earlier = new EarlierRetries(deps);
   }
 
-  /** Returns the number of revive queues. It includes those that were filled while `reviveQueueNum` was higher. */
-  get #queueCount(): number {
-    const { deps, topic } = this.#state;
-    let count = Math.max(deps.config.reviveQueueNum, 1);
-    for (const queueId of deps.store.queueIdsOf(topic)) count = Math.max(count, queueId + 1);
-    return count;
+  /** A revive queue appears in the store with its first record, which may have waited in the timer since a restart. */
+  #openNewQueues(): void {
+    const { offsets, store } = this.#state.deps;
+    for (const topic of this.#topics) {
+      for (const queueId of store.queueIdsOf(topic)) {
+        if (this.#queues.has(keyOf(topic, queueId))) continue;
+        const start = { topic, queueId, position: offsets.query(REVIVE_GROUP, topic, queueId) };
+        this.#queues.set(keyOf(topic, queueId), new ReviveQueue(this.#state, this.#put, start, this.#maxOpen));
+      }
+    }
   }
 
   /** Resumes from the new end of the log after a truncation, which may have removed records that were already read. */
   logCut(): void {
-    const { deps, running, topic } = this.#state;
-    for (let queueId = 0, count = this.#queueCount; queueId < count; queueId++) {
-      const position = this.#savedPosition(queueId);
-      if (position < deps.offsets.query(REVIVE_GROUP, topic, queueId)) {
-        deps.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
-      }
-    }
+    this.#lowerPositions();
     this.forget();
-    if (running) this.#openQueues();
+    if (this.#state.running) this.#openQueues();
   }
 
   /**
-   * Returns the saved position in a revive queue, but at most the offset of the queue's last record. The queue is
-   * shorter than the position if records were lost. New records then get the same offsets, and must not be skipped.
+   * Lowers each saved position to the offset of its queue's last record. A queue is shorter than its position if records
+   * were lost. New records then get the same offsets, and must not be skipped.
    */
-  #savedPosition(queueId: number): number {
-    const { deps, topic } = this.#state;
-    const saved = deps.offsets.query(REVIVE_GROUP, topic, queueId);
-    return Math.min(saved, deps.store.maxOffsetInQueue(topic, queueId) - 1);
+  #lowerPositions(): void {
+    const { deps } = this.#state;
+    for (const topic of reviveTopicsOf(deps)) {
+      for (const [queueId, saved] of [...(deps.offsets.find(REVIVE_GROUP, topic)?.committed ?? [])]) {
+        const last = deps.store.maxOffsetInQueue(topic, queueId) - 1;
+        if (last < saved) deps.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, last);
+      }
+    }
   }
 
   /** Stops reviving. Once the promise has resolved, the service stores no more records. */
@@ -137,7 +146,7 @@ export class PopReviveService implements RetentionFloor {
    */
   close(): void {
     this.#commitPending();
-    if (this.#state.deps.checkPoints.log.isSafe) this.#commit(this.#queues.map((queue) => queue.position));
+    if (this.#state.deps.checkPoints.log.isSafe) this.#commit(this.#positions);
     this.forget();
   }
 
@@ -145,15 +154,17 @@ export class PopReviveService implements RetentionFloor {
   forget(): void {
     this.#frontier.reset();
     this.#pending = undefined;
-    this.#queues = [];
+    this.#topics = [];
+    this.#queues = new Map();
   }
 
   /** Counts the records that retention wants to remove but that unfinished pops still need. */
   needed(removal: Removal): number {
+    this.#openNewQueues();
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {
-      if (topic !== this.#state.topic || queueId >= this.#queues.length) continue;
-      count += Math.max(0, to - Math.max(from, this.#queues[queueId]!.position + 1));
+      const queue = this.#queues.get(keyOf(topic, queueId));
+      if (queue !== undefined) count += Math.max(0, to - Math.max(from, queue.position + 1));
     }
     return count;
   }
@@ -164,7 +175,8 @@ export class PopReviveService implements RetentionFloor {
    */
   *progress(): Generator<{ queueId: number; position: number; behind: number; behindMs: number }> {
     const now = this.#state.deps.clock.now();
-    for (const queue of this.#queues) {
+    this.#openNewQueues();
+    for (const queue of this.#queues.values()) {
       const { position, queueId } = queue;
       const behind = Math.max(0, queue.end - 1 - position);
       if (behind > 0) yield { queueId, position, behind, behindMs: Math.max(0, now - queue.oldestMs(now)) };
@@ -175,7 +187,7 @@ export class PopReviveService implements RetentionFloor {
     const { clock, config } = this.#state.deps;
     if (!this.#state.running) return;
     const rest = Math.min(Math.max(1, this.#quiet), Math.max(1, config.reviveMaxSlow));
-    const restMs = Math.max(Math.max(1, config.reviveInterval) * rest, this.#startAt - clock.now());
+    const restMs = Math.max(Math.max(1, config.reviveInterval) * rest, this.#startAt - clock.monotonic());
     this.#timer = clock.after(restMs, () => {
       this.#round = this.#check();
     });
@@ -184,9 +196,11 @@ export class PopReviveService implements RetentionFloor {
   async #check(): Promise<void> {
     this.#frontier.check();
     const { storedMs } = this.#frontier;
-    const worked = await Promise.all(this.#queues.map((queue) => this.#roundOf(queue, storedMs)));
+    this.#openNewQueues();
+    const queues = [...this.#queues.values()];
+    const worked = await Promise.all(queues.map((queue) => this.#roundOf(queue, storedMs)));
     this.#save();
-    const times = this.#queues.map(({ doneMs }) => doneMs);
+    const times = Array.from(this.#queues.values(), ({ doneMs }) => doneMs);
     this.#state.deps.queues.revivedToMs = Math.min(this.kv?.doneMs ?? storedMs, ...times);
     this.#quiet = worked.includes(true) || this.#pending !== undefined ? 0 : this.#quiet + 1;
     this.#sleep();
@@ -209,11 +223,11 @@ export class PopReviveService implements RetentionFloor {
   #save(): void {
     this.#commitPending();
     if (this.#pending !== undefined) return;
-    const positions = this.#queues.map((queue) => queue.position);
+    const positions = this.#positions;
     const { log } = this.#state.deps.checkPoints;
     this.#pending = { positions, end: log.watermarks.wrote };
     this.#commitPending();
-    if (positions.some((position, queueId) => this.#isAhead(queueId, position))) log.requestFlush();
+    if ([...positions].some(([queue, position]) => this.#isAhead(queue, position))) log.requestFlush();
   }
 
   #commitPending(): void {
@@ -223,14 +237,23 @@ export class PopReviveService implements RetentionFloor {
     this.#commit(pending.positions);
   }
 
-  #commit(positions: readonly number[]): void {
-    const { topic, deps } = this.#state;
-    for (const [queueId, position] of positions.entries()) {
-      if (this.#isAhead(queueId, position)) deps.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
+  get #positions(): Positions {
+    return new Map(Array.from(this.#queues.values(), (queue) => [queue, queue.position]));
+  }
+
+  #commit(positions: Positions): void {
+    const { offsets } = this.#state.deps;
+    for (const [queue, position] of positions) {
+      if (this.#isAhead(queue, position))
+        offsets.commit('127.0.0.1', REVIVE_GROUP, queue.topic, queue.queueId, position);
     }
   }
 
-  #isAhead(queueId: number, position: number): boolean {
-    return position > this.#state.deps.offsets.query(REVIVE_GROUP, this.#state.topic, queueId);
+  #isAhead({ queueId, topic }: ReviveQueue, position: number): boolean {
+    return position > this.#state.deps.offsets.query(REVIVE_GROUP, topic, queueId);
   }
+}
+
+function keyOf(topic: string, queueId: number): string {
+  return `${topic} ${queueId}`;
 }

@@ -39,6 +39,10 @@ export class ReviveFrontier {
     const { clock, store, timer } = this.#deps;
     const { position } = timer;
     if (position === undefined) return;
+    // The later of the wall clock and the timer's position is used, because the timer stays where it is if the clock is
+    // set back a little. After a larger step the timer goes back too, and nothing is known about the times in between.
+    const timeMs = Math.max(clock.now(), position.readMs);
+    if (timeMs < Math.max(this.storedMs, this.#mark?.timeMs ?? 0)) this.reset();
     const mark = this.#mark;
     if (mark !== undefined) {
       const { precisionMs, queueOffset, readMs, slotMs } = position;
@@ -56,8 +60,6 @@ export class ReviveFrontier {
     }
     // The end of the timer's queue must include the messages that are not dispatched yet.
     const timerEnd = store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
-    // The later of the wall clock and the timer's position is used, because the clock may be set back, whereas the
-    // timer's time never decreases.
-    this.#mark = { timeMs: Math.max(clock.now(), position.readMs), timerEnd, neededMs: -1 };
+    this.#mark = { timeMs, timerEnd, neededMs: -1 };
   }
 }

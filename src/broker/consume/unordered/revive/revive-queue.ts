@@ -30,6 +30,8 @@ const READ_BYTES = 1024 * 1024;
  * than this many ms left, it goes back into the timer.
  */
 const FAR_MS = 5000;
+/** An acknowledgement without a check point is kept only if it is due within this many ms. */
+const MAX_EARLY_MS = 60_000;
 /**
  * At most this many messages are revived before the service yields to the event loop, because their retries are also
  * written and dispatched in the same turn of the loop.
@@ -40,7 +42,15 @@ const MAX_KEPT_BYTES = 256 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 const { TAGS, TIMER_DELIVER_MS: DELIVER_MS } = PropertyBytes;
 
+/** A revive queue, with the offset of its last record that has been fully handled, or -1 if there is none. */
+interface Start {
+  readonly topic: string;
+  readonly queueId: number;
+  readonly position: number;
+}
+
 export class ReviveQueue {
+  readonly topic: string;
   readonly queueId: number;
   /** The queue offset of the next record to read. */
   scanned: number;
@@ -62,15 +72,13 @@ export class ReviveQueue {
   readonly #properties = new PropertyTable();
   readonly #slice: TimeSlice;
 
-  /**
-   * `position` is the offset of the last record in the revive queue that has been fully handled, or -1 if there is
-   * none. `maxOpen` limits the unfinished pops that are held in memory.
-   */
-  constructor(state: ReviveState, put: RetryPut, queueId: number, position: number, maxOpen?: number) {
+  /** `maxOpen` limits the unfinished pops that are held in memory. */
+  constructor(state: ReviveState, put: RetryPut, { position, queueId, topic }: Start, maxOpen?: number) {
     this.#state = state;
     this.#put = put;
     this.#slice = new TimeSlice(state.deps.clock, SLICE_MESSAGES);
     this.#reviver = new MessageReviver(state, put);
+    this.topic = topic;
     this.queueId = queueId;
     this.scanned = position < 0 ? this.#firstOffset() : position + 1;
     this.open = new Matcher(state.deps.config.brokerName, maxOpen);
@@ -81,7 +89,8 @@ export class ReviveQueue {
    * position was lost, so they don't count as a loss.
    */
   #firstOffset(): number {
-    const { deps, topic } = this.#state;
+    const { deps } = this.#state;
+    const { topic } = this;
     const first: number = deps.store.minOffsetInQueue(topic, this.queueId);
     if (first > 0) {
       deps.logger.warn(
@@ -102,7 +111,7 @@ export class ReviveQueue {
 
   /** Returns the next offset of the queue, including records that are not dispatched yet. */
   get end(): number {
-    return this.#state.deps.store.maxOffsetInQueue(this.#state.topic, this.queueId, false);
+    return this.#state.deps.store.maxOffsetInQueue(this.topic, this.queueId, false);
   }
 
   /** Returns the wall-clock time in ms at which the oldest expired pop was due, or `now` if there is none. */
@@ -130,6 +139,8 @@ export class ReviveQueue {
    */
   async round(storedMs: number): Promise<boolean> {
     const end = this.end;
+    // The clock was set back, so new records can be due at times that had been known.
+    if (storedMs < (this.#target?.timeMs ?? this.#knownMs)) this.#forgetTime();
     if (this.#target === undefined && storedMs > this.#knownMs) this.#target = { timeMs: storedMs, end };
     if (this.isIdle) {
       this.#reachTarget();
@@ -161,11 +172,11 @@ export class ReviveQueue {
 
   /** Reads the next batch of records from the revive queue. Returns false if there is nothing to read now. */
   async #readSome(): Promise<boolean> {
-    const { topic, counts } = this.#state;
+    const { counts } = this.#state;
     const { failStop, store } = this.#state.deps;
     const result = this.#result;
     const request = {
-      topic,
+      topic: this.topic,
       queueId: this.queueId,
       offset: this.scanned,
       maxMessages: READ_RECORDS,
@@ -269,19 +280,23 @@ export class ReviveQueue {
 
   /**
    * Drops an acknowledgement whose check point didn't come in time: the pop was already finished, or never existed.
-   * Returns false if the check point may still come.
+   * Returns false if the check point may still come. An acknowledgement that is due far ahead was delivered before the
+   * clock was set back, and must not hold up its queue until then.
    */
   #forgetUnmatched(entry: OpenEntry): boolean {
-    if (entry.earlyMs > this.#knownMs) return false;
+    if (entry.earlyMs > this.#knownMs && entry.earlyMs <= this.#nowMs + MAX_EARLY_MS) return false;
     this.#state.counts.strays++;
     this.open.delete(entry);
     return true;
   }
 
+  get #nowMs(): number {
+    return Math.max(this.#state.deps.clock.now(), this.#knownMs);
+  }
+
   /** Revives the expired messages of one pop. Returns false if the pop can't be finished yet. */
   async #reviveEntry(entry: OpenEntry, puts: Put[]): Promise<boolean> {
-    const { clock } = this.#state.deps;
-    const farMs = Math.max(clock.now(), this.#knownMs) + FAR_MS;
+    const farMs = this.#nowMs + FAR_MS;
     for (const point of entry.points) {
       if (point.pending.length === 0) continue;
       if (point.reviveMs > this.#knownMs) {
@@ -405,6 +420,10 @@ export class ReviveQueue {
     if (resumeAt === undefined || !this.open.hasRoom) return;
     this.open.resumeAt = undefined;
     this.scanned = resumeAt;
+    this.#forgetTime();
+  }
+
+  #forgetTime(): void {
     this.#knownMs = 0;
     this.#target = undefined;
   }

@@ -12,16 +12,14 @@ const MAX_LOGGED = 1000;
 
 export class ReviveState {
   readonly deps: ReviveDependencies;
-  readonly topic: string;
   readonly counts: ReviveCounts = new ReviveCounts();
   readonly warnings: RateLimitedWarning;
   earlier: EarlierRetries;
   running = false;
   #logged = 0;
 
-  constructor(deps: ReviveDependencies, topic: string) {
+  constructor(deps: ReviveDependencies) {
     this.deps = deps;
-    this.topic = topic;
     this.earlier = new EarlierRetries(deps);
     this.warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }

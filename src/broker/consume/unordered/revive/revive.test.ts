@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { NewEvent } from '../../../../common/index.ts';
 import { ackUniqueId, encodeAckMsg, encodeCheckPoint } from '../../../../message/index.ts';
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
+import { PutMessageStatus } from '../../../../store/index.ts';
 import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
 import { numbered } from '../../../clock-world.test.support.ts';
 import { EarlierRetries } from './earlier-retries.ts';
@@ -309,8 +310,12 @@ test('messages that no retry topic takes are tried again after longer and longer
   for (const skip of [false, true]) {
     const w = await tenMessages(new ReviveWorld({ skipWhenCKRePutReachMaxTimes: skip }));
     await w.send(1, 'T', { body: Buffer.alloc(5000) });
-    // Longer than the store accepts from now on.
-    Object.assign(w.broker.context.store.config, { maxMessageSize: 4000 });
+    const { store } = w.broker.context;
+    const put = store.put.bind(store);
+    store.put = (request, result) => {
+      if (request.bodyEnd - request.bodyStart < 5000) return put(request, result);
+      result.status = PutMessageStatus.MESSAGE_ILLEGAL;
+    };
     await w.pop([10]);
     await w.pop([1]);
     await w.pass(5000 + ROUNDS_MS, 100);
@@ -447,4 +452,32 @@ test('the pops of a group are a loss if the group is missing, but not if an oper
     losses.map(({ group }) => group),
     ['Missing'],
   );
+});
+
+test('records that lie in the revive topic of an earlier cluster name are revived once', async () => {
+  const w = await tenMessages(new ReviveWorld({ reviveInterval: 600_000 }));
+  await w.ack(await w.pop([0, 1]), [0]);
+  await w.pass(7000, 100);
+  assert.deepEqual([w.position(), await w.revivedBodies()], [[-1, 2], []]);
+  for (let starts = 0; starts < 2; starts++) {
+    await w.stop();
+    Object.assign(w.config, { brokerClusterName: 'shop', reviveInterval: 1000 });
+    await w.start();
+    await w.pass(ROUNDS_MS, 100);
+    assert.deepEqual([w.position(), await w.revivedBodies()], [[1, 2], ['m1']]);
+  }
+});
+
+test('after the clock is set back by hours, pops expire on time, and not before their acknowledgements', async () => {
+  const w = await tenMessages(new ReviveWorld());
+  await w.pass(5000, 100);
+  // This one has no check point, and is in the revive topic when the clock steps.
+  const stray = { ...w.popOf([9]), ackOffset: 9 };
+  await w.put('ack', encodeAckMsg(stray), w.clock.now(), ackUniqueId(stray), 0, true);
+  w.clock.jump(-8 * 3_600_000);
+  await w.ack(await w.pop([0, 1], { invisibleTimeMs: 10_000 }), [0]);
+  await w.pass(9000, 100);
+  assert.deepEqual(await w.revivedBodies(), []);
+  await w.pass(ROUNDS_MS, 100);
+  assert.deepEqual(await w.revivedBodies(), ['m1']);
 });
