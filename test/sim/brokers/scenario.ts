@@ -26,7 +26,7 @@ import { drawSetUp, type Mode, type SetUp } from './set-up.ts';
 import { Timeline } from './timeline.ts';
 
 export const TOPIC = 'orders';
-const MAX_TEST_MS = 600_000;
+const MAX_TEST_MS = 3_600_000;
 const MAX_WAIT_MS = 60_000;
 const SHOWN_LINES = 30;
 /** With this, a set-up has none of the things that a seed may add. */

@@ -1,0 +1,151 @@
+// Messages of every kind wait in a broker, while it restarts, its clock steps and its settings change. Every message
+// must arrive, or the start must be refused with the name of a changed setting. The seeds share the settings among
+// them, so that every run changes each setting and changes it back.
+
+import assert from 'node:assert/strict';
+import type { Setting, SettingTexts } from '../../../src/common/config/index.ts';
+import { HOUR_MS, SeededRandom } from '../../../src/common/index.ts';
+import { seedCount } from '../../../src/common/seeds.test.support.ts';
+import type { Machine } from '../brokers/machine.ts';
+import { pick } from '../brokers/model/feature.ts';
+import { type Scenario, scenario } from '../brokers/scenario.ts';
+import { CHANGED_SETTINGS, otherValue, PAUSES } from './changed-settings.ts';
+import { WaitingMessages } from './waiting-messages.ts';
+
+/** So many seeds change every setting once. */
+const SEEDS_PER_PASS = 16;
+const ROUNDS = 3;
+const CLOCK_STEPS_MS = [-8 * HOUR_MS, -8 * HOUR_MS, -40_000, -1000, 1000, 8 * HOUR_MS];
+const KINDS = ['blocked', 'delayed', 'head', 'popped', 'retried', 'timed', 'transaction'];
+
+/** Half of the seeds begin with one of these, so that messages also wait in RocksDB when it is turned off. */
+const BEGINNINGS: readonly SettingTexts[] = [
+  { timerRocksDBEnable: 'true' },
+  { transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' },
+  { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable: 'true' },
+  { timerPrecisionMs: '100', timerWheelSnapshotFlush: 'true' },
+];
+const SETTINGS = { reviveQueueNum: '8', timerRollWindowSlot: '30', popConsumerKVServiceEnable: 'false' };
+
+class History {
+  readonly #s: Scenario;
+  readonly #random: SeededRandom;
+  readonly #broker: Machine;
+  readonly #messages: WaitingMessages;
+
+  constructor(s: Scenario, seed: number) {
+    this.#s = s;
+    this.#random = new SeededRandom(seed);
+    this.#broker = s.cluster.brokers[0]!;
+    this.#messages = new WaitingMessages(s, this.#random);
+  }
+
+  async run(rounds: ReadonlyArray<readonly Setting[]>): Promise<void> {
+    await this.#messages.start();
+    for (const settings of rounds) {
+      const present = this.#s.cluster.settingsOf(this.#broker);
+      const before = Object.fromEntries(settings.map(({ key }) => [key, String(present.value(key) ?? '')]));
+      const drawn = settings.map((setting) => [setting.key, otherValue(setting, before[setting.key]!, this.#random)]);
+      await this.#waitThrough(Object.fromEntries(drawn), before);
+      await this.#waitThrough(before, Object.fromEntries(drawn));
+    }
+    assert.deepEqual([...this.#messages.arrivedKinds].sort(), KINDS);
+  }
+
+  async #waitThrough(changes: SettingTexts, otherwise: SettingTexts): Promise<void> {
+    const messages = this.#messages;
+    await messages.add();
+    await this.#disturb();
+    await this.#change(changes, otherwise);
+    await this.#disturb();
+    const present = this.#s.cluster.settingsOf(this.#broker);
+    if (Object.entries(PAUSES).some(([key, value]) => String(present.value(key)) === value)) return;
+    // These must be on time, although older ones may be due hours later by a clock that has been set back.
+    await messages.add();
+    await messages.collect();
+  }
+
+  async #disturb(): Promise<void> {
+    const steps = [
+      () => this.#s.time.sleep(this.#random.int(15_000)),
+      () => this.#restart(),
+      () => this.#stepClock(),
+      () => this.#restart(() => this.#stepClock()),
+    ];
+    for (let left = this.#random.int(3); left > 0; left--) await pick(this.#random, steps)();
+  }
+
+  #stepClock(): void {
+    const stepMs = pick(this.#random, CLOCK_STEPS_MS);
+    this.#s.trace(`--- the clock steps by ${stepMs} ms`);
+    this.#broker.skewMs += stepMs;
+    this.#messages.application.skewMs += stepMs;
+  }
+
+  /** Restarts with other settings. Each setting that a refusal names gets its value in `otherwise`. */
+  async #change(changes: SettingTexts, otherwise: SettingTexts): Promise<void> {
+    const left = { ...changes };
+    this.#s.trace(`--- the settings become ${JSON.stringify(changes)}`);
+    let refusal = await this.#tryRestart(() => this.#s.cluster.edit(this.#broker, changes));
+    while (refusal !== undefined) {
+      const text = refusal;
+      const key = Object.keys(left).find((name) => new RegExp(`\\b${name}\\b`).test(text));
+      assert.ok(key !== undefined, `the refusal names none of ${Object.keys(left)}: ${text}`);
+      delete left[key];
+      refusal = await this.#tryRestart(() => this.#s.cluster.edit(this.#broker, { [key]: otherwise[key]! }));
+    }
+  }
+
+  async #restart(meanwhile?: () => void): Promise<void> {
+    assert.equal(await this.#tryRestart(meanwhile), undefined);
+  }
+
+  /** Returns why the start is refused, if it is. */
+  async #tryRestart(meanwhile?: () => void): Promise<string | undefined> {
+    const s = this.#s;
+    const broker = this.#broker;
+    if (broker.server !== undefined && this.#random.int(4) === 0) {
+      // A kill may lose what the last moment has brought, depending on the settings of the flush.
+      await s.time.sleep(2000);
+      s.trace('--- the broker is killed');
+      broker.end('kill');
+      this.#messages.mayRepeat = true;
+    } else await broker.stop();
+    meanwhile?.();
+    const firstLine = s.lines.length;
+    const refusal = () => s.lines.slice(firstLine).find((line) => line.includes(`${broker.name} does not start`));
+    broker.start();
+    // A refused start then goes into the trace, instead of failing the test.
+    broker.hasFaultyDisk = true;
+    await s.until(() => broker.server ?? refusal());
+    broker.hasFaultyDisk = false;
+    if (broker.server === undefined) broker.end('kill');
+    else await s.until(() => s.operator.areAllRouted().catch(() => false));
+    return refusal();
+  }
+}
+
+/** Returns the settings for each round of a seed. Every pass shuffles them, so that other settings change together. */
+function roundsOf(seed: number): Setting[][] {
+  const random = new SeededRandom(Math.floor(seed / SEEDS_PER_PASS));
+  const shuffled = CHANGED_SETTINGS.map((setting) => ({ setting, place: random.fraction() }))
+    .sort((a, b) => a.place - b.place)
+    .map(({ setting }) => setting);
+  const first = (seed % SEEDS_PER_PASS) * ROUNDS;
+  return Array.from({ length: ROUNDS }, (_, round) =>
+    shuffled.filter((_, at) => at % (SEEDS_PER_PASS * ROUNDS) === first + round),
+  );
+}
+
+for (
+  let seed = Number(process.env['FROM'] ?? 0);
+  seed < Number(process.env['TO'] ?? seedCount(5 * SEEDS_PER_PASS));
+  seed++
+) {
+  const beginning = BEGINNINGS[new SeededRandom(seed).int(2 * BEGINNINGS.length)] ?? {};
+  const own = CHANGED_SETTINGS.filter(({ key }) => key in beginning);
+  const options = { mode: 'single', settings: { ...SETTINGS, ...beginning } } as const;
+  scenario(`every waiting message arrives, whatever changes meanwhile (seed ${seed})`, options, (s) =>
+    new History(s, seed).run([own, ...roundsOf(seed)].filter(({ length }) => length > 0)),
+  );
+}
