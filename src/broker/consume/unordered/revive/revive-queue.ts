@@ -72,8 +72,24 @@ export class ReviveQueue {
     this.#slice = new TimeSlice(state.deps.clock, SLICE_MESSAGES);
     this.#reviver = new MessageReviver(state, put);
     this.queueId = queueId;
-    this.scanned = position + 1;
+    this.scanned = position < 0 ? this.#firstOffset() : position + 1;
     this.open = new Matcher(state.deps.config.brokerName, maxOpen);
+  }
+
+  /**
+   * Returns where to begin without a saved position. The records that have expired may all have been handled before the
+   * position was lost, so they don't count as a loss.
+   */
+  #firstOffset(): number {
+    const { deps, topic } = this.#state;
+    const first: number = deps.store.minOffsetInQueue(topic, this.queueId);
+    if (first > 0) {
+      deps.logger.warn(
+        `revive: queue ${this.queueId} of ${topic} has no saved position, and its records below ${first} have expired: ` +
+          'it is unknown whether their pops were finished',
+      );
+    }
+    return first;
   }
 
   /**
