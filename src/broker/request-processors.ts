@@ -117,13 +117,13 @@ export function registerProcessors(
   registerConsumerManage(withStaticOffsets(registry, context), context);
   registerLock(registry, context);
   registerSendBack(registry, context);
-  registerRecallMessage(registry, context);
+  registerRecallMessage(registry, context, deduplication);
   registerTimerAdmin(registry, context);
   registerQueryMessage(registry, context);
   registerTraceMessage(registry, context);
   registerEventRequests(registry, context);
   registerSubscriptionRequests(registry, context);
-  registerOneMessage(registry, context);
+  registerOneMessage(registry, context, deduplication);
   registerJobs(registry, context);
   registerPeekMessage(registry, context);
   registerTopicAdmin(registry, context);

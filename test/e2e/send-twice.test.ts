@@ -129,7 +129,7 @@ describe('a message that is sent twice', () => {
   });
 
   for (const how of ['stop', 'kill'] as const) {
-    it(`is known after a ${how === 'stop' ? 'restart' : 'kill -9'}: single, in a batch, delayed, timed, half of a transaction`, async () => {
+    it(`is known after a ${how === 'stop' ? 'restart' : 'kill -9'}: single, in a batch, delayed, timed`, async () => {
       const clock = new FakeClock();
       const options = { clock, config: { ...ON, gantrySendDeduplicationWindowMs: 60_000 } };
       let sender = await Sender.open(options);
@@ -138,7 +138,6 @@ describe('a message that is sent twice', () => {
       const kinds: Array<() => Promise<Frame>> = [
         () => sender.send({ UNIQ_KEY: 'A1' }),
         () => sender.send({ UNIQ_KEY: 'A2', DELAY: '3' }, { e: '1' }),
-        () => sender.send({ UNIQ_KEY: 'A3', TRAN_MSG: 'true', PGROUP: 'P' }, { e: '1', f: '4' }),
         () => sender.send({ UNIQ_KEY: 'A4', TIMER_DELAY_MS: '40000' }, { e: '1' }),
         () => sender.batch([{ id: 'B1' }, { id: 'B2' }, { id: 'B3' }]),
       ];
@@ -159,7 +158,7 @@ describe('a message that is sent twice', () => {
         assert.equal(ext['recallHandle'], firsts[i]!.ext['recallHandle']);
       }
       assert.equal(sender.server.broker.internals.store.watermarks.wrote, before);
-      assert.equal(sender.duplicates, 7);
+      assert.equal(sender.duplicates, 6);
       clock.advance(10_000);
       assert.notEqual((await sender.send({ UNIQ_KEY: 'old' })).ext['queueOffset'], '0', 'its minute is over');
       await sender.stop();
@@ -281,5 +280,67 @@ describe('a message that is sent twice', () => {
     assert.equal((await sender.send({ UNIQ_KEY: 'A1' })).ext['queueOffset'], '0');
     assert.equal((await sender.send({ UNIQ_KEY: 'A2' })).ext['queueOffset'], '1');
     await sender.stop();
+  });
+});
+
+describe('a message that will not be delivered answers no later send', () => {
+  const ok = ({ code, remark }: Frame): void => assert.equal(code, 0, remark);
+  const cancel = (sender: Sender): Promise<Frame> =>
+    sender.ask(RequestCode.GANTRY_CANCEL_MESSAGE, { topic: 'T', msgId: 'A1', apply: 'true' });
+  const dueMs = 4_000_000_000_500;
+  const TIMED = { TIMER_DELIVER_MS: String(dueMs) };
+  const ways: Array<[string, Record<string, string>, (sender: Sender, first: Frame) => Promise<Frame>]> = [
+    [
+      'a recalled message',
+      TIMED,
+      (sender, { ext }) => sender.ask(RequestCode.RECALL_MESSAGE, { topic: 'T', recallHandle: ext['recallHandle']! }),
+    ],
+    ['a timed message that an operator has cancelled', TIMED, cancel],
+    ['a message of a delay level that an operator has cancelled', { DELAY: '18' }, cancel],
+    [
+      'a message that its producer has cancelled with another message',
+      TIMED,
+      (sender) => sender.send({ ...TIMED, UNIQ_KEY: 'C1', KEYS: 'reminder', TIMER_DEL_UNIQKEY: 'A1' }),
+    ],
+  ];
+
+  for (const [name, delay, undo] of ways) {
+    for (const restarts of [false, true]) {
+      it(`${name}${restarts ? ', after a restart' : ''}`, async () => {
+        const config = {
+          ...ON,
+          gantrySendDeduplicationKey: 'KEYS',
+          recallMessageEnable: true,
+          appendTopicForTimerDeleteKey: false,
+        };
+        const options = { clock: new FakeClock(dueMs - 3_600_000), config };
+        let sender = await Sender.open(options);
+        const send = async (UNIQ_KEY: string, KEYS: string): Promise<string> =>
+          String((await sender.send({ ...delay, UNIQ_KEY, KEYS })).ext['queueOffset']);
+        const first = await sender.send({ ...delay, UNIQ_KEY: 'A1', KEYS: 'reminder' });
+        const other = await send('B1', 'other');
+        ok(await undo(sender, first));
+        if (restarts) sender = await sender.again('stop', options);
+        const second = await send('A2', 'reminder');
+        const dropped = sender.duplicates;
+        if (restarts) sender = await sender.again('stop', options);
+        const repeated = [await send('A3', 'reminder'), await send('B2', 'other')];
+        await sender.stop();
+        assert.equal(dropped, 0);
+        assert.deepEqual(repeated, [second, other], 'the messages that still wait are remembered');
+      });
+    }
+  }
+
+  it('a half message, which may be rolled back, also after a restart', async () => {
+    const half = { UNIQ_KEY: 'A1', TRAN_MSG: 'true', PGROUP: 'P' };
+    const before = await Sender.open();
+    const answers = [await before.send(half, { f: '4' }), await before.send(half, { f: '4' })];
+    const after = await before.again('stop');
+    answers.push(await after.send(half, { f: '4' }));
+    await after.send({ UNIQ_KEY: 'A1' });
+    const stored = await after.end('T', 0);
+    await after.stop();
+    assert.deepEqual([...answers.map(({ ext }) => ext['queueOffset']), stored], ['0', '1', '2', 1]);
   });
 });

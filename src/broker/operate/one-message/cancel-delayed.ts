@@ -11,6 +11,7 @@ import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { cancellationOf, storeCancellation } from '../../produce/send/recall-message.ts';
+import type { SendDeduplication } from '../../produce/send/send-deduplication.ts';
 import { deleteKey } from '../../produce/timer/timer-put.ts';
 import { type Copy, isRecall, Search, type SearchContext } from '../trace/copies.ts';
 
@@ -31,7 +32,11 @@ const TELLING_PROPERTIES = [
 
 const fail = (text: string): never => refuse(ResponseCode.SYSTEM_ERROR, text);
 
-export function cancelDelayed(context: CancelContext, request: Request): void {
+export function cancelDelayed(
+  context: CancelContext,
+  request: Request,
+  deduplication: SendDeduplication | undefined,
+): void {
   const { header } = request;
   const topic = header.required('topic');
   const id = header.required('msgId');
@@ -54,7 +59,7 @@ export function cancelDelayed(context: CancelContext, request: Request): void {
     if (open.length > 0 && dueMs < context.clock.now() + MIN_LEFT_MS) fail(`the message is due at ${timeText(dueMs)}`);
     const { messageId: msgId } = named;
     // An earlier attempt may have failed to make its cancellation durable, so all of them are repeated.
-    if (!isPreview) await cancelAll(context, waiting);
+    if (!isPreview) await cancelAll(context, waiting, deduplication);
     if (!isPreview && open.length > 0) {
       const text = `Message ${msgId} of ${topic}, which was due at ${timeText(dueMs)}, is cancelled.`;
       context.logger.warn(`${text} Requested by ${by}`);
@@ -124,14 +129,18 @@ function isCancelled({ schedule }: CancelContext, copy: Copy, all: readonly Copy
   return all.some((other) => isRecall(other) && slotOf(other) === slotOf(copy));
 }
 
-async function cancelAll(context: CancelContext, copies: readonly Copy[]): Promise<void> {
+async function cancelAll(
+  context: CancelContext,
+  copies: readonly Copy[],
+  deduplication: SendDeduplication | undefined,
+): Promise<void> {
   const { schedule } = context;
   const timed = new Map(copies.filter(({ topic }) => topic === TIMER_TOPIC).map((copy) => [slotOf(copy), copy]));
   for (const copy of copies) if (copy.topic === SCHEDULE_TOPIC) schedule.cancelled.add(copy, dueOf(context, copy));
-  for (const copy of timed.values()) await recall(context, copy);
+  for (const copy of timed.values()) await recall(context, copy, deduplication);
 }
 
-async function recall(context: CancelContext, copy: Copy): Promise<void> {
+async function recall(context: CancelContext, copy: Copy, deduplication: SendDeduplication | undefined): Promise<void> {
   const { config, storeHost, timer } = context;
   const slotMs = slotOf(copy);
   const { messageId, sentTo: topic } = copy;
@@ -139,7 +148,8 @@ async function recall(context: CancelContext, copy: Copy): Promise<void> {
   if (!timer.mayRecall(slotMs)) fail('the timer is off, or is delivering the message');
   const handle = { topic, brokerName: config.brokerName, timestamp: String(slotMs + 1), messageId };
   const failure = await new Promise<string | undefined>((resolve) => {
-    storeCancellation(context, cancellationOf(context, handle, key, slotMs, '', storeHost), slotMs, (status, reason) =>
+    const cancellation = cancellationOf(context, handle, key, slotMs, '', storeHost);
+    storeCancellation(context, cancellation, slotMs, deduplication, (status, reason) =>
       resolve(status === PutMessageStatus.PUT_OK ? undefined : reason),
     );
   });

@@ -21,6 +21,13 @@ export class CancelledMessages extends EntryTable {
     return entry && Number(entry['atMs']);
   }
 
+  messages(): Array<Omit<Named, 'queueId'>> {
+    return Array.from(this.keys(), (key) => {
+      const [, queueOffset, ...id] = key.split(' ');
+      return { queueOffset: Number(queueOffset), messageId: id.join(' ') };
+    });
+  }
+
   /** @throws GantryError RESPONSE if the table is full. */
   add(message: Named, dueMs: number): void {
     const now = this.deps.clock.now();

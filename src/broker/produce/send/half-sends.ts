@@ -51,8 +51,7 @@ export class HalfSends {
    * attempt has no delay level, so in RocketMQ it becomes a half message that is never committed.
    */
   isHalf(table: PropertyTable, isRetry: boolean, reconsumeTimes: number): boolean {
-    const index = table.find(TRAN_MSG);
-    if (index < 0 || !isTrue(table, index)) return false;
+    if (!isTransactional(table)) return false;
     return !(reconsumeTimes > 0 && (isRetry || delayLevelIn(table) > 0));
   }
 
@@ -101,7 +100,10 @@ export class HalfSends {
   }
 }
 
-function isTrue(table: PropertyTable, index: number): boolean {
+/** Returns whether the property TRAN_MSG is true. */
+export function isTransactional(table: PropertyTable): boolean {
+  const index = table.find(TRAN_MSG);
+  if (index < 0) return false;
   const start = table.valueStart(index);
   if (table.valueEnd(index) - start !== TRUE.length) return false;
   const source = table.sourceOf(index);

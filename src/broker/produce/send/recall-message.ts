@@ -24,6 +24,7 @@ import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
 import { deleteKey, toTimerTopic } from '../timer/timer-put.ts';
+import type { SendDeduplication } from './send-deduplication.ts';
 import type { Refusal } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer' | 'topics'>;
@@ -39,11 +40,15 @@ const MAX_RECORDS = 32;
 /** The wait for the index has this limit, because indexing stalls for as long as the replicas confirm nothing. */
 const MAX_INDEX_WAIT_MS = 3000;
 
-export function registerRecallMessage(registry: HandlerRegistry, context: Context): void {
-  registry.register(RequestCode.RECALL_MESSAGE, (request) => recall(context, request));
+export function registerRecallMessage(
+  registry: HandlerRegistry,
+  context: Context,
+  deduplication?: SendDeduplication,
+): void {
+  registry.register(RequestCode.RECALL_MESSAGE, (request) => recall(context, request, deduplication));
 }
 
-function recall(context: Context, request: Request): void {
+function recall(context: Context, request: Request, deduplication: SendDeduplication | undefined): void {
   const topic = request.header.get('topic') ?? '';
   const producerGroup = request.header.get('producerGroup') ?? '';
   const common = { MSG_REGION: context.config.regionId };
@@ -84,7 +89,7 @@ function recall(context: Context, request: Request): void {
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, `recall failed, timestamp invalid (${why})`, common);
     }
     const cancellation = cancellationOf(context, handle, key, slotMs, producerGroup, bornHost);
-    storeCancellation(context, cancellation, slotMs, answer);
+    storeCancellation(context, cancellation, slotMs, deduplication, answer);
   });
 }
 
@@ -95,12 +100,14 @@ export function storeCancellation(
   { store, storeHost, timer }: Pick<Context, 'store' | 'storeHost' | 'timer'>,
   cancellation: InternalMessage,
   slotMs: number,
+  deduplication: SendDeduplication | undefined,
   done: (status: PutMessageStatus, reason: string) => void,
 ): void {
   const put = putInternal(store, cancellation, storeHost, (status, _, reason) => done(status, reason));
-  if (put.status === PutMessageStatus.PUT_OK) {
-    timer.recalled(slotMs, cancellation.properties.get(PropertyName.TIMER_DEL_UNIQKEY)!);
-  }
+  if (put.status !== PutMessageStatus.PUT_OK) return;
+  const key = cancellation.properties.get(PropertyName.TIMER_DEL_UNIQKEY)!;
+  timer.recalled(slotMs, key);
+  deduplication?.recalled(slotMs, key, put.wroteOffset);
 }
 
 /** Makes RocketMQ's checks, in its order. */

@@ -6,6 +6,9 @@
 // What is remembered always matches the log: an append adds an entry, a failed write removes it, and a start rebuilds
 // the entries from the end of the log. Retry and dead-letter topics are excluded, because clients send the same
 // UNIQ_KEY there after each failure.
+//
+// A response never names a message that will not be delivered. So transactions are excluded, since the first may be
+// rolled back, and a delayed message is forgotten once it is recalled or cancelled (cancelled-sends.ts).
 
 import { type Clock, viewOf } from '../../../common/index.ts';
 import {
@@ -26,16 +29,16 @@ import {
   DLQ_GROUP_TOPIC_PREFIX,
   isRetryTopic,
   REVIVE_TOPIC_PREFIX,
-  ROCKSDB_TRANS_HALF_TOPIC,
   SCHEDULE_TOPIC,
   TIMER_TOPIC,
-  TRANS_HALF_TOPIC,
 } from '../../../protocol/index.ts';
 import type { Request, Responder } from '../../../remoting/index.ts';
 import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { logicPlaceOf } from '../../state/statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
+import { CancelledSends } from './cancelled-sends.ts';
+import { isTransactional } from './half-sends.ts';
 import type { SendHeader } from './send-header.ts';
 import { identityOf } from './send-identity.ts';
 import { answerPut } from './send-outcome.ts';
@@ -43,10 +46,13 @@ import type { SendTopic } from './send-topics.ts';
 import { type FirstSend, SendWindow } from './send-window.ts';
 import { WindowFollower } from './window-follower.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'random' | 'role' | 'stats' | 'store' | 'storeHost'>;
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'logger' | 'random' | 'role' | 'schedule' | 'stats' | 'store' | 'storeHost'
+>;
 
 /** The messages of these system topics wait to be stored in another topic. */
-const WAITING_TOPICS: readonly string[] = [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, ROCKSDB_TRANS_HALF_TOPIC];
+const WAITING_TOPICS: readonly string[] = [SCHEDULE_TOPIC, TIMER_TOPIC];
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS];
 /** This bit is set for both commits and rollbacks. */
 const TRANSACTION_ENDED = SysFlag.TRANSACTION_COMMIT & SysFlag.TRANSACTION_ROLLBACK;
@@ -82,12 +88,13 @@ export class SendDeduplication {
   readonly #context: Context;
   readonly #clock: Clock;
   readonly #window: SendWindow;
+  readonly #cancelled: CancelledSends;
   readonly #key: NameBytes;
   readonly #timers: readonly NameBytes[] = TIMER_PROPERTIES.map((name) => nameBytes(name));
   readonly #table = new PropertyTable();
   readonly #member = new BatchMember();
-  /** What to remember once the current send is appended: the key of the last lookup, or a batch. */
-  #isPending = false;
+  /** What to remember once the current send is appended: the single message with these properties, or a batch. */
+  #pending: PropertyTable | undefined;
   #batch: BatchKeys | undefined;
 
   private constructor(context: Context) {
@@ -99,6 +106,7 @@ export class SendDeduplication {
       maxBytes: config.gantrySendDeduplicationMaxBytes,
       seed: random.int(0x7fffffff),
     });
+    this.#cancelled = new CancelledSends(context, this.#window);
     this.#key = nameBytes(config.gantrySendDeduplicationKey === 'KEYS' ? PropertyName.KEYS : PropertyName.UNIQ_KEY);
     const isSend = (bytes: Uint8Array, record: RecordView): boolean => this.#sentTo(bytes, record) !== undefined;
     this.follower = new WindowFollower(context, this.#window, isSend, (bytes, record) => this.#learn(bytes, record));
@@ -146,17 +154,24 @@ export class SendDeduplication {
    * its response here. Otherwise it must be stored, and then remembered with `keep` or `keepBatch`.
    */
   begin(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
-    this.#isPending = false;
+    this.#pending = undefined;
     this.#batch = undefined;
     if (isLeftOut(topic.name)) return false;
     if (header.batch && !(topic.config!.isBatchQueue && table.find(PropertyBytes.UNIQ_KEY) >= 0)) {
       return this.#beginBatch(request, topic, table);
     }
+    if (isTransactional(table)) return false;
+    if (isCancellation(table)) {
+      this.#pending = table;
+      return false;
+    }
     const key = this.#keyOf(table, request.buffer, request, header.properties, header);
     if (key === undefined) return false;
     const first = this.#find(topic.name, key, 0, key.length);
-    this.#isPending = first === undefined;
-    if (first === undefined) return false;
+    if (first === undefined) {
+      this.#pending = table;
+      return false;
+    }
     const uniqKey = table.get(PropertyBytes.UNIQ_KEY);
     if (!header.batch && this.#timers.some((name) => table.find(name) >= 0)) {
       this.#answerTimer(request.defer(), topic.mapping, first, this.#waits(table), uniqKey);
@@ -166,9 +181,19 @@ export class SendDeduplication {
 
   /** Remembers the single message of the last `begin` if it was stored. */
   keep(result: PutResult, queueId: number): void {
-    if (!this.#isPending || result.status !== PutMessageStatus.PUT_OK) return;
-    this.#isPending = false;
-    this.#window.keep(result.wroteOffset, result.wroteBytes, result.queueOffset, queueId, this.#clock.now());
+    const table = this.#pending;
+    if (table === undefined || result.status !== PutMessageStatus.PUT_OK) return;
+    this.#pending = undefined;
+    const { queueOffset, wroteBytes, wroteOffset } = result;
+    const now = this.#clock.now();
+    if (isCancellation(table)) this.#cancelled.keepRecord(table, wroteOffset, now);
+    else
+      this.#window.keep(wroteOffset, wroteBytes, queueOffset, queueId, now, this.#cancelled.hashOf(table, queueOffset));
+  }
+
+  /** Forgets the timed message that a cancellation names. The broker has just appended it at `physicalOffset`. */
+  recalled(slotMs: number, key: string, physicalOffset: number): void {
+    this.#cancelled.keep(slotMs, key, physicalOffset, this.#clock.now());
   }
 
   /**
@@ -302,7 +327,12 @@ export class SendDeduplication {
   }
 
   #find(topic: string, key: Uint8Array, start: number, end: number): FirstSend | undefined {
-    return this.#window.find(topic, key, start, end, this.#clock.now());
+    const now = this.#clock.now();
+    const first = this.#window.find(topic, key, start, end, now);
+    if (first?.delayHash === undefined || !this.#cancelled.has(first.delayHash, now)) return first;
+    // The window adds an entry for the key of its last lookup, which must be this key again.
+    this.#window.find(topic, key, start, end, now);
+    return undefined;
   }
 
   #beginBatch(request: Request, topic: SendTopic, table: PropertyTable): boolean {
@@ -363,18 +393,22 @@ export class SendDeduplication {
     return identityOf(id, bytes.subarray(bodyStart, bodyEnd), properties.subarray(propertiesStart, propertiesEnd));
   }
 
-  /** Returns where a record was sent to, or undefined if it is no send with a key. It leaves its properties in the table. */
+  /**
+   * Returns where a record was sent to, or undefined if it is neither a send with a key nor a cancellation. It leaves
+   * the record's properties in the table.
+   */
   #sentTo(bytes: Uint8Array, record: RecordView): { topic: string; queueId: number } | undefined {
-    // This record ends a transaction. What the client sent is the half message.
     if ((record.sysFlag & TRANSACTION_ENDED) !== 0) return undefined;
     const table = this.#table;
     table.read(bytes, record.propertiesStart, record.propertiesEnd);
+    if (isTransactional(table)) return undefined;
     const stored = Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
     const realTopic = table.get(PropertyBytes.REAL_TOPIC);
     const waits = WAITING_TOPICS.includes(stored);
     const topic = waits ? realTopic : stored;
     // A record in its real topic is the broker's own copy of a message that waited in a system topic.
-    if (topic === undefined || realTopic === stored || isLeftOut(topic) || table.find(this.#key) < 0) return undefined;
+    if (topic === undefined || realTopic === stored || isLeftOut(topic)) return undefined;
+    if (isCancellation(table) ? stored !== TIMER_TOPIC : table.find(this.#key) < 0) return undefined;
     return { topic, queueId: waits ? Number(table.get(PropertyBytes.REAL_QID)) | 0 : record.queueId };
   }
 
@@ -383,11 +417,20 @@ export class SendDeduplication {
     const sent = this.#sentTo(bytes, record);
     if (sent === undefined) return;
     const { physicalOffset, queueOffset, storeTimestamp, totalSize } = record;
-    const key = this.#keyOf(this.#table, bytes, record, bytes, record)!;
-    if (this.#window.find(sent.topic, key, 0, key.length, storeTimestamp) === undefined) {
-      this.#window.keep(physicalOffset, totalSize, queueOffset, sent.queueId, storeTimestamp);
-    }
+    const table = this.#table;
+    if (isCancellation(table)) return this.#cancelled.keepRecord(table, physicalOffset, storeTimestamp);
+    const key = this.#keyOf(table, bytes, record, bytes, record)!;
+    const first = this.#window.find(sent.topic, key, 0, key.length, storeTimestamp);
+    // A delayed message gives way to a later one with its key. It was cancelled, though a slave may not know that yet.
+    if (first !== undefined && first.delayHash === undefined) return;
+    const delayHash = this.#cancelled.hashOf(table, queueOffset);
+    this.#window.keep(physicalOffset, totalSize, queueOffset, sent.queueId, storeTimestamp, delayHash);
   }
+}
+
+/** A producer may send a cancellation as a message. It may carry the keys of the message that it cancels. */
+function isCancellation(table: PropertyTable): boolean {
+  return table.find(PropertyBytes.TIMER_DEL_UNIQKEY) >= 0;
 }
 
 function isLeftOut(topic: string): boolean {

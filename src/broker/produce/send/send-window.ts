@@ -22,6 +22,7 @@ const TOPIC_BYTES = 4;
 const MIN_HEADS = 4096;
 /** Longer keys are replaced by their SHA-256. */
 const LONG_KEY_BYTES = 256;
+export const NO_HASH = 0;
 
 /** The position of the first message with a key. */
 export interface FirstSend {
@@ -30,6 +31,8 @@ export interface FirstSend {
   bytes: number;
   queueOffset: number;
   queueId: number;
+  /** Only a delayed message has this hash, by which its cancellation is found (cancelled-sends.ts). */
+  delayHash?: number;
 }
 
 interface Chunk {
@@ -46,6 +49,8 @@ interface Chunk {
   before: Int32Array;
   keyEnds: Int32Array;
   keys: Uint8Array;
+  /** It is allocated with the chunk's first delayed message. */
+  delayHashes: Int32Array | undefined;
 }
 
 export interface SendWindowOptions {
@@ -122,12 +127,15 @@ export class SendWindow {
       const i = at - chunk.first;
       if (chunk.hashes[i] === hash && this.#isKey(chunk, i)) {
         if (chunk.times[i]! <= since) return undefined;
-        return {
+        const first: FirstSend = {
           physicalOffset: chunk.physicalOffsets[i]!,
           bytes: chunk.sizes[i]!,
           queueOffset: chunk.queueOffsets[i]!,
           queueId: chunk.queueIds[i]!,
         };
+        const delayHash = chunk.delayHashes?.[i] ?? NO_HASH;
+        if (delayHash !== NO_HASH) first.delayHash = delayHash;
+        return first;
       }
       const before = this.#numberOf(chunk.before[i]!);
       if (before >= at) return undefined;
@@ -137,7 +145,14 @@ export class SendWindow {
   }
 
   /** Adds an entry for the key of the last lookup. */
-  keep(physicalOffset: number, bytes: number, queueOffset: number, queueId: number, timeMs: number): void {
+  keep(
+    physicalOffset: number,
+    bytes: number,
+    queueOffset: number,
+    queueId: number,
+    timeMs: number,
+    delayHash: number = NO_HASH,
+  ): void {
     this.#makeRoom(timeMs);
     const chunk = this.#chunkFor(this.#keyEnd);
     const i = chunk.count++;
@@ -150,6 +165,11 @@ export class SendWindow {
     chunk.queueIds[i] = queueId;
     chunk.times[i] = timeMs;
     chunk.hashes[i] = this.#hash;
+    if (delayHash !== NO_HASH && chunk.delayHashes === undefined) {
+      chunk.delayHashes = new Int32Array(CHUNK_ENTRIES);
+      this.#bytes += chunk.delayHashes.byteLength;
+    }
+    if (chunk.delayHashes !== undefined) chunk.delayHashes[i] = delayHash;
     this.#link(chunk, i, this.#next++);
     if (this.size > this.#heads.length) this.#spread();
   }
@@ -279,9 +299,10 @@ function newChunk(first: number, keyBytes: number): Chunk {
     before: new Int32Array(CHUNK_ENTRIES),
     keyEnds: new Int32Array(CHUNK_ENTRIES),
     keys: new Uint8Array(keyBytes),
+    delayHashes: undefined,
   };
 }
 
 function bytesOf(chunk: Chunk): number {
-  return CHUNK_ENTRIES * ENTRY_BYTES + chunk.keys.length;
+  return CHUNK_ENTRIES * ENTRY_BYTES + chunk.keys.length + (chunk.delayHashes?.byteLength ?? 0);
 }
