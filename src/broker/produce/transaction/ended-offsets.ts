@@ -63,10 +63,12 @@ export class EndedOffsets {
     return true;
   }
 
-  /** Yields all offsets. Deleting during the iteration is allowed. */
-  *keys(): Generator<number> {
+  /** Yields all offsets, or those in [from, to). Deleting during the iteration is allowed. */
+  *keys(from = 0, to: number = Infinity): Generator<number> {
     for (const [number, { bytes }] of this.#blocks) {
-      for (let at = 0; at < BLOCK; at++) if (bytes[at] !== 0) yield number * BLOCK + at;
+      const base = number * BLOCK;
+      const end = Math.min(BLOCK, to - base);
+      for (let at = Math.max(0, from - base); at < end; at++) if (bytes[at] !== 0) yield base + at;
     }
   }
 

@@ -33,6 +33,13 @@ export class HalfQueue {
   readonly queueId: number;
   scanned: number;
   opRead: number;
+  /**
+   * If a half message below this offset expires before it is scanned, nobody can tell whether it has ended: the saved
+   * position was missing, or records of ended transactions have expired before they were read.
+   */
+  unknownBelow = 0;
+  /** It is 0 if the scan has begun at the queue's minimum for lack of a position, until the log has said so. */
+  unknownFrom: number | undefined;
   /** Postponed half messages, by offset, in order. */
   readonly kept: Map<number, Kept> = new Map();
   /** Ended half messages that are kept or not scanned yet. */
@@ -183,7 +190,25 @@ export class HalfQueue {
   openIn(from: number, to: number): number {
     let count = 0;
     for (const offset of this.kept.keys()) if (offset >= from && offset < to) count++;
-    for (let offset = Math.max(from, this.scanned); offset < to; offset++) if (!this.ended.has(offset)) count++;
-    return count;
+    const unscanned = Math.max(from, this.scanned);
+    for (const _ of this.ended.keys(unscanned, to)) count--;
+    return count + Math.max(0, to - unscanned);
+  }
+
+  /**
+   * Forgets the half messages in [from, to), and continues after them. Returns how many of them are not known to have
+   * ended. The range may hold billions of expired messages.
+   */
+  passOver(from: number, to: number): number {
+    let open = to - from;
+    for (const offset of this.ended.keys(from, to)) if (this.take(offset)) open--;
+    if (to - from <= this.kept.size + this.#older.size) {
+      for (let offset = from; offset < to; offset++) this.forget(offset);
+    } else {
+      const known = [...this.kept.keys(), ...this.#older.keys()];
+      for (const offset of known) if (offset >= from && offset < to) this.forget(offset);
+    }
+    this.scanned = Math.max(this.scanned, to);
+    return Math.max(0, open);
   }
 }

@@ -162,7 +162,11 @@ export class TransactionCheck {
         queue.read(record.queueOffset, offsets ?? []);
       }
       const next = result.nextBeginOffset;
-      if (next > queue.opRead) {
+      if (next > queue.opRead && result.status === GetMessageStatus.OFFSET_TOO_SMALL) {
+        // Such a record is newer than the half messages that it names, so they have expired too.
+        queue.unknownBelow = Math.max(queue.unknownBelow, store.minOffsetInQueue(TRANS_HALF_TOPIC, queueId));
+        queue.opRead = next;
+      } else if (next > queue.opRead) {
         logger.error(`records ${queue.opRead} to ${next - 1} of ended transactions cannot be read: passed over`);
         this.counts.setAside += next - queue.opRead;
         queue.opRead = next;
@@ -190,6 +194,7 @@ export class TransactionCheck {
   async #scan(queue: HalfQueue, end: number): Promise<void> {
     const { clock, failStop, store } = this.#deps;
     const min = store.minOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
+    this.#unknown(queue, Math.min(min, queue.unknownBelow));
     if (queue.scanned < min) this.#lost(queue, queue.scanned, min);
     const slice = new TimeSlice(clock);
     while (queue.scanned < end && !this.#deps.stopped()) {
@@ -417,14 +422,20 @@ export class TransactionCheck {
     return halves;
   }
 
+  /** Continues after the expired half messages of which nobody can tell whether they have ended. */
+  #unknown(queue: HalfQueue, to: number): void {
+    const { queueId, unknownFrom: from = queue.scanned } = queue;
+    queue.unknownFrom = undefined;
+    if (from >= to || queue.passOver(from, to) === 0) return;
+    this.#deps.logger.warn(
+      `half messages ${from} to ${to - 1} of queue ${queueId} have expired, and no saved position has ` +
+        'passed them: it is unknown whether their transactions have ended',
+    );
+  }
+
   /** Logs the unreadable half messages in [from, to), and continues after them. */
   #lost(queue: HalfQueue, from: number, to: number): void {
-    let count = 0;
-    for (let offset = from; offset < to; offset++) {
-      if (!queue.take(offset)) count++;
-      queue.forget(offset);
-    }
-    queue.scanned = Math.max(queue.scanned, to);
+    const count = queue.passOver(from, to);
     if (count === 0) return;
     this.counts.setAside += count;
     const which = to - from === 1 ? `half message ${from}` : `half messages ${from} to ${to - 1}`;

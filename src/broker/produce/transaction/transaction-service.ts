@@ -223,6 +223,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
         return offset >= 0 ? offset : store.minOffsetInQueue(topic, queueId);
       };
       queue = new HalfQueue(queueId, saved(TRANS_HALF_TOPIC), saved(TRANS_OP_HALF_TOPIC));
+      if (offsets.query(TRANS_GROUP, TRANS_HALF_TOPIC, queueId) < 0) {
+        queue.unknownFrom = 0;
+        queue.unknownBelow = store.maxOffsetInQueue(TRANS_HALF_TOPIC, queueId);
+      }
       // On a slave the saved offsets move on with the master's. A state that was kept would hold its log for ever.
       if (this.#running) this.#queues.set(queueId, queue);
     }
@@ -402,9 +406,9 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   }
 
   #commit(positions: readonly Positions[]): void {
-    const { offsets, store, brokerAddress } = this.#deps;
+    const { offsets, brokerAddress } = this.#deps;
     const commit = (topic: string, queueId: number, offset: number): void => {
-      const unused = offsets.query(TRANS_GROUP, topic, queueId) < 0 && offset <= store.minOffsetInQueue(topic, queueId);
+      const unused = offset === 0 && offsets.query(TRANS_GROUP, topic, queueId) < 0;
       if (!unused) offsets.commit(brokerAddress, TRANS_GROUP, topic, queueId, offset);
     };
     for (const { queueId, half, op } of positions) {
