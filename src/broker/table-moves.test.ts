@@ -179,3 +179,42 @@ test('the least offset that a client can commit does not take the other queues w
     assert.equal(world.offsets.query('G', 'T', 1), 7);
   }
 });
+
+for (const layout of ['json', 'v2'] as const) {
+  test(`the offsets are taken over when enableLmq goes and comes, in the layout ${layout}`, async () => {
+    const world = await new TableWorld().start('json', false);
+    await world.add('Gone', 5);
+    // The second value goes back, as after a reset.
+    for (const [i, value] of [50, 3, 60, 70].entries()) {
+      const before = world.state();
+      await world.stop();
+      await world.start(i === 0 ? 'json' : layout, i % 2 === 0);
+      assert.deepEqual(world.state(), before);
+      await world.add('A', value);
+    }
+  });
+}
+
+const PLAIN = `${ROOT}/config/consumerOffset.json`;
+const LIGHT = `${ROOT}/config/lmqConsumerOffset.json`;
+
+for (const [name, plain, plainIsNewerMs, wanted] of [
+  ['a broker has gone on without enableLmq', 90, 60_000, 90],
+  ['a broker has gone on without enableLmq, and the store was copied', 90, -5, 90],
+  ['the store was copied', 10, 5, 50],
+  ['the clock has stepped back', 10, 60_000, 50],
+  ['the group was reset under enableLmq', 90, -60_000, 50],
+] as const) {
+  test(`of two files of offsets the current one is used if ${name}`, async () => {
+    const world = new TableWorld();
+    writeWhole(world.fs, PLAIN, `{"offsetTable":{"T@G":{0:${plain}}}}`, true);
+    writeWhole(world.fs, LIGHT, '{"offsetTable":{"T@G":{0:50}},"lmqOffsetTable":{"%LMQ%T@%LMQ%G":4}}', true);
+    world.fs.setModified(LIGHT, 1_000_000);
+    world.fs.setModified(PLAIN, 1_000_000 + plainIsNewerMs);
+    for (const enableLmq of [false, true]) {
+      const { offsets } = await world.start('json', enableLmq);
+      assert.deepEqual([offsets.query('G', 'T', 0), offsets.query('%LMQ%G', '%LMQ%T', 0)], [wanted, 4]);
+      await world.stop();
+    }
+  });
+}

@@ -28,6 +28,7 @@ import {
   tableFileName,
   versionOf,
 } from './layouts.ts';
+import { currentOffsets } from './light-offsets.ts';
 import { rowFormats } from './row-formats.ts';
 import { type CheckEntry, TableRows } from './table-rows.ts';
 
@@ -65,7 +66,10 @@ export function readCopy(
 ): TableCopy | undefined {
   if (layout === 'json') {
     const read = (light: boolean) => readFile(deps, filePath(root, name, light), name, check);
-    return read(enableLmq !== false) ?? read(enableLmq === false);
+    if (name !== 'consumerOffsets') return read(false);
+    const light = read(true);
+    if (light === undefined) return read(false);
+    return enableLmq === false ? currentOffsets(deps.fs, read(false), light) : light;
   }
   if (!hasDatabase(deps.fs, databasePath(root, layout, name))) return undefined;
   const database = openTableDatabase(deps, root, layout, name, true);

@@ -112,6 +112,25 @@ export async function moveTables(
 ): Promise<void> {
   await moveAll(deps, root, settings, checks);
   removeDurably(deps.fs, `${root}/${MOVING}`);
+  if (settings.layout === 'json' && settings.enableLmq === false) await leaveLightFile(deps, root, settings);
+}
+
+/**
+ * Moves the offsets from lmqConsumerOffset.json into consumerOffset.json. The first file is then set aside, because a
+ * later start with enableLmq would prefer it. Unlike Gantry, RocketMQ goes on with whatever the second file has.
+ */
+async function leaveLightFile(deps: TableDependencies, root: string, settings: TableSettings): Promise<void> {
+  const { fs, logger } = deps;
+  const name = 'consumerOffsets';
+  const light = `${root}/config/${tableFileName(name, true)}`;
+  const paths = [`${light}.bak`, light].filter((path) => fs.stat(path) !== undefined);
+  if (paths.length === 0) return;
+  const { json, path } = readCopy(deps, root, name, settings)!;
+  const aside = asideFolder(fs, root);
+  await writeTable(deps, root, name, json, settings);
+  setAside(fs, root, paths, aside);
+  const what = path === light ? 'the consumer offsets are taken over from it' : `${path} is newer, and is used`;
+  logger.warn(`enableLmq is off, so ${light} was moved to ${aside}; ${what}`);
 }
 
 async function moveAll(deps: TableDependencies, root: string, settings: TableSettings, checks: Checks): Promise<void> {

@@ -7,7 +7,8 @@
 // commit until the next pull has received it.
 //
 // With enableLmq the file is config/lmqConsumerOffset.json. Its `lmqOffsetTable` holds the offsets of groups named like
-// a light queue (LMQ), one per topic. In RocksDB they are rows like all others.
+// a light queue (LMQ), one per topic. In RocksDB they are rows like all others. When the setting is turned off, the
+// offsets have moved back to the first file before this table is loaded (store/tables/move.ts).
 //
 // RocketMQ has this in ConsumerOffsetManager and LmqConsumerOffsetManager.
 
