@@ -4,7 +4,7 @@
 //
 //   5f 5f 43 52 43 33 32 23 | 01 | d0 d1 ... d9 | 02
 
-import { CRC_PROPERTY_NAME } from './layout.ts';
+import { CRC_PROPERTY_BYTES, CRC_PROPERTY_NAME } from './layout.ts';
 
 const NAME = Buffer.from(CRC_PROPERTY_NAME, 'latin1');
 const DIGITS_AT = NAME.length + 1;
@@ -31,4 +31,15 @@ export function crcPropertyMatches(bytes: Uint8Array, at: number, crc: number): 
     rest = Math.floor(rest / 10);
   }
   return true;
+}
+
+/**
+ * Whether the 20 bytes at `bytes[at...]` have the name or the digits of the block for `crc`. Damage to one of the two
+ * leaves the other, so a record with neither was written without the block.
+ */
+export function resemblesCrcProperty(bytes: Uint8Array, at: number, crc: number): boolean {
+  const block = Buffer.alloc(CRC_PROPERTY_BYTES);
+  writeCrcProperty(block, 0, crc);
+  const isSame = (start: number, end: number): boolean => block.compare(bytes, at + start, at + end, start, end) === 0;
+  return isSame(0, NAME.length) || isSame(DIGITS_AT, DIGITS_AT + 10);
 }

@@ -23,6 +23,7 @@ import { type ScanResult, scanLog, scanProgress } from '../scan/scan-log.ts';
 import { segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { CheckedRanges } from './checked-ranges.ts';
+import { checkHasPropertyCrc } from './missing-crc.ts';
 import { type Placeholder, placeholdersFor } from './placeholders.ts';
 import type { StartPlan } from './plan.ts';
 import { GapFinder } from './queue-gaps.ts';
@@ -94,7 +95,7 @@ export class DamageCheck {
    * Checks the durable part of the log, beginning at `from`, which must be the start of a record. It skips what was
    * checked before. If a record is damaged, gantryDamagedRecord decides: the start is refused, or the record is
    * replaced.
-   * @throws GantryError STORE_DAMAGED, with nothing changed; IO, DISK_FULL.
+   * @throws GantryError STORE_DAMAGED or CONFIG_VALUE, with nothing changed; IO, DISK_FULL.
    */
   async check(from: number): Promise<void> {
     const { files, repairer } = this.#input;
@@ -106,6 +107,7 @@ export class DamageCheck {
     // The log's checksums are compared first, as they also show damage that a record's own checks miss.
     if (canRepair) await repairBlocks(repairer, files, from, limit, this.#durable?.flushed ?? Number.POSITIVE_INFINITY);
     let first = await this.#findFirst(from, limit);
+    checkHasPropertyCrc(files, this.#reached, this.verify);
     while (canRepair && first !== undefined && (await repairRuns(repairer, (await this.#survey(from, first)).runs))) {
       this.records = records;
       first = await this.#findFirst(from, limit);
@@ -128,9 +130,11 @@ export class DamageCheck {
 
   /**
    * Call this after the scan of the recovery, before the log is truncated.
-   * @throws GantryError STORE_DAMAGED if the scan has met damage in a part that an earlier start had found intact.
+   * @throws GantryError STORE_DAMAGED if the scan has met damage in a part that an earlier start had found intact;
+   * CONFIG_VALUE if it has ended at an intact record without the checksum that forceVerifyPropCRC asks for.
    */
   endCheck({ end, damage }: ScanResult): void {
+    checkHasPropertyCrc(this.#input.files, end, this.verify);
     const isNewDamage = this.#noted.isResumed && this.#noted.behind(end) > end;
     this.#noted.remove();
     if (!isNewDamage) return;
