@@ -6,7 +6,8 @@
 //                           ^ end of A
 //
 // Invariant (I5): an end is saved only after the log is durable up to it. If a start finds the log shorter than that,
-// it has lost bytes through damage, and the start lowers the ends before anything is appended.
+// it has lost bytes through damage, and the start lowers the ends before anything is appended. After a graceful
+// shutdown that can't happen, and the start is refused (recovery/stale-deletions.ts).
 //
 // The file is saved before a deletion is answered. Entries below the start of the log, and of the cold tier, are
 // dropped with the first deletion after the bounds have been saved.
@@ -60,6 +61,11 @@ export class DeletedTopics {
    */
   static load(fs: FileSystem, root: string, logger: Logger): DeletedTopics {
     return new DeletedTopics(fs, root, logger);
+  }
+
+  /** @internal */
+  get path(): string {
+    return this.#file.path;
   }
 
   /** Whether no topic was ever deleted. */

@@ -97,6 +97,8 @@ export interface QueueBounds {
   lost: boolean;
   /** Topics that were deleted since are left out. */
   queues: BoundsByQueue;
+  /** The topics that are left out of `queues`. */
+  deletedSince?: string[];
   /**
    * Bounds that queues had before a truncation or an unfinished recovery. They say nothing about the files, only where
    * a queue goes on if the log has no message for it.
@@ -311,6 +313,7 @@ export function loadQueueBounds(input: BoundsPlace & { isOurs: boolean; logger: 
     const { index, logMinimum = -1, times, recoveryFrom, logicsPhysicalOffset } = saved;
     const queues = readBounds(saved.queues, saved, deleted);
     const bounds: QueueBounds = { known: true, lost: false, queues, earlier, index, logMinimum, times };
+    bounds.deletedSince = Object.keys(saved.queues).filter((topic) => !queues.has(topic));
     if (recoveryFrom !== undefined) bounds.recovered = { from: recoveryFrom, to: logicsPhysicalOffset };
     return bounds;
   } catch (error) {

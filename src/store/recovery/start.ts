@@ -71,6 +71,7 @@ import {
 import { repairQueues } from './repair-queues.ts';
 import { type Recovery, replay } from './replay.ts';
 import { describeRecovery, emptyReport, type RecoveryReport, type Stopwatch, withProgress } from './report.ts';
+import { checkDeletionsFitLog } from './stale-deletions.ts';
 import { type FoundStore, type Survey, surveyOf } from './survey.ts';
 
 export interface StartOptions {
@@ -97,7 +98,10 @@ export async function startStore(
   const plan = planStart(survey);
   logger.debug(`the plan of the start: ${describeStart(plan)}`);
   const damage = new DamageCheck(found, plan);
-  if (plan.scan !== undefined) await damage.check(withRecordAtStart(found, survey, plan.scan).scanFrom);
+  if (plan.scan !== undefined) {
+    await checkDeletionsFitLog(found, survey, plan.scan.scanFrom);
+    await damage.check(withRecordAtStart(found, survey, plan.scan).scanFrom);
+  }
   watch.end('look');
   const index = await withProgress(found, 'opening the index', options.openIndex());
   watch.end('index');
