@@ -151,8 +151,7 @@ follow('Replica behind', 'a slave whose disk is full', async (book, t) => {
 
 follow('Replica behind', 'a DLedger follower that is down', async (book, t) => {
   const { followers, group, master } = await ledgerFor(book, t);
-  const countCaughtUp = async () =>
-    (await book.run('gantry status', { exitCode: ANY })).match(/\S+:\d+ is 0 B behind/g)?.length;
+  const countCaughtUp = async () => (await book.run('gantry replicas progress')).match(/ 0 +-$/gm)?.length;
   await group.until(async () => (await countCaughtUp()) === 2);
   await followers[0]!.stop();
   assert.equal(await group.send(master), 0);

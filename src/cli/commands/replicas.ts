@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
 import type { HARuntimeInfo } from '../../cluster/replication/ha/index.ts';
-import { isSlaveRole } from '../../common/index.ts';
+import { errorText, isSlaveRole } from '../../common/index.ts';
 import type { ReplicaSet } from '../../monitoring/survey/index.ts';
 import { BrokerError, ResponseCode } from '../../remoting/index.ts';
 import { CommandFailure, print, printJson, safeText, usage } from '../../server/terminal/index.ts';
+import { warn } from '../client-side.ts';
 import {
   type Cluster,
   changeEach,
@@ -131,14 +132,16 @@ interface HaStatus {
   haConnectionInfo?: Array<Pick<SlaveConnection, 'addr' | 'diff' | 'slaveAckOffset'> & { inSync?: boolean }>;
 }
 
-/** RocketMQ 4 doesn't list its connections, so each registered slave is asked where its log ends. */
+/** RocketMQ 4 and a DLedger leader don't list their connections, so each registered slave is asked where its log ends. */
 async function statusByLogEnds(cluster: Cluster, master: string): Promise<HaStatus> {
   const { routesAt } = await loadOperations();
   const settings = await cluster.settings(master);
   if (isSlaveRole(settings.get('brokerRole'))) return { master: false };
   const { brokers } = await Promise.any((await cluster.nameServers()).map((one) => routesAt(cluster, one))).catch(
     () => {
-      throw new CommandFailure(`${master} is RocketMQ 4, whose slaves only a name server knows; name one with -n`);
+      throw new CommandFailure(
+        `${master} does not list its slaves, so only a name server knows them; name one with -n`,
+      );
     },
   );
   const endOf = async (address: string): Promise<number> =>
@@ -148,18 +151,37 @@ async function statusByLogEnds(cluster: Cluster, master: string): Promise<HaStat
     ({ brokerId, brokerName }) => brokerId > 0 && brokerName === settings.get('brokerName'),
   );
   const connections = slaves.map(async ({ address }) => {
-    const slaveAckOffset = await endOf(address);
-    return { addr: address, slaveAckOffset, diff: Math.max(0, end - slaveAckOffset) };
+    try {
+      const slaveAckOffset = await endOf(address);
+      return [{ addr: address, slaveAckOffset, diff: Math.max(0, end - slaveAckOffset) }];
+    } catch (error) {
+      warn(`the progress of the slave ${address} is unknown: ${errorText(error)}`);
+      return [];
+    }
   });
-  return { master: true, haConnectionInfo: await Promise.all(connections) };
+  return { master: true, haConnectionInfo: (await Promise.all(connections)).flat() };
+}
+
+async function statusOf(cluster: Cluster, master: string): Promise<HaStatus | undefined> {
+  const isLedger = async (): Promise<boolean> =>
+    (await cluster.settings(master)).get('enableDLegerCommitLog') === 'true';
+  let status: HaStatus | undefined;
+  try {
+    status = await cluster.json<HaStatus>(master, 'GET_BROKER_HA_STATUS');
+  } catch (error) {
+    const code = error instanceof BrokerError ? error.responseCode : undefined;
+    const isUnknown = code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED;
+    if (isUnknown || (code === ResponseCode.SYSTEM_ERROR && (await isLedger())))
+      return statusByLogEnds(cluster, master);
+    throw error;
+  }
+  const listsNone = status?.master === true && (status.haConnectionInfo ?? []).length === 0;
+  return listsNone && (await isLedger()) ? statusByLogEnds(cluster, master) : status;
 }
 
 async function progress(cluster: Cluster): Promise<void> {
   const found = await askAll(cluster, await cluster.addresses(), async (master) => {
-    const status = await cluster.json<HaStatus>(master, 'GET_BROKER_HA_STATUS').catch((error: unknown) => {
-      const isUnknown = error instanceof BrokerError && error.responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED;
-      return isUnknown ? statusByLogEnds(cluster, master) : Promise.reject(error);
-    });
+    const status = await statusOf(cluster, master);
     if (status?.master === false) throw new CommandFailure(`${master} is a slave; ask its master`);
     return (status?.haConnectionInfo ?? []).map(({ addr, diff, inSync, slaveAckOffset }) => ({
       master,
