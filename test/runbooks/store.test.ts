@@ -119,11 +119,14 @@ follow('Backup failing', 'a bucket whose disk is not mounted', async (book) => {
   await book.gantry('produce orders second');
   await book.sees('backup-failing');
   assert.match(await book.run('gantry backup status', { exitCode: 1 }), /directory is gone/);
+  assert.match(await book.run('gantry backup check -c broker.conf', { exitCode: 1 }), /is missing, though .* mount/);
+  assert.equal(fs.existsSync(bucket), false);
   fs.renameSync(`${bucket}-away`, bucket);
   await book.run('gantry backup check -c broker.conf');
   await book.resolved('backup-failing');
   await book.run('gantry backup verify -c broker.conf');
-  assert.match(await book.gantry(`backup check --from file://${bucket}-other`), /is missing, and is created now/);
+  assert.match(await book.gantry(`backup check --from file://${bucket}-other`), /skipped +directory .* not tested/);
+  assert.equal(fs.existsSync(`${bucket}-other`), false);
   assert.equal(await server.stop(), 0);
 });
 
@@ -144,9 +147,9 @@ follow('Cold tier failing', 'a bucket that is away, and then has lost an object'
   await world.restart();
   assert.equal(await pulls(), false);
   await book.sees('cold-read-failed');
-  // The runbook warns that this check passes for a directory that is not mounted.
   const unmounted = { more: `--from file://${base}/unmounted` };
-  assert.match(await book.run('gantry backup check', unmounted), /is missing, and is created now/);
+  assert.match(await book.run('gantry backup check', unmounted), /is missing. If a backup was there, mount its disk/);
+  assert.equal(fs.existsSync(`${base}/unmounted`), false);
   world.bucket.outage = undefined;
   await world.group.until(pulls);
   await world.settle();

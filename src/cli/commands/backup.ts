@@ -17,7 +17,7 @@ export function addBackup(program: Command): void {
     .action(async (options) => (await import('../backup.ts')).backupStatus(options));
   command(backup, 'check', 'Try what a broker needs of a bucket: rights, paging, conditions and a round trip.', {
     notes: `It stores about 1 MiB under probes/ and removes it again, so a broker may be running.
-Run it where the broker runs, with the same environment. A directory that is missing is created.`,
+Run it where the broker runs, with the same environment. A directory that is missing is reported, and not created.`,
     failsIf: 'a check fails',
     examples: ['gantry backup check -c broker.conf', 'gantry backup check --from s3://backups/broker-a'],
   })

@@ -108,7 +108,7 @@ export function secretsKeyOf(options: RestoreCommandOptions): SecretsKey | undef
   return path ? new SecretsKey(nodeFileSystem, path) : undefined;
 }
 
-function settingsOf({ configFile }: RestoreCommandOptions): (key: string) => string | undefined {
+export function settingsOf({ configFile }: RestoreCommandOptions): (key: string) => string | undefined {
   const settings = brokerSettings({ ...(configFile === undefined ? {} : { configFile }), logLevel: 'warn' }, {});
   return (key) => settings.text(key);
 }
