@@ -14,7 +14,10 @@ export const RESTORE_STATE = 'gantry/restore.json';
  */
 export function refuseHalfChangedStore(fs: FileSystem, root: string): void {
   if (fs.stat(`${root}/${RESTORE_STATE}`) !== undefined) {
-    throw new GantryError('STORE_DAMAGED', `${root} is only half restored; run the same gantry restore again`);
+    throw new GantryError(
+      'STORE_DAMAGED',
+      `${root} is only half restored, as its file ${RESTORE_STATE} shows; run the same gantry restore again`,
+    );
   }
   const number = lastJournalNumber(fs, root);
   if (number === 0) return;

@@ -41,13 +41,21 @@ export abstract class KeyedManager extends ConfigManager {
   }
 }
 
+interface EntryTableOptions {
+  /** Other code reads the file of a store that may have crashed, so each save writes all of it. */
+  readonly isReadOffline?: boolean;
+  /** Throws on an entry that a start could not use. It runs while the file is read, so the error names the file. */
+  readonly check?: (entry: JsonObject, key: string) => unknown;
+}
+
 /** A table of JSON objects that RocketMQ doesn't have. Its file is written only once it has had an entry. */
 export class EntryTable extends KeyedManager {
   readonly #table = new Map<string, JsonObject>();
+  readonly #check: EntryTableOptions['check'];
 
-  /** With `isReadOffline`, other code reads the file of a store that may have crashed, so each save writes all of it. */
-  constructor(deps: ConfigDependencies, fileName: string, { isReadOffline = false }: { isReadOffline?: boolean } = {}) {
+  constructor(deps: ConfigDependencies, fileName: string, { check, isReadOffline = false }: EntryTableOptions = {}) {
     super(deps, fileName);
+    this.#check = check;
     if (!isReadOffline) this.saveByEntry({ field: 'table', entry: (key) => this.entry(key) });
   }
 
@@ -81,6 +89,8 @@ export class EntryTable extends KeyedManager {
   }
 
   protected override decode(json: JsonObject): void {
-    for (const [key, entry] of readTable(json, 'table', (found) => found)) this.#table.set(key, entry);
+    const entries = readTable(json, 'table', (found) => found);
+    for (const [key, entry] of entries) this.#check?.(entry, key);
+    for (const [key, entry] of entries) this.#table.set(key, entry);
   }
 }

@@ -66,6 +66,11 @@ export class RuntimeConfig {
     for (const table of options.tables) options.settings.follow(table);
   }
 
+  /** Whether this release has a setting of this name. @internal */
+  knows(name: string): boolean {
+    return this.#options.settings.knows(name);
+  }
+
   /** The current value of a setting. */
   value(name: string): string | number | boolean | null {
     return this.#options.settings.value(name);

@@ -35,7 +35,7 @@ export function savePlan(fs: FileSystem, root: string, plan: ReplacementPlan): P
 
 /** Returns the plan found at a start, or undefined if there is none or it was not completely written. */
 export function loadPlan(fs: FileSystem, root: string): ReplacementPlan | undefined {
-  return new StateFile(fs, planPath(root), 'never').load(JSON.parse, () => {});
+  return new StateFile(fs, planPath(root), 'never').load(JSON.parse, () => {}) ?? undefined;
 }
 
 /** Deletes the plan file after the replacement. @throws GantryError IO. */

@@ -66,7 +66,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.#lightQueues = lightQueues;
     this.dataVersion = new DataVersion(deps.clock.now());
     this.starts = new GroupStarts(deps);
-    this.pendingResets = new EntryTable(deps, 'gantryResets.json', { isReadOffline: true });
+    this.pendingResets = new EntryTable(deps, 'gantryResets.json', { isReadOffline: true, check: resetsIn });
     this.history = new GroupHistory(deps, 'gantryGroupHistory.json');
     this.losses = new Losses(deps);
     this.#jumps = new Jumps(config, this.history);
@@ -287,7 +287,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   #mirrorResets(key: string): GroupOffsets | undefined {
     const json = this.pendingResets.entry(key);
     const offsets = json === undefined ? this.find(...namesOf(key)) : this.of(...namesOf(key));
-    if (offsets !== undefined) offsets.resets = json && readIntegerMap({ json }, 'json');
+    if (offsets !== undefined) offsets.resets = json && resetsIn(json);
     return offsets;
   }
 
@@ -561,6 +561,11 @@ export class ConsumerOffsetManager extends ConfigManager {
 /** Splits a `topic@group` key. */
 export function namesOf(key: string): [group: string, topic: string] {
   return [key.slice(groupAt(key) + 1), key.slice(0, groupAt(key))];
+}
+
+/** @throws unless the entry has whole numbers by queue id. */
+function resetsIn(entry: JsonObject): Map<number, number> {
+  return readIntegerMap({ entry }, 'entry');
 }
 
 function inOrder(table: ReadonlyMap<number, number>): Map<number, number> {

@@ -20,7 +20,7 @@ import { type ProgressDependencies, progressKinds } from './progress-kinds.ts';
 import { queueKinds, storeFile } from './queue-kinds.ts';
 import { StateRegistry, tableKind } from './registry.ts';
 import { type RemainsDependencies, removeRemains } from './remains.ts';
-import { SettingKind } from './setting-kind.ts';
+import { SettingKind, settingTable } from './setting-kind.ts';
 import { TopicRecovery } from './topic-recovery.ts';
 
 type Dependencies = Omit<DefinitionDependencies, 'copyAgain'> &
@@ -46,7 +46,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
   const { fs } = files;
   const { enableControllerMode, storePathEpochFile, storePathRootDir: root } = store.config;
   const note = new CopyNote(files, root);
-  const table = new EntryTable(files, 'gantrySettings.json');
+  const table = settingTable(files, deps.settings);
   const versions = new EntryTable(files, 'gantryUserVersions.json');
   const isMaster = (): boolean => !isSlaveRole(store.config.brokerRole);
   const settings = new SettingKind({

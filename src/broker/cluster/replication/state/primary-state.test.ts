@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { systemClock } from '../../../../common/index.ts';
-import { MemoryFileSystem, readWhole } from '../../../../io/index.ts';
+import { MemoryFileSystem, readWhole, writeWhole } from '../../../../io/index.ts';
 import { JOURNAL_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../../protocol/index.ts';
 import { type ExtFields, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { PutMessageStatus, type PutResult } from '../../../../store/index.ts';
@@ -292,6 +292,23 @@ test('the value before the first change of a setting is on disk before the confi
   settings.change(Buffer.from('timerMaxDelaySec=77'), 'the test', clock.now());
   const { table } = JSON.parse(Buffer.from(readWhole(fs, '/store/config/gantrySettings.json')!).toString());
   assert.equal(table.timerMaxDelaySec.original, '259200');
+});
+
+test('a saved setting that this release does not know is named, kept, and holds up no other', async (t) => {
+  const pair = new Pair(t);
+  const first = await pair.group.start({}, FILES);
+  const { clock, fs, settings } = first.internals;
+  const path = '/store/config/gantrySettings.json';
+  const saved = (): string => Buffer.from(readWhole(fs, path)!).toString();
+  settings.change(Buffer.from('fileReservedTime=100\ntimerMaxDelaySec=77'), 'the test', clock.now());
+  await first.stop();
+  writeWhole(fs, path, saved().replace('fileReservedTime', 'gantryLaterSetting'), true);
+  const master = await pair.group.start({}, FILES, first);
+  const slave = await pair.slaveOf(master);
+  assert.equal(slave.internals.settings.value('timerMaxDelaySec'), 77);
+  assert.match(pair.group.logger.texts('warn').join(), /gantrySettings\.json: .* no setting gantryLaterSetting/);
+  await master.stop();
+  assert.match(saved(), /gantryLaterSetting/);
 });
 
 test('a live setting that only a slave has is reported until the master gets it too', async (t) => {

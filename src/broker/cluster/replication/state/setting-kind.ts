@@ -10,7 +10,8 @@
 
 import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/index.ts';
 import { type BaseDependencies, errorText, type Findings, GantryError } from '../../../../common/index.ts';
-import type { EntryTable } from '../../../base/entry-table.ts';
+import type { ConfigDependencies } from '../../../base/config-manager.ts';
+import { EntryTable } from '../../../base/entry-table.ts';
 import { readInteger, readObject, readText } from '../../../base/json-fields.ts';
 import { FROM_MASTER, FROM_STORE, type RuntimeConfig } from '../../../base/runtime-config.ts';
 import { SETTINGS_DIFFER } from './copy-status.ts';
@@ -39,6 +40,14 @@ interface Configured {
 
 const FINDING = 'setting-not-copied';
 
+export function settingTable(files: ConfigDependencies, settings: RuntimeConfig): EntryTable {
+  return new EntryTable(files, 'gantrySettings.json', {
+    check(entry, key) {
+      if (settings.knows(key)) for (const field of ['value', 'atStart', 'original']) readText(entry, field);
+    },
+  });
+}
+
 export class SettingKind implements StateKind {
   readonly name = 'settings';
   readonly title = 'live settings';
@@ -57,7 +66,8 @@ export class SettingKind implements StateKind {
     this.tables = [table];
     this.entries = {
       keys: () => table.keys(),
-      entry: (key) => (table.entry(key)?.['value'] === this.#valueOf(key) ? table.entry(key) : undefined),
+      entry: (key) =>
+        settings.knows(key) && table.entry(key)?.['value'] === this.#valueOf(key) ? table.entry(key) : undefined,
       whenChanged: (listener) => table.whenChanged(listener),
     };
     settings.beforeChange((key, value) => {
@@ -80,7 +90,8 @@ export class SettingKind implements StateKind {
     const { isMember, logger, settings, table } = this.#deps;
     const copyId = this.#deps.copyId();
     const folderId = this.#deps.folderId();
-    for (const key of [...table.keys()]) {
+    const keys = [...table.keys()].filter((key) => this.#isUsable(key));
+    for (const key of keys) {
       const entry = table.entry(key)!;
       // Each copy makes a change only once, because its file keeps it. A copy of that copy may have another file.
       const isNewCopy = copyId !== undefined && (entry['restoredIn'] !== copyId || !settings.hasOwnFile);
@@ -113,11 +124,19 @@ export class SettingKind implements StateKind {
         ...(isMember() && { inGroup: true }),
       });
     }
-    for (const key of [...table.keys()]) {
+    for (const key of keys) {
       const { savedFor, ...entry } = table.entry(key)!;
       const mark = entry['value'] === this.#valueOf(key) ? this.#markOfSingle : undefined;
       if (savedFor !== mark?.savedFor) table.adoptEntry(key, { ...entry, ...mark });
     }
+  }
+
+  /** Warns of a name that a later release may have saved. Its entry stays in the file, for the next upgrade. */
+  #isUsable(key: string): boolean {
+    const { logger, settings, table } = this.#deps;
+    if (settings.knows(key)) return true;
+    logger.warn(`${table.path}: this release has no setting ${key}, so its saved value is not used`);
+    return false;
   }
 
   /** Marks a change that a single broker's file keeps. A member that starts on a copy of the store may lack that file. */
