@@ -172,6 +172,28 @@ test('a new master recognises a send that its predecessor has stored', async (t)
   assert.equal(slave.internals.store.watermarks.wrote, master.internals.store.watermarks.wrote);
 });
 
+for (const delay of [{ DELAY: '1' }, { TIMER_DELAY_SEC: '3600' }]) {
+  test(`a new master stores a send again that was cancelled on its predecessor, with ${Object.keys(delay)}`, async (t) => {
+    const group = new Group(t);
+    const master = await group.start();
+    const slave = await group.startSlave({ gantrySendDeduplicationEnable: true });
+    for (const UNIQ_KEY of ['AB01', 'AB02']) await group.send(master, { ...delay, UNIQ_KEY });
+    const cancel = { topic: TOPIC, msgId: 'AB01', apply: true };
+    assert.equal((await group.ask(master, RequestCode.GANTRY_CANCEL_MESSAGE, cancel)).code, ResponseCode.SUCCESS);
+    await group.copied(master, slave);
+    await group.until(() => slave.internals.schedule.cancelled.size === master.internals.schedule.cancelled.size);
+    await promote(slave);
+    // A cancellation also takes a later message with its id for the same second.
+    group.aheadMs += 2000;
+    const dropped: number[] = [];
+    for (const UNIQ_KEY of ['AB01', 'AB02', 'AB01']) {
+      assert.equal(await group.send(slave, { ...delay, UNIQ_KEY }), ResponseCode.SUCCESS);
+      dropped.push(slave.internals.stats.putDuplicates);
+    }
+    assert.deepEqual(dropped, [0, 1, 2]);
+  });
+}
+
 test('an idle timer tells slaves the present, and not the time of its last save', async (t) => {
   const group = new Group(t);
   const master = await group.start();
