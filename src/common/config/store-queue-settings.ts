@@ -33,7 +33,7 @@ export const QUEUES = {
   enableLmq: {
     type: 'bool',
     default: false,
-    text: "Support light queues: a message can appear in further queues that its producer names, as RocketMQ's MQTT gateway does. It needs enableMultiDispatch too.",
+    text: "Support light queues: a message can appear in further queues that its producer names, as RocketMQ's MQTT gateway does. It needs enableMultiDispatch too. Consumer offsets are kept when it is turned on or off.",
   },
   enableMultiDispatch: {
     type: 'bool',
