@@ -41,21 +41,21 @@ export function withoutEarlierWait<Retry extends Destination>(retry: Retry): Ret
  * Redirects a retry to the timer, or to a delay level of exactly that length. If the timer is off or refuses it, the
  * retry takes the shortest level that is long enough, or else the longest. timerMaxDelaySec limits only senders.
  * `isRecallable` prefers the timer to every level, since only the timer can give a message up. Returns the delay that
- * applies.
+ * applies. In the timer, the delay counts from `now`.
  */
 export function delayRetry(
   context: RetryDelayContext,
   retry: Destination,
   delayMs: number,
   isRecallable = false,
+  now: number = context.clock.now(),
 ): number {
-  const { clock, schedule } = context;
+  const { schedule } = context;
   withoutEarlierWait(retry);
   if (delayMs <= 0) return delayMs;
   const levels = Array.from({ length: schedule.maxDelayLevel }, (_, at) => at + 1);
   levels.sort((a, b) => schedule.delayOf(a) - schedule.delayOf(b));
   const level = levels.find((one) => schedule.delayOf(one) >= delayMs) ?? levels.at(-1) ?? 0;
-  const now = clock.now();
   const fitsLevel = !isRecallable && schedule.delayOf(level) === delayMs;
   const slot = fitsLevel ? undefined : timerSlotOf(context, now + delayMs, now, MAX_RETRY_MS);
   if (typeof slot === 'number') {
