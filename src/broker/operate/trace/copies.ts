@@ -159,6 +159,7 @@ export class Search {
     }
     for (const timerId of await this.#timerIdsOf(key, [...found.values()]))
       take(await this.lookUp(TIMER_TOPIC, timerId));
+    take(await this.#unnamedCancellations([...found.values()]));
     if (isSlaveRole(store.config.brokerRole)) take(await this.#retriesByKeys(key, [...found.values()]));
     const isShortened = (queueId: number): boolean => store.minOffsetInLog(topic!, queueId) > 0;
     if (
@@ -196,6 +197,25 @@ export class Search {
         timerIds.delete(copy.properties.get(PropertyName.TIMER_ID) ?? '');
     }
     return timerIds;
+  }
+
+  /**
+   * A master that was still counting its jobs has cancelled an acknowledged retry by its timer id alone. Returns such
+   * cancellations of the retries among `copies`, with the id of their message added.
+   */
+  async #unnamedCancellations(copies: readonly Copy[]): Promise<StoredMessage[]> {
+    const inTimer = copies.filter(({ topic }) => topic === TIMER_TOPIC);
+    const msgIds = new Map(
+      inTimer.map(({ messageId, properties }) => [properties.get(PropertyName.TIMER_ID), messageId]),
+    );
+    const records: StoredMessage[] = [];
+    for (const [timerId, msgId] of msgIds) {
+      for (const record of timerId === undefined ? [] : await this.lookUp(TIMER_TOPIC, timerId)) {
+        if (!record.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) continue;
+        records.push({ ...record, properties: new Map(record.properties).set(PropertyName.REAL_UNIQ_KEY, msgId) });
+      }
+    }
+    return records;
   }
 
   /** A slave has no job tables, so it can find a retry that waits in the timer only by a key of its message. */
