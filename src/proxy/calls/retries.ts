@@ -53,7 +53,8 @@ async function changeTaken(
   // A push consumer asks for the pause of its group's policy, which the limit of invisible times does not concern.
   if (failures === undefined) checkInvisibleTime(deps, asked, 0);
   const ms = failures === undefined ? asked : Math.max(asked, await minPauseMs(deps, group, failures, suspend));
-  // A push consumer never asks for more time. It may have got the message before this proxy started, or from another.
+  // A push consumer may have got the message before this proxy started, or from another. Go's can also ask for more time,
+  // which looks like a failure. The broker still honours its later acknowledgement.
   const hasFailed = failures !== undefined || session.isPushConsumerOf(group);
   const change = (invisibleMs: number): Promise<string> =>
     heldMessages.changeInvisibleTime(deps, session, held, invisibleMs, suspend, hasFailed);

@@ -75,6 +75,11 @@ export class Receipts {
     return this.#deps.jobs.acknowledgeInMemory(receipt, [offset]);
   }
 
+  /** Returns whether a receipt stands for a delayed retry, which can be acknowledged after its message has expired. */
+  hasDelayedRetry(receipt: Receipt, offset: number): boolean {
+    return this.#deps.jobs.hasDelayedRetry(receipt, offset);
+  }
+
   /**
    * Returns the queue offset below which the receipt of a pop can be trusted although this broker has no record of that
    * pop. Such a receipt can refer only to a message that was stored before this broker became master, and whose offset

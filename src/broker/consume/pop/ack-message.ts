@@ -102,11 +102,16 @@ export class AckMessageProcessor {
     }
     const min = store.minOffsetInQueue(topic, queueId);
     const max = store.maxOffsetInQueue(topic, queueId);
-    if (offset < min || offset > max) {
-      refuseOffset(request, topic, queueId, offset, min, max);
-      return;
-    }
     const handle = parseReceiptHandle(extraInfo);
+    if (offset < min || offset > max) {
+      if (
+        typeof handle === 'string' ||
+        !pop.pending.receipts.hasDelayedRetry({ group, topic, queueId, handle }, offset)
+      ) {
+        refuseOffset(request, topic, queueId, offset, min, max);
+        return;
+      }
+    }
     if (typeof handle === 'string') {
       request.respond(ResponseCode.SYSTEM_ERROR, handle);
       return;
@@ -222,14 +227,17 @@ export class AckMessageProcessor {
    * Returns the topic and offsets of one check point's messages, or undefined if the queue or all messages are missing.
    */
   #offsetsOf(ack: BatchAck): { topic: string; offsets: number[] } | undefined {
-    const { store, topics } = this.#context;
+    const { pop, store, topics } = this.#context;
     const topic = realTopicOf(ack.topic, ack.group, ack.retryFlag)!;
     const config = topics.select(topic);
     // Unlike RocketMQ, we don't create a queue that is missing.
     if (config === undefined || ack.queueId < 0 || ack.queueId >= config.readQueueNums) return undefined;
     const min = store.minOffsetInQueue(topic, ack.queueId);
     const max = store.maxOffsetInQueue(topic, ack.queueId);
-    const offsets = ack.bits.map((bit) => ack.startOffset + bit).filter((offset) => offset >= min && offset <= max);
+    const receipt = { group: ack.group, topic, queueId: ack.queueId, handle: ack };
+    const offsets = ack.bits
+      .map((bit) => ack.startOffset + bit)
+      .filter((offset) => (offset >= min && offset <= max) || pop.pending.receipts.hasDelayedRetry(receipt, offset));
     return offsets.length === 0 ? undefined : { topic, offsets };
   }
 }

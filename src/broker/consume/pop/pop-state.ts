@@ -31,7 +31,7 @@
 
 import type { Clock, FailStop, Findings, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
-import { normalTopicOf, UniqueIds } from '../../../message/index.ts';
+import { normalTopicOf } from '../../../message/index.ts';
 import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
 import type { Arrivals } from '../../base/longpolling/arrivals.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
@@ -129,7 +129,6 @@ export class PopState {
       queues,
       rebuild: this.rebuild,
       revive,
-      timerIds: new UniqueIds({ ip: deps.storeHost.subarray(0, -4), pid: config.listenPort, salt: deps.clock.now() }),
       onRelief: ({ topic, group, queueId }) => this.wakeIfAny(topic, group, queueId),
       onDue: ({ topic, group, queueId }) => {
         const asked = normalTopicOf(topic, group);

@@ -70,8 +70,8 @@ export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecor
   return {
     queue: { group, topic, queueId: Number(properties.get(PropertyName.REAL_QID)) },
     // During a long wait the timer stores the record again, at a new queue offset. So a retry in the timer is
-    // identified by its offset only if it has no id.
-    id: timerId ?? (level === 0 && msgId ? `${msgId} ${bornMs} ${dueMs}` : `${level} ${queueOffset}`),
+    // identified by its offset only if it has no id. A producer can give one id to messages of different born times.
+    id: level === 0 && uniqueKey ? tableIdOf(timerId ?? `${msgId} ${bornMs}`, dueMs) : `${level} ${queueOffset}`,
     retry: {
       place: Place.DELAYED,
       msgId,
@@ -90,27 +90,36 @@ export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecor
 }
 
 /**
+ * Returns the id under which a JobTable tracks a retry in the timer. Its name alone is not enough: when RocketMQ or
+ * release 0.9.0 stores the next retry of a message, that record inherits the timer id of the previous retry.
+ */
+export function tableIdOf(name: string, dueMs: number): string {
+  return `${name} ${dueMs}`;
+}
+
+/**
  * Returns the id under which a delayed retry is stored in the timer. Cancellations and the index refer to the record by
  * this id.
  */
-export function recordIdOf({ msgId, timerId }: DelayedRetry): string | undefined {
+export function recordIdOf({ msgId, timerId }: Pick<DelayedRetry, 'msgId' | 'timerId'>): string | undefined {
   return timerId ?? msgId;
 }
 
 /**
- * Returns whether `waiting` already has a delayed retry for the same attempt of the same message. A message without an
- * id can't be recognized, so the result is false for it.
+ * Returns the delayed retry in `waiting` that is for the same attempt of the same message, or the last one if there are
+ * several. A message without an id can't be recognized, so the result is undefined for it.
  */
-export function isAmong(
+export function sameAttemptIn(
   waiting: Iterable<DelayedRetry>,
   { bornTimestamp, properties, reconsumeTimes }: Pick<DelayedRecord, 'bornTimestamp' | 'properties' | 'reconsumeTimes'>,
-): boolean {
+): DelayedRetry | undefined {
   const id = properties.get(PropertyName.UNIQ_KEY);
-  if (!id) return false;
-  for (const { bornMs, failures, msgId } of waiting) {
-    if (bornMs === bornTimestamp && failures === reconsumeTimes && msgId === id) return true;
+  if (!id) return undefined;
+  let last: DelayedRetry | undefined;
+  for (const retry of waiting) {
+    if (retry.bornMs === bornTimestamp && retry.failures === reconsumeTimes && retry.msgId === id) last = retry;
   }
-  return false;
+  return last;
 }
 
 /**

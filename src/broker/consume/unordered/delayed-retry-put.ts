@@ -3,7 +3,7 @@
 // handle valid and needs no read of the message, but it keeps the message's log file from being deleted.
 
 import { type Clock, isSlaveRole, type Random } from '../../../common/index.ts';
-import { PropertyName, setTimerId, type UniqueIds } from '../../../message/index.ts';
+import { PropertyName, setTimerId } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
@@ -26,12 +26,12 @@ import {
   setFailedPop,
 } from './delayed-retries.ts';
 import type { LateResults } from './late-results.ts';
+import { timerIdOf } from './retry-handles.ts';
 
 export interface FailureDependencies extends RetryDependencies, DelayServices {
   readonly clock: Clock;
   readonly late: LateResults;
   readonly random: Random;
-  readonly timerIds: UniqueIds;
 }
 
 /**
@@ -42,9 +42,13 @@ const MIN_DELAYED_MS = 60_000;
 /** The room for TIMER_ROLL_TIMES, which the timer adds when it stores a long-waiting message again. */
 const ROLL_BYTES = 22;
 
-export function mayBeDelayed({ config, store }: FailureDependencies, { invisibleTimeMs, reason }: Change): boolean {
-  const minMs = Math.min(MIN_DELAYED_MS, config.timerMaxDelaySec * 1000);
-  return reason.kind === 'failure' && invisibleTimeMs >= minMs && !isSlaveRole(store.config.brokerRole);
+export function minDelayedMs({ config }: Pick<FailureDependencies, 'config'>): number {
+  return Math.min(MIN_DELAYED_MS, config.timerMaxDelaySec * 1000);
+}
+
+export function mayBeDelayed(deps: FailureDependencies, { invisibleTimeMs, reason }: Change): boolean {
+  const isMaster = !isSlaveRole(deps.store.config.brokerRole);
+  return reason.kind === 'failure' && invisibleTimeMs >= minDelayedMs(deps) && isMaster;
 }
 
 /**
@@ -70,19 +74,23 @@ export async function retryOfFailure(deps: FailureDependencies, change: Change):
 }
 
 /**
- * Appends a delayed retry to the log. Returns undefined, and stores nothing, if neither the timer nor a delay level can
- * delay it for `delayMs`.
+ * Appends the delayed retry for a failure that is answered with the pop time `popTime`. Returns undefined, and stores
+ * nothing, if neither the timer nor a delay level can delay it for long enough.
  * @throws if the store refuses the record
  */
 export function appendDelayed(
   deps: FailureDependencies,
   retry: InternalMessage,
-  delayMs: number,
-  failedPop: FailedPop,
+  change: Change,
+  { popTime, sinceMs }: { popTime: number; sinceMs: number },
 ): DelayedEntry | undefined {
   const { clock, store, storeHost } = deps;
-  if (delayRetry(deps, retry, delayMs, true) < delayMs) return undefined;
-  if (retry.topic === TIMER_TOPIC) retry.properties = propertiesInTimer(deps, retry.properties, failedPop);
+  const { invisibleTimeMs, offset, queueId, topic } = change;
+  if (delayRetry(deps, retry, invisibleTimeMs, true, popTime) < invisibleTimeMs) return undefined;
+  if (retry.topic === TIMER_TOPIC) {
+    const timerId = timerIdOf(change, offset, { popTime, invisibleTimeMs });
+    retry.properties = propertiesInTimer(deps, retry.properties, timerId, { topic, queueId, offset, sinceMs });
+  }
   const { queueOffset, reason, status } = putInternal(store, retry, storeHost, () => {});
   if (status !== PutMessageStatus.PUT_OK) throw new Error(`${retry.topic}: ${reason}`);
   return delayedEntryOf(deps, { ...retry, queueOffset, storeTimestamp: clock.now() });
@@ -96,10 +104,11 @@ export function appendDelayed(
 function propertiesInTimer(
   deps: FailureDependencies,
   plain: Map<string, string>,
+  timerId: string,
   failedPop: FailedPop,
 ): Map<string, string> {
   const withTimerId = new Map(plain);
-  setTimerId(withTimerId, deps.timerIds.next(deps.clock.now()));
+  setTimerId(withTimerId, timerId);
   setFailedPop(withTimerId, failedPop);
   if (fitsRecord(deps, withTimerId, ROLL_BYTES)) return withTimerId;
   plain.delete(FIRST_POP_TIME);

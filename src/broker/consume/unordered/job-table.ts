@@ -43,7 +43,7 @@ export const Step = {
    */
   DELAY: { from: NONE | BUFFER | RECORD, to: NONE | DELAYED } as Step,
   ACKNOWLEDGE: { from: BUFFER | QUEUE | RECORD, to: NONE } as Step,
-  /** An operator has cancelled the delayed retry in the timer. */
+  /** The delayed retry in the timer is cancelled, by an operator or because its consumer has acknowledged the job. */
   RECALL: { from: DELAYED, to: NONE } as Step,
   /**
    * The message's invisible time or retry delay is over. Either its retry is now in the retry topic, or the broker has

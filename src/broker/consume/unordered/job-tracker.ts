@@ -29,8 +29,14 @@ import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { Leases } from '../popped/leases.ts';
 import { type Handout, MessageState } from '../popped/open-message.ts';
 import type { Change, Changed, Receipt, Tracker, Unfinished } from '../popped/tracker.ts';
-import { deliveredRetries, isAmong } from './delayed-retries.ts';
-import { appendDelayed, type FailureDependencies, mayBeDelayed, retryOfFailure } from './delayed-retry-put.ts';
+import { deliveredRetries, sameAttemptIn } from './delayed-retries.ts';
+import {
+  appendDelayed,
+  type FailureDependencies,
+  mayBeDelayed,
+  minDelayedMs,
+  retryOfFailure,
+} from './delayed-retry-put.ts';
 import { type DelayedRetry, Job, type JobHandle, Place } from './job.ts';
 import type { JobRebuild } from './job-rebuild.ts';
 import { Step } from './job-table.ts';
@@ -38,6 +44,7 @@ import type { LateResults } from './late-results.ts';
 import { BufferedJob, type PopBufferMerge } from './pop-buffer-merge.ts';
 import type { PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
+import { RetryHandles } from './retry-handles.ts';
 import { MAX_AHEAD_MS, type PopOrigin, type RevivePut } from './revive-put.ts';
 import { MAX_UNACKNOWLEDGED, UnstoredPops } from './unstored-pops.ts';
 
@@ -84,10 +91,12 @@ export interface JobTrackerDependencies extends BaseDependencies, ConsumptionTab
 export class JobTracker implements Tracker<Taken> {
   readonly unstored: UnstoredPops;
   readonly #deps: JobTrackerDependencies;
+  readonly #retryHandles: RetryHandles;
   readonly #warnings: RateLimitedWarning;
 
   constructor(deps: JobTrackerDependencies) {
     this.#deps = deps;
+    this.#retryHandles = new RetryHandles(deps);
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.unstored = new UnstoredPops(deps.clock, deps.queues, deps.onDue);
   }
@@ -133,9 +142,9 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   /** Returns the Job that tracks the messages of the check point that has just been stored. */
-  #storedJob(ck: PopCheckPoint, reviveQueueId: number): Job {
+  #storedJob(ck: PopCheckPoint, reviveQueueId: number, place: Place = this.#deps.revive.place): Job {
     const { revive } = this.#deps;
-    const job = new Job(ck, reviveQueueId, revive.place, revive.logEnd);
+    const job = new Job(ck, reviveQueueId, place, revive.logEnd);
     if (revive.usesOnlyOwnLog) job.watchAcks(ck.num);
     return job;
   }
@@ -201,13 +210,17 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   /**
-   * Stores an acknowledgement record. Call this before the acknowledged messages are removed from their JobTable,
-   * because `#noteAckRecord` looks them up.
+   * Stores an acknowledgement record, or a cancellation if the handle stands for a delayed retry. Call this before the
+   * acknowledged messages are removed from their JobTable, because they are looked up there.
    */
   #storeAck(receipt: Receipt, offsets: readonly number[], isBatch: boolean): boolean {
     const { config, revive } = this.#deps;
     const { group, handle, queueId, topic } = receipt;
     const { invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;
+    if (offsets.includes(startOffset) && this.#mayBeOfDelayedRetry(receipt, startOffset)) {
+      const outcome = this.#retryHandles.cancel(receipt, startOffset);
+      if (outcome !== undefined) return outcome === 'cancelled';
+    }
     const ackOffset = isBatch ? -1 : offsets[0]!;
     const ack: AckMsg = { ackOffset, startOffset, group, topic, queueId, popTime, brokerName: config.brokerName };
     const dueMs = popTime + invisibleTimeMs;
@@ -216,6 +229,21 @@ export class JobTracker implements Tracker<Taken> {
       : revive.ack(ack, reviveQueueId, dueMs);
     if (isStored && revive.usesOnlyOwnLog) this.#noteAckRecord(receipt, offsets);
     return isStored;
+  }
+
+  /** Returns whether a handle stands for a delayed retry. That retry does not need the original message any more. */
+  hasDelayedRetry(receipt: Receipt, offset: number): boolean {
+    if (!this.#mayBeOfDelayedRetry(receipt, offset)) return false;
+    return this.#retryHandles.find(receipt, offset, receipt.handle) !== undefined;
+  }
+
+  /** Cheaply rules out the usual handles. A slave that acts as master can't cancel anything in its timer. */
+  #mayBeOfDelayedRetry(receipt: Receipt, offset: number): boolean {
+    const { clock, store } = this.#deps;
+    const { handle } = receipt;
+    if (offset !== handle.startOffset || handle.invisibleTimeMs < minDelayedMs(this.#deps)) return false;
+    if (this.#find(receipt)?.jobs.find(offset, handle) !== undefined) return false;
+    return clock.now() < handle.popTime + handle.invisibleTimeMs && !isSlaveRole(store.config.brokerRole);
   }
 
   /**
@@ -286,7 +314,7 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   change(asked: Change): Changed | string {
-    const { config, failing, groups, logger, offsets, queues, revive, store, traffic } = this.#deps;
+    const { config, failing, groups, logger, offsets, queues, rebuild, revive, store, traffic } = this.#deps;
     const { group, invisibleTimeMs, isLease, offset, queueId, topic } = asked;
     const { kind, lastError } = asked.reason;
     const handle = this.latestHandle(asked);
@@ -305,14 +333,21 @@ export class JobTracker implements Tracker<Taken> {
     // or if the former master's clock was ahead.
     offsets.starts.popped(group, popTime);
     if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
-    if (!revive.checkPoint(ck, handle.reviveQueueId)) return revive.reason;
+    // A row of kvStore reaches the disk and the replicas apart from the log. A crash or a failover could therefore keep
+    // the cancellation of a delayed retry, and lose the row that replaces that retry.
+    const staysInLog = rebuild.knows(group)
+      ? this.hasDelayedRetry(asked, offset)
+      : this.#mayBeOfDelayedRetry(asked, offset);
+    const { reviveQueueId } = handle;
+    const isStored = staysInLog ? revive.loggedCheckPoint(ck, reviveQueueId) : revive.checkPoint(ck, reviveQueueId);
+    if (!isStored) return revive.reason;
     if (config.enablePopLog) {
       logger.info(`${group} has ${topic} queue ${queueId} offset ${offset} back at ${popTime + invisibleTimeMs}`);
     }
 
     const old = queue?.jobs.find(offset, handle);
     const held = old?.state === MessageState.FAILED ? undefined : old;
-    const job = this.#storedJob(ck, handle.reviveQueueId);
+    const job = this.#storedJob(ck, reviveQueueId, staysInLog ? Place.CHECK_POINT : revive.place);
     // The message stays attributed to the connection that popped it, as long as that is open, because a proxy sends
     // renewals over a connection of its own.
     job.continues({ holder: held?.holder?.isOpen ? held.holder : asked.holder, sinceMs: held?.sinceMs ?? popTime });
@@ -346,21 +381,19 @@ export class JobTracker implements Tracker<Taken> {
    * @throws if the retry can't be stored
    */
   #waitAsDelayedRetry(change: Change, retry: InternalMessage): Changed | undefined {
-    const { config, failing, queues, rebuild, store } = this.#deps;
+    const { config, failing, queues, rebuild } = this.#deps;
     const { group, invisibleTimeMs, offset, queueId, topic } = change;
     const handle = this.latestHandle(change);
-    const popTime = this.#nextPopTime(handle, invisibleTimeMs);
     const isKnown = rebuild.knows(group);
-    if (isKnown && this.#hasEnded(change, handle, retry)) {
-      // Either the consumer is reporting the same failure again because it missed the answer, or the invisible time has
-      // ended and the message already has a retry.
-      return { outcome: 'repeated', popTime, invisibleTimeMs, logEnd: store.watermarks.wrote };
-    }
+    const repeated = isKnown ? this.#answerIfEnded(change, handle, retry) : undefined;
+    if (repeated !== undefined) return repeated;
     // While the table of unfinished messages is incomplete, a repeated report of a failure can't be recognized, and
     // would store a second retry. So the message gets a check point instead, unless the delay is too long for that.
     if (!isKnown && invisibleTimeMs < config.timerMaxDelaySec * 1000) return undefined;
     const sinceMs = this.#find(change)?.jobs.find(offset, handle)?.sinceMs ?? handle.popTime;
-    const entry = appendDelayed(this.#deps, retry, invisibleTimeMs, { topic, queueId, offset, sinceMs });
+    let popTime = this.#nextPopTime(handle, invisibleTimeMs);
+    while (this.#retryHandles.isTaken(change, offset, { popTime, invisibleTimeMs })) popTime++;
+    const entry = appendDelayed(this.#deps, retry, change, { popTime, sinceMs });
     if (entry === undefined) return undefined;
     const { jobs } = queues.of(entry.queue.topic, group, entry.queue.queueId);
     if (!jobs.change(Step.DELAY, entry.id, undefined, entry.retry)) rebuild.overflowed(group);
@@ -370,18 +403,27 @@ export class JobTracker implements Tracker<Taken> {
   }
 
   /**
-   * Returns whether the delivery for which a failure is reported has already ended, so that storing `retry` would
-   * duplicate the message.
+   * Returns the answer to a reported failure whose delivery has already ended, so that storing `retry` would duplicate
+   * the message. Either the consumer is reporting the same failure again because it missed the answer, or the invisible
+   * time has ended and the message already has a retry. Returns undefined if the delivery has not ended.
    */
-  #hasEnded(change: Change, handle: Change['handle'], retry: InternalMessage): boolean {
-    const { clock, leases } = this.#deps;
-    const { group, offset } = change;
-    if (this.#find(change)?.jobs.find(offset, handle) !== undefined) return false;
+  #answerIfEnded(change: Change, handle: Change['handle'], retry: InternalMessage): Changed | undefined {
+    const { clock, leases, store } = this.#deps;
+    const { group, invisibleTimeMs, offset } = change;
+    if (this.#find(change)?.jobs.find(offset, handle) !== undefined || this.hasDelayedRetry(change, offset)) {
+      return undefined;
+    }
+    const isInTime = clock.now() < handle.popTime + handle.invisibleTimeMs;
+    const waiting = this.#find({ group, topic: retry.topic, queueId: retry.queueId })?.jobs.delayedRetries();
+    const stored = isInTime ? sameAttemptIn(waiting?.values() ?? [], retry) : undefined;
     // A former master may have recorded the pop where this master can't see it, such as in the RocksDB database
     // (kvStore) of a Java broker. Such a delivery counts as ended only if a delayed retry for it already exists.
-    const mayBeElsewhere = leases.isInherited(handle.popTime) && clock.now() < handle.popTime + handle.invisibleTimeMs;
-    const waiting = this.#find({ group, topic: retry.topic, queueId: retry.queueId })?.jobs.delayedRetries();
-    return !mayBeElsewhere || isAmong(waiting?.values() ?? [], retry);
+    if (isInTime && stored === undefined && leases.isInherited(handle.popTime)) return undefined;
+    // The answer repeats the handle of the stored retry, so that the consumer can still acknowledge the job.
+    const first = stored && { popTime: stored.dueMs - invisibleTimeMs, invisibleTimeMs };
+    const isSame = first !== undefined && this.#retryHandles.find(change, offset, first) !== undefined;
+    const popTime = isSame ? first.popTime : this.#nextPopTime(handle, invisibleTimeMs);
+    return { outcome: 'repeated', popTime, invisibleTimeMs, logEnd: store.watermarks.wrote };
   }
 
   /**

@@ -24,6 +24,7 @@ import {
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../../store/index.ts';
 import type { BrokerStats } from '../../base/broker-stats.ts';
+import { type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
 import { OwnLog } from '../../base/own-log.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import { slotHoweverFull, timerSlotOf } from '../../produce/timer/timer-put.ts';
@@ -96,6 +97,11 @@ export class RevivePut {
     return this.checkPointInLog(ck, reviveQueueId);
   }
 
+  /** Works like `checkPoint`, but never uses kvStore. */
+  loggedCheckPoint(ck: PopCheckPoint, reviveQueueId: number): boolean {
+    return this.checkPointInLog(ck, reviveQueueId);
+  }
+
   /**
    * Calls `end`, which acknowledges the old check point after a change of the invisible time. A crash must not keep
    * that acknowledgement and lose the new check point. In the log, the order of the two records prevents that, so `end`
@@ -152,6 +158,16 @@ export class RevivePut {
     const isStored = this.#put(encodeBatchAckMsg(ack), batchAckUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
     this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
+  }
+
+  /**
+   * Appends the cancellation of a delayed retry, which takes the place of its acknowledgement. The result is reported as
+   * by `checkPointInLog`.
+   */
+  cancellation(message: InternalMessage): boolean {
+    this.result.reason = '';
+    this.log.put(toPutRequest(message, this.#deps.storeHost), this.result);
+    return this.result.status === PutMessageStatus.PUT_OK;
   }
 
   /** Returns the offset up to which `log` must be durable before the last request is answered. */

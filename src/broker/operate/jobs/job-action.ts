@@ -21,6 +21,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { type DelayedJob, type FoundJob, type PoppedJob, poppedJobOf } from '../../consume/pending/job-list.ts';
 import { popRetryOf, type RetryDependencies } from '../../consume/popped/retry-message.ts';
 import { failedPopOf } from '../../consume/unordered/delayed-retries.ts';
+import { cancellationOfRetry, recallOf } from '../../consume/unordered/retry-recall.ts';
 import { withoutEarlierWait } from '../../produce/send/retry-delay.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
@@ -28,7 +29,7 @@ import { dropNotes } from '../trace/drop-notes.ts';
 import { messageOf, messagesOf, originOf, type ReadContext } from './found-job.ts';
 import type { JobScan, ScanContext } from './job-scan.ts';
 import { type JobTally, Left, obstacleOf } from './job-tally.ts';
-import { cancellationOfRetry, recallOf, type TimerContext, whyNotAlone } from './retry-cancellation.ts';
+import { type TimerContext, whyNotAlone } from './retry-cancellation.ts';
 
 export type ActionContext = RetryDependencies &
   ReadContext &

@@ -11,6 +11,7 @@ import type { FileSystem } from '../../../../io/index.ts';
 import { isDatabase } from '../../../../io/rocksdb/index.ts';
 import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../../message/index.ts';
 import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
+import type { InternalMessage } from '../../../base/internal-put.ts';
 import { OwnLog } from '../../../base/own-log.ts';
 import { lacksOnlyReplicas } from '../../../base/requests/connection-answers.ts';
 import type { Receipt } from '../../popped/tracker.ts';
@@ -135,15 +136,17 @@ export class KvPut extends RevivePut {
 
   override checkPoint(ck: PopCheckPoint, reviveQueueId: number, origin?: PopOrigin): boolean {
     if (!this.#accepts(ck.group)) return false;
-    if (!this.#usesRows) {
-      this.#loggedMs = Math.max(this.#loggedMs, ck.popTime);
-      return this.checkPointInLog(ck, reviveQueueId);
-    }
+    if (!this.#usesRows) return this.loggedCheckPoint(ck, reviveQueueId);
     const retryFlag = origin === undefined || origin.topic === ck.topic ? 0 : Number(retryFlagOf(ck.topic));
     const offsets = messagesOf(ck);
     this.rows.put(rowOf(ck, retryFlag, origin?.attemptId?.slice(0, MAX_TEXT_LENGTH)), offsets);
     this.#logStep('popped', ck, offsets);
     return true;
+  }
+
+  override loggedCheckPoint(ck: PopCheckPoint, reviveQueueId: number): boolean {
+    this.#loggedMs = Math.max(this.#loggedMs, ck.popTime);
+    return this.checkPointInLog(ck, reviveQueueId);
   }
 
   /**
@@ -203,6 +206,10 @@ export class KvPut extends RevivePut {
 
   override bufferedAck(ack: BatchAckMsg, reviveQueueId: number, dueMs: number): boolean {
     return this.#ack(ack, ack.ackOffsets, dueMs, () => super.bufferedAck(ack, reviveQueueId, dueMs));
+  }
+
+  override cancellation(message: InternalMessage): boolean {
+    return this.#noted(super.cancellation(message));
   }
 
   /**

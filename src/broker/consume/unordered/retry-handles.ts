@@ -1,0 +1,116 @@
+// Connects a delayed retry with the receipt handle that its consumer got for the reported failure.
+//
+// A push consumer reports a failure and asks for more time with the same request. So a job whose retry waits in the
+// timer may still be running, and its consumer then acknowledges or changes it with that handle. No check point has the
+// handle. Instead, the retry's timer id is computed from it, so any master finds the retry without a record of the pop.
+
+import { createHash } from 'node:crypto';
+import { normalTopicOf } from '../../../message/index.ts';
+import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import type { Receipt } from '../popped/tracker.ts';
+import { type DelayedEntry, tableIdOf } from './delayed-retries.ts';
+import { Place } from './job.ts';
+import type { JobRebuild } from './job-rebuild.ts';
+import { Step } from './job-table.ts';
+import type { PopQueues } from './pop-queues.ts';
+import { cancellationOfRetry, type RecallDependencies, recallOf, type WaitingRetry } from './retry-recall.ts';
+import type { RevivePut } from './revive-put.ts';
+
+export interface RetryHandleDependencies extends RecallDependencies, Pick<ConsumptionTables, 'topics'> {
+  readonly queues: PopQueues;
+  readonly rebuild: JobRebuild;
+  readonly revive: RevivePut;
+}
+
+/** The pop time and the invisible time of a receipt handle. Their sum is the time at which the retry is due. */
+export type RetryTerms = Pick<Receipt['handle'], 'invisibleTimeMs' | 'popTime'>;
+
+/** A timer id has the length of a generated message id, since RocketMQ delivers a retry under its timer id. */
+const TIMER_ID_CHARS = 32;
+
+/** Returns the timer id for the retry of the message at `offset`, whose failure is answered with these terms. */
+export function timerIdOf({ group, queueId, topic }: GroupQueue, offset: number, terms: RetryTerms): string {
+  const text = `${group} ${topic} ${queueId} ${offset} ${terms.popTime} ${terms.popTime + terms.invisibleTimeMs}`;
+  return createHash('sha256').update(text).digest('hex').slice(0, TIMER_ID_CHARS).toUpperCase();
+}
+
+export class RetryHandles {
+  readonly #deps: RetryHandleDependencies;
+
+  constructor(deps: RetryHandleDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Returns the delayed retry that a handle stands for, if a JobTable has it. */
+  find(queue: GroupQueue, offset: number, terms: RetryTerms): DelayedEntry | undefined {
+    const { queues, topics } = this.#deps;
+    const { group } = queue;
+    const id = tableIdOf(timerIdOf(queue, offset, terms), terms.popTime + terms.invisibleTimeMs);
+    for (const topic of this.#retryTopicsOf(queue)) {
+      for (let queueId = 0; queueId < topics.select(topic)!.writeQueueNums; queueId++) {
+        const retry = queues.find(topic, group, queueId)?.jobs.delayedRetries().get(id);
+        if (retry !== undefined) return { queue: { group, topic, queueId }, id, retry };
+      }
+    }
+    return undefined;
+  }
+
+  /**
+   * Returns whether a new retry must not get these terms, because a retry or a cancellation in the timer has their id.
+   * Two deliveries of a message can fail in the same millisecond after a reset.
+   */
+  isTaken(queue: GroupQueue, offset: number, terms: RetryTerms): boolean {
+    if (this.find(queue, offset, terms) !== undefined) return true;
+    return this.#possibleRetries(queue, offset, terms).some((waiting) => {
+      const { key, slotMs } = recallOf(this.#deps, waiting);
+      return this.#deps.timer.isRecalled(slotMs, key);
+    });
+  }
+
+  /**
+   * Cancels the delayed retry that a handle stands for. The result is `cancelled` if the handle can stand for nothing
+   * else, and `refused` if the log refuses the cancellation. Otherwise the handle may belong to a check point.
+   */
+  cancel(receipt: Receipt, offset: number): 'cancelled' | 'refused' | undefined {
+    const { clock, config, queues, rebuild, revive, timer } = this.#deps;
+    const entry = this.find(receipt, offset, receipt.handle);
+    if (entry === undefined) {
+      // While the tables are incomplete, the retry is cancelled in case it exists. No other record has its id.
+      const possible = rebuild.knows(receipt.group) ? [] : this.#possibleRetries(receipt, offset, receipt.handle);
+      if (!possible.every((waiting) => this.#append(waiting))) return 'refused';
+      // The timer refuses both a check point and an acknowledgement for such a long time. kvStore accepts both.
+      const isTooLong =
+        receipt.handle.popTime + receipt.handle.invisibleTimeMs - clock.now() > config.timerMaxDelaySec * 1000;
+      return possible.length > 0 && isTooLong && revive.place !== Place.ROW ? 'cancelled' : undefined;
+    }
+    // The timer has begun to deliver the retry, so the request comes too late.
+    if (!timer.mayRecall(recallOf(this.#deps, entry).slotMs)) return undefined;
+    if (!this.#append(entry)) return 'refused';
+    const { group, queueId, topic } = entry.queue;
+    queues.of(topic, group, queueId).jobs.change(Step.RECALL, entry.id, entry.retry, undefined);
+    return 'cancelled';
+  }
+
+  #append(waiting: WaitingRetry): boolean {
+    const { revive, timer } = this.#deps;
+    const { key, slotMs } = recallOf(this.#deps, waiting);
+    if (!revive.cancellation(cancellationOfRetry(this.#deps, waiting))) return false;
+    timer.recalled(slotMs, key);
+    return true;
+  }
+
+  #possibleRetries(queue: GroupQueue, offset: number, terms: RetryTerms): WaitingRetry[] {
+    const dueMs = terms.popTime + terms.invisibleTimeMs;
+    const retry = { dueMs, msgId: undefined, timerId: timerIdOf(queue, offset, terms) };
+    return this.#retryTopicsOf(queue).map((topic) => ({ queue: { group: queue.group, topic }, retry }));
+  }
+
+  /** The retry may have either form of name, because enableRetryTopicV2 may have changed since the failure. */
+  #retryTopicsOf({ group, topic }: GroupQueue): string[] {
+    const origin = normalTopicOf(topic, group);
+    const names = [popRetryTopicV1(origin, group), popRetryTopicV2(origin, group)];
+    return names.filter((name) => this.#deps.topics.has(name));
+  }
+}

@@ -1,0 +1,56 @@
+// Takes a delayed retry out of the timer, for an operator or for the consumer that has acknowledged its job. The record
+// that does so is RocketMQ's own cancellation (TIMER_DEL_UNIQKEY), so a Java broker honours it too.
+
+import type { Clock } from '../../../common/index.ts';
+import { normalTopicOf, PropertyName } from '../../../message/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import type { InternalMessage } from '../../base/internal-put.ts';
+import { cancellationOf } from '../../produce/send/recall-message.ts';
+import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
+import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { recordIdOf } from './delayed-retries.ts';
+import type { DelayedRetry } from './job.ts';
+
+export interface RecallDependencies {
+  readonly clock: Clock;
+  readonly config: BrokerConfig;
+  readonly storeHost: Uint8Array;
+  readonly timer: TimerMessageService;
+}
+
+/** A retry in the timer. `queue` names the retry topic in which it would arrive. */
+export interface WaitingRetry {
+  readonly queue: Omit<GroupQueue, 'queueId'>;
+  readonly retry: Pick<DelayedRetry, 'dueMs' | 'msgId' | 'timerId'>;
+}
+
+/** The target of a cancellation: a slot of the timer wheel, and the key of the records to delete in that slot. */
+export interface Recall {
+  readonly slotMs: number;
+  readonly key: string;
+}
+
+export function recallOf({ config, timer }: RecallDependencies, { retry, queue }: WaitingRetry): Recall {
+  return { slotMs: slotOf(retry.dueMs, timer.precisionMs), key: deleteKey(config, queue.topic, recordIdOf(retry)!) };
+}
+
+export function cancellationOfRetry(deps: RecallDependencies, waiting: WaitingRetry): InternalMessage {
+  const { config, storeHost } = deps;
+  const { key, slotMs } = recallOf(deps, waiting);
+  const { retry, queue } = waiting;
+  const handle = {
+    topic: queue.topic,
+    brokerName: config.brokerName,
+    timestamp: `${slotMs + 1}`,
+    messageId: recordIdOf(retry)!,
+  };
+  const cancellation = cancellationOf(deps, handle, key, slotMs, '', storeHost);
+  // These properties let `gantry trace` find the cancellation by the message's id, and tell the trace to which topic
+  // the message was sent.
+  cancellation.properties.set(PropertyName.RETRY_TOPIC, normalTopicOf(queue.topic, queue.group));
+  if (retry.msgId !== undefined && retry.timerId !== undefined) {
+    cancellation.properties.set(PropertyName.KEYS, retry.msgId).set(PropertyName.REAL_UNIQ_KEY, retry.msgId);
+  }
+  return cancellation;
+}
