@@ -247,6 +247,10 @@ export async function assembleBroker(
   }
   spread = createTopicSpread(context, nameServers);
   const elector = ledger ?? replication?.elector;
+  context.state.countSlaves = () =>
+    ledger?.replication.replicas.filter(({ inSync }) => inSync).length ??
+    replication?.ha.runtimeInfo().haConnectionInfo.length ??
+    0;
   const deduplication = await SendDeduplication.open(context);
   const { endTurn, ...serving } = registerProcessors(server, context, {
     processId: deps.processId ?? process.pid,

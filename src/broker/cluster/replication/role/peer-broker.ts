@@ -86,7 +86,10 @@ export class PeerBroker {
     page: number,
     kinds: readonly string[],
     timerMetrics: boolean,
-    { timeoutMs, ...more }: { reader?: string | undefined; maxChars?: number; timeoutMs?: number } = {},
+    {
+      timeoutMs,
+      ...more
+    }: { reader?: string | undefined; saved?: number | undefined; maxChars?: number; timeoutMs?: number } = {},
   ): Promise<JsonObject | undefined> {
     const ext = { page, kinds: kinds.join(), timerMetrics, ...more };
     const body = await this.ifKnown('GANTRY_GET_STATE_CHANGES', ext, timeoutMs);

@@ -12,6 +12,8 @@
 // - `kinds`: the names of the wanted kinds, with commas between. Without it, those of store format 3: `offsets`,
 //   `orderedPops`, `groupStarts`, `delays`, `timer`, `drain`.
 // - `timerMetrics`: `true` adds the timer's metrics.
+// - `saved`: the `journal` of the newest answer that the slave has adopted. It has saved its tables since it reached
+//   that position. Releases up to 0.10.0 don't send this field.
 //
 // The answer is a JSON object:
 //
@@ -28,7 +30,7 @@
 // - `logEnd`: how far the reader must have dispatched the log. It equals `logWritten`, except on a master below
 //   `minInSyncReplicas`, where it is the end of the confirmed part.
 
-import { type Clock, isSlaveRole, type Timer, toJson } from '../../../../common/index.ts';
+import { type Clock, isSlaveRole, sumBy, type Timer, toJson } from '../../../../common/index.ts';
 import { type Channel, type Request, ResponseCode } from '../../../../remoting/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
 import { bytesInTurns } from '../../../base/in-turns.ts';
@@ -68,6 +70,8 @@ interface Reader {
   /** The number of the answer that comes next. */
   page: number;
   pageChars: number;
+  /** The field `saved` of its last request. */
+  saved: number;
   readonly changes: Changes;
   /** Names the reader across connections. */
   readonly id: string;
@@ -102,9 +106,15 @@ export class ChangeFeed {
     return this.#readers.size > 0;
   }
 
+  /** Counts the readers that have adopted and saved the state as it was at this position of the journal, or later. */
+  countSaved(position: number): number {
+    return sumBy(this.#readers.values(), ({ saved }) => Number(saved >= position));
+  }
+
   answer(request: Request): void {
     const { header } = request;
     const reader = this.#readerOf(request);
+    reader.saved = header.longOr('saved', 0);
     if (!isRepeated(reader, request)) {
       reader.pageChars = Math.min(MAX_PAGE_CHARS, header.intOr('maxChars', reader.pageChars));
       const pieces = this.#pieces(reader, reader.page++, header.bool('timerMetrics', false));
@@ -136,7 +146,7 @@ export class ChangeFeed {
         return names.includes(name) && (!isSecret || maySeeSecrets(request));
       });
       const id = `${this.#bornMs}-${++this.#ids}`;
-      reader = { id, page: 0, pageChars: FIRST_PAGE_CHARS, changes: registry.watch(kinds, 'everything') };
+      reader = { id, page: 0, saved: 0, pageChars: FIRST_PAGE_CHARS, changes: registry.watch(kinds, 'everything') };
     }
     readers.delete(channel);
     if (readers.size >= MAX_READERS) this.#drop(readers.keys().next().value!);

@@ -2,7 +2,14 @@
 // copies from a master, and completes the state before this broker leads.
 
 import type { TableSource } from '../../../../bucket/backup/index.ts';
-import { errorText, GantryError, isSlaveRole, type RecordEvent, toJsonBytes } from '../../../../common/index.ts';
+import {
+  errorText,
+  GantryError,
+  isSlaveRole,
+  type RecordEvent,
+  toJsonBytes,
+  waitFor,
+} from '../../../../common/index.ts';
 import { type Invoke, MASTER_ID, type Request, RequestCode, type RequestHandler } from '../../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigManager } from '../../../base/config-manager.ts';
@@ -29,6 +36,10 @@ export interface StateDependencies extends JournalDependencies, StateCopyDepende
   maySeeSecrets(request: Request): boolean;
 }
 
+/** A pass of the change feed and its confirmation take two of a slave's rounds, which are 200 ms apart. */
+const MAX_COPY_MS = 1500;
+const COPY_POLL_MS = 10;
+
 export class PrimaryState implements Adopter, AdminChangeDependencies {
   readonly registry: StateRegistry;
   readonly journal: Journal;
@@ -36,6 +47,8 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   readonly recordEvent: RecordEvent;
   /** Whether the master that this copy follows is Java or an older Gantry, which doesn't send its deletions. */
   hasForeignMaster = false;
+  /** Returns how many slaves copy this master's log now. */
+  countSlaves: () => number = () => 0;
   readonly #deps: StateDependencies;
   readonly #feed: ChangeFeed;
   #copy: StateCopy | undefined;
@@ -119,6 +132,23 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   hasReplicas(): boolean {
     const { config, replication } = this.#deps.store;
     return this.#isMaster && (isConfirmedByOthers(config) || replication.needed > 0 || this.#feed.hasReaders);
+  }
+
+  /**
+   * Waits until every slave that copies the log has also adopted and saved the present state, through the change feed.
+   * Returns false if one has not said so in time, as RocketMQ and releases up to 0.10.0 never do.
+   */
+  async copiedToSlaves(): Promise<boolean> {
+    const { peerClock, store } = this.#deps;
+    const wanted = (): number => Math.max(this.countSlaves(), store.replication.needed);
+    if (wanted() === 0) return true;
+    // A slave saves its tables when a pass has a new position in the journal, so an empty record marks this moment.
+    // `writeAhead` appends that record at once, unless the log refuses it.
+    const position = this.journal.end + 1;
+    this.journal.writeAhead().catch(() => {});
+    const isCancelled = (): boolean => !this.#isMaster || this.journal.end < position;
+    const isCopied = (): boolean => !isCancelled() && this.#feed.countSaved(position) >= Math.max(1, wanted());
+    return await waitFor(peerClock, isCopied, { limitMs: MAX_COPY_MS, everyMs: COPY_POLL_MS, isCancelled });
   }
 
   /**

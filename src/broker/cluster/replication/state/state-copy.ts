@@ -198,6 +198,7 @@ export class StateCopy {
       for (const [kind, error] of failures) pass.failures.set(kind, error);
       this.#report(pass, pass.askedAtMs, true);
       if (pass.failures.size === 0) {
+        this.#reader.saved = pass.journal;
         store.lostEnd.caughtUp(this.#reader.isFed({ name: LOSSES }));
         continue;
       }

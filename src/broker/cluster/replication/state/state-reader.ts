@@ -29,6 +29,8 @@ export interface Pass {
 const MAX_PAGES = 1024;
 
 export class StateReader {
+  /** The position in the journal of the newest pass that is adopted and saved. Each request tells it to the peer. */
+  saved: number | undefined;
   readonly #peer: PeerBroker;
   readonly #kinds: readonly StateKind[];
   /** The answer to ask for next; 0 asks for everything. It is undefined if the peer has no change feed. */
@@ -75,6 +77,7 @@ export class StateReader {
 
   /** Makes the next pass a first one. */
   restart(): void {
+    this.saved = undefined;
     this.#page = 0;
     this.#id = undefined;
     this.#begun = undefined;
@@ -134,7 +137,12 @@ export class StateReader {
       if (pages === MAX_PAGES) throw new GantryError('RESPONSE', `its changes have no end after ${MAX_PAGES} answers`);
       const askedMs = this.#clock.monotonic();
       const { maxChars, timeoutMs } = this.#pace;
-      const asking = this.#peer.changes(this.#page, names, withStatistics, { reader: this.#id, maxChars, timeoutMs });
+      const asking = this.#peer.changes(this.#page, names, withStatistics, {
+        reader: this.#id,
+        saved: this.saved,
+        maxChars,
+        timeoutMs,
+      });
       const fields = await asking.catch((error: unknown) => {
         const code = error instanceof GantryError ? error.code : '';
         if (code === 'REMOTING_TIMEOUT') this.#pace.late();
