@@ -142,6 +142,8 @@ export interface BrokerJobs extends Omit<JobCounts, 'notes' | 'unmatched'> {
   repeated?: number;
   matched?: JobNames;
   hasHiddenTopics?: boolean;
+  /** Whether a slave has not confirmed the group's offsets, which the change feed must bring if kvStore is open. */
+  isUnconfirmed?: boolean;
   /** The first jobs after the request's `after`, each with the text that orders it among those of all brokers. */
   jobs: Array<ListedJob & { rank: string }>;
   /** The selected topics that the group pulls, and whether it pops any. */

@@ -188,7 +188,8 @@ async function changeJobs(cluster: Cluster, action: JobAction, group: string, op
     printJson(change);
   } else {
     const count = countOf(change.changed, 'job');
-    const isIncomplete = change.unmatched !== undefined || change.notes.includes(operations.HIDDEN_TOPICS_NOTE);
+    const doubts = [operations.HIDDEN_TOPICS_NOTE, operations.UNCONFIRMED_NOTE];
+    const isIncomplete = change.unmatched !== undefined || change.notes.some((note) => doubts.includes(note));
     const hasMissed = isIncomplete || (options.key !== undefined && runningLeft(change, options) > 0);
     const isDone = failure === undefined && !hasMissed;
     print(

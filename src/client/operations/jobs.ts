@@ -24,6 +24,9 @@ import type { AdminRequests } from './admin-requests.ts';
 export const DEFAULT_JOB_PAGE = 50;
 export const HIDDEN_TOPICS_NOTE =
   'the user lacks the permission for some topics of the group, so their jobs are left out';
+export const UNCONFIRMED_NOTE: string =
+  "a slave has not confirmed the group's offsets, because it lags, or runs RocketMQ or an older Gantry. If it " +
+  'becomes master before it has copied them, the changed jobs may run again';
 
 /** The group, and the masters to ask. One that lacks the group is passed over. */
 export interface JobScope {
@@ -225,6 +228,7 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
   if (notes.length > 0 && !hasJobs) throw new GantryError('RESPONSE', notes[0]!);
   for (const name of leftOut) notes.push(`${name} is not running, so its jobs are left out`);
   if (parts.some((part) => part.hasHiddenTopics)) notes.push(HIDDEN_TOPICS_NOTE);
+  if (parts.some((part) => part.isUnconfirmed)) notes.push(UNCONFIRMED_NOTE);
 
   const hasOldBroker = parts.some(({ matched }) => matched === undefined);
   // Version 0.9.0 can't select jobs by a kind of error, so its errors are listed with their exact texts.

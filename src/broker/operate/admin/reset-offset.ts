@@ -32,7 +32,7 @@ import { messageQueue } from '../../state/client/message-queues.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
 import { type PreviewContext, previewReset, recordReset } from './reset-preview.ts';
 
-type Context = PreviewContext & Pick<BrokerContext, 'consumers' | 'limits' | 'logger' | 'moves' | 'pop'>;
+type Context = PreviewContext & Pick<BrokerContext, 'consumers' | 'limits' | 'logger' | 'moves' | 'pop' | 'state'>;
 
 /** A client has this long to report its offsets. */
 const STATUS_ANSWER_MS = 5_000;
@@ -103,6 +103,7 @@ function resetHere(context: Context, request: Request): void {
   const timeOfReset = timeFieldOf(context, request);
   const queueIds = onlyId < 0 ? Array.from({ length: config.readQueueNums }, (_, id) => id) : [onlyId];
   answerLater(request, async (responder) => {
+    if (!dryRun) await rowsCopied(context, group, topic);
     const targets = new Map<number, number>();
     if (onlyId >= 0 && wanted !== -1) targets.set(onlyId, offsetInRange(context, topic, onlyId, wanted));
     else for (const id of queueIds) targets.set(id, await offsetByTime(context, topic, id, timestamp));
@@ -179,6 +180,7 @@ function resetAtClients(context: Context, request: Request): void {
   const by = senderOf(request);
   const timeOfReset = timeFieldOf(context, request);
   answerLater(request, async (responder) => {
+    await rowsCopied(context, group, topic);
     const offsetTable = new Map<MessageQueue, number>();
     for (let queueId = 0; queueId < writeQueueNums; queueId++) {
       const before = context.offsets.query(group, topic, queueId);
@@ -214,6 +216,21 @@ function resetAtClients(context: Context, request: Request): void {
     });
     responder.respond(ResponseCode.SUCCESS, null, timeOfReset(), toJsonBytes({ offsetTable }));
   });
+}
+
+/**
+ * The journal records a reset with the group's offsets in all queues of the topic, and with the rows of kvStore that
+ * change during the request. The slaves must have the earlier rows first, or a failover would lose those jobs.
+ */
+async function rowsCopied(context: Context, group: string, topic: string): Promise<void> {
+  const { logger, pop, state, subscriptions } = context;
+  if (pop.rows === undefined || subscriptions.find(group, topic)?.mode !== 'pop' || !popsHere(context, group, topic))
+    return;
+  if (await state.copiedToSlaves()) return;
+  logger.warn(
+    `a slave has not confirmed the pops in kvStore before the reset of ${group} in ${topic}. If it becomes master ` +
+      'before it has copied them, the jobs that it lacks are not retried',
+  );
 }
 
 /** Returns whether a group pops a topic, and this broker is the master that keeps its offsets. */

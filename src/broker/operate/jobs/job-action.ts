@@ -35,7 +35,7 @@ export type ActionContext = RetryDependencies &
   ReadContext &
   ScanContext &
   TimerContext &
-  Pick<BrokerContext, 'logger' | 'offsets' | 'recordEvent'>;
+  Pick<BrokerContext, 'logger' | 'offsets' | 'recordEvent' | 'state'>;
 
 export interface AskedAction {
   readonly action: JobAction;
@@ -71,12 +71,12 @@ export class JobActionRun {
    */
   #batchIds: string[] = [];
   readonly #firstIds: string[] = [];
-  /**
-   * The topics to which the messages affected by the action were originally sent, and those from which they were
-   * popped.
-   */
+  /** The topics to which the messages affected by the action were originally sent. */
   readonly #topics = new Set<string>();
-  readonly #poppedTopics = new Set<string>();
+  /** The topics in which the journal must record the group's offsets. */
+  readonly #journaledTopics = new Set<string>();
+  /** Whether the action has changed an unordered job while kvStore is open. */
+  #awaitsFeed = false;
   #failure: string | undefined;
   /** The writes that are still under way. They never reject, but record a failure in `#failure`. */
   #writes: Array<Promise<unknown>> = [];
@@ -117,9 +117,15 @@ export class JobActionRun {
    * replicated.
    */
   async commit(): Promise<void> {
+    const { offsets, state } = this.#context;
     // The log is synced first, because an offset is saved only once the check points of the pops before it are durable.
     await this.#whenDurable();
-    for (const topic of this.#poppedTopics) this.#context.offsets.reportAsChange(this.#scan.group, topic);
+    for (const topic of this.#journaledTopics) offsets.reportAsChange(this.#scan.group, topic);
+    if (!this.#awaitsFeed) return;
+    // The offset has also passed other jobs, whose rows of kvStore are not in the log. A new master that got the offset
+    // from the journal without those rows would lose these jobs. The change feed brings both together.
+    const [isCopied] = await Promise.all([state.copiedToSlaves(), offsets.saved(), offsets.pendingResets.saved()]);
+    if (!isCopied) this.#tally.isUnconfirmed = true;
   }
 
   /** Resolves when all changes in the log are on disk and on the replicas. */
@@ -179,7 +185,7 @@ export class JobActionRun {
       const { synced } = interventions.end(queue, offset, one, this.#fail);
       if (synced !== undefined) this.#writes.push(synced.catch((error: unknown) => this.#fail(errorText(error))));
     }
-    this.#count(queue, message?.messageId);
+    this.#count(found, message?.messageId);
     this.#countIfRepeated(queue, offset);
     this.#expectNoFailure();
   }
@@ -205,7 +211,7 @@ export class JobActionRun {
     this.#append(cancellationOfRetry(context, job));
     timer.recalled(slotMs, key);
     pop.pending.interventions.endDelayedRetry(queue, id);
-    this.#count(queue, retry.msgId);
+    this.#count(job, retry.msgId);
     const failedPop = message && failedPopOf(message.properties);
     if (failedPop !== undefined) this.#countIfRepeated({ ...failedPop, group: queue.group }, failedPop.offset);
   }
@@ -247,7 +253,7 @@ export class JobActionRun {
       const isDone = await (action === 'retry'
         ? pending.interventions.retryNow(queue, offset, isUnchanged)
         : pending.interventions.finish(queue, offset, isUnchanged));
-      if (isDone) this.#count(queue, msgId);
+      if (isDone) this.#count(head, msgId);
       else
         this.#tally.leave(
           action === 'dead-letter'
@@ -349,12 +355,13 @@ export class JobActionRun {
     refuse(ResponseCode.SYSTEM_ERROR, `the change is not stored safely: ${this.#failure}`);
   }
 
-  #count(queue: GroupQueue, msgId: string | undefined): void {
+  #count({ kind, queue }: FoundJob, msgId: string | undefined): void {
     this.#tally.changed++;
     this.#topics.add(originOf(queue));
     // A delayed retry was popped either from the original topic or from the retry topic, so the offsets of both must be
     // saved.
-    this.#poppedTopics.add(originOf(queue)).add(queue.topic);
+    if (kind !== 'head' && this.#context.pop.rows !== undefined) this.#awaitsFeed = true;
+    else this.#journaledTopics.add(originOf(queue)).add(queue.topic);
     if (msgId === undefined) return;
     this.#batchIds.push(msgId);
     if (this.#firstIds.length < MAX_NAMED_JOBS) this.#firstIds.push(msgId);

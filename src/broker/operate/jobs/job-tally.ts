@@ -35,6 +35,7 @@ export class JobTally {
   ready = 0;
   changed = 0;
   repeated = 0;
+  isUnconfirmed = false;
   readonly #errors = new ErrorCounts();
   readonly #left = new Map<string, JobsLeft>();
 
@@ -67,6 +68,7 @@ export class JobTally {
       ready,
       changed,
       repeated,
+      ...(this.isUnconfirmed && { isUnconfirmed: true }),
       errors: this.#errors.list(),
       left: [...this.#left.values()],
     };
