@@ -132,6 +132,16 @@ export const MAX_JOB_ERRORS = 20;
 export const MAX_SELECTED_NAMES = 10_000;
 export const MAX_NAMED_JOBS = 10;
 
+/** The jobs from before a reset that can't be dropped yet, but probably after their next step. */
+export interface PassingJobs {
+  /** The broker is about to move these, for example into the retry topic. */
+  awaitingBroker: number;
+  /** These are running, or can only be dropped once a consumer has popped and failed them. */
+  awaitingConsumer: number;
+  /** The ids of the first few running or held jobs. */
+  runningIds: string[];
+}
+
 /**
  * A broker's answer to GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS. It covers as many jobs as fit into about two seconds. If
  * `resume` is set, the client repeats the request with it, and adds up the answers.
@@ -144,6 +154,8 @@ export interface BrokerJobs extends Omit<JobCounts, 'notes' | 'unmatched'> {
   hasHiddenTopics?: boolean;
   /** Whether a slave has not confirmed the group's offsets, which the change feed must bring if kvStore is open. */
   isUnconfirmed?: boolean;
+  /** This is sent for a reset, by versions after 0.10.0. */
+  passing?: PassingJobs;
   /** The first jobs after the request's `after`, each with the text that orders it among those of all brokers. */
   jobs: Array<ListedJob & { rank: string }>;
   /** The selected topics that the group pulls, and whether it pops any. */

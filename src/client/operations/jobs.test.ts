@@ -5,7 +5,8 @@ import { test } from 'node:test';
 import { GantryError } from '../../common/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { AdminRequests } from './admin-requests.ts';
-import { changeJobs, type JobScope, listJobs } from './jobs.ts';
+import { changeJobs, type JobScope, listJobs, previewOfReset } from './jobs.ts';
+import { dropOldRetries } from './old-retries.ts';
 
 const NOTHING = {
   running: 0,
@@ -73,11 +74,12 @@ test('version 0.9.0 gets no action that it would take for one on more jobs', asy
     for (const options of [{ limit: 1 }, { msgIds: ['a', 'b'] }, { key: 'a', keys: ['b'] }]) {
       await assert.rejects(changeJobs(release, 'drop', { ...options, dryRun }), /runs Gantry 0\.9\.0/);
     }
-    await assert.rejects(
-      changeJobs(release, 'drop', { topic: 'mails', dryRun }, () => 17),
-      /runs Gantry 0\.9\.0/,
-    );
   }
+  await assert.rejects(previewOfReset(release, 'mails'), /runs Gantry 0\.9\.0/);
+  await assert.rejects(
+    dropOldRetries(release, 'mails', () => 17),
+    /runs Gantry 0\.9\.0/,
+  );
   await assert.rejects(listJobs(release, { keys: ['a', 'b'] }), /runs Gantry 0\.9\.0/);
   assert.equal(actions, 0);
   const { changed, unmatched } = await changeJobs(release, 'drop', { msgIds: ['a'], key: 'k' });

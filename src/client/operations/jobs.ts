@@ -16,6 +16,7 @@ import {
   MAX_JOB_PAGE,
   MAX_NAMED_JOBS,
   MAX_SELECTED_NAMES,
+  type PassingJobs,
 } from '../../protocol/index.ts';
 import { type ExtFields, ResponseCode } from '../../remoting/index.ts';
 import { isNetworkError } from '../connection/client-errors.ts';
@@ -79,31 +80,70 @@ export async function listJobs(scope: JobScope, options: JobListOptions = {}, wi
   return { ...countsOf(scope, query, parts), jobs, ...(ranked.length > count && { next: ranked[count - 1]!.rank }) };
 }
 
-/**
- * If a broker fails, the error says how many jobs are changed already. Repeating the action changes the rest. `resetMsOf`
- * limits a drop to the retries from before a reset, whose time it returns for the address of a master.
- */
+/** If a broker fails, the error says how many jobs are changed already. Repeating the action changes the rest. */
 export async function changeJobs(
   scope: JobScope,
   action: JobAction,
   options: JobActionOptions = {},
-  resetMsOf?: (address: string) => number | 'now',
 ): Promise<JobChange> {
-  const { dryRun, limit, onProgress, withHeld = false } = options;
+  return options.dryRun ? await previewAction(scope, options) : (await runAction(scope, action, options)).change;
+}
+
+/** Counts what a reset that is made now would drop in a topic. */
+export function previewOfReset(scope: JobScope, topic: string): Promise<JobChange> {
+  return previewAction(scope, { topic }, 'now');
+}
+
+/** What one pass over the jobs from before a reset has done. */
+export interface ResetPass {
+  readonly change: JobChange;
+  /** It is undefined if a broker runs 0.10.0. */
+  readonly passing: PassingJobs | undefined;
+}
+
+/** Drops the retries from before a reset, whose time `resetMsOf` returns for the address of a master. */
+export async function passOfReset(
+  scope: JobScope,
+  topic: string,
+  resetMsOf: (address: string) => number,
+  { changedBefore, isRepeat }: { changedBefore: number; isRepeat: boolean },
+): Promise<ResetPass> {
+  const fieldsAt = (address: string): ExtFields => ({ resetMs: resetMsOf(address), isRepeat });
+  const { change, parts } = await runAction(scope, 'drop', { topic }, { changedBefore, fieldsAt });
+  const all = parts.flatMap(({ passing }) => passing ?? []);
+  const passing = {
+    awaitingBroker: sumBy(all, (one) => one.awaitingBroker),
+    awaitingConsumer: sumBy(all, (one) => one.awaitingConsumer),
+    runningIds: all.flatMap((one) => one.runningIds).slice(0, MAX_NAMED_JOBS),
+  };
+  return { change, passing: all.length === parts.length ? passing : undefined };
+}
+
+async function previewAction(scope: JobScope, options: JobActionOptions, resetMs?: 'now'): Promise<JobChange> {
+  const { limit, withHeld = false } = options;
   const query = queryOf(options);
-  query.needsV2 ||= limit !== undefined || resetMsOf !== undefined;
-  if (dryRun) {
-    const fieldsAt = (address: string) => ({ isPreview: true, resetMs: resetMsOf?.(address) });
-    const counts = countsOf(scope, query, await partsOf(scope, 'GANTRY_LIST_JOBS', query, fieldsAt));
-    const changeable = counts.waiting - sumBy(counts.left, ({ count }) => count) + (withHeld ? counts.held : 0);
-    return { written: false, changed: Math.min(changeable, limit ?? changeable), ...counts };
-  }
+  query.needsV2 ||= limit !== undefined || resetMs !== undefined;
+  const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', query, () => ({ isPreview: true, resetMs }));
+  const counts = countsOf(scope, query, parts);
+  const changeable = counts.waiting - sumBy(counts.left, ({ count }) => count) + (withHeld ? counts.held : 0);
+  return { written: false, changed: Math.min(changeable, limit ?? changeable), ...counts };
+}
+
+async function runAction(
+  scope: JobScope,
+  action: JobAction,
+  options: JobActionOptions,
+  reset?: { readonly changedBefore: number; fieldsAt(address: string): ExtFields },
+): Promise<{ change: JobChange; parts: BrokerJobs[] }> {
+  const { limit, onProgress, withHeld = false } = options;
+  const query = queryOf(options);
+  query.needsV2 ||= limit !== undefined || reset !== undefined;
   let changed = 0;
   const fieldsAt = (address: string): ExtFields => ({
     [query.needsV2 ? 'actionV2' : 'action']: action,
     withHeld,
     limit: limit === undefined ? undefined : limit - changed,
-    resetMs: resetMsOf?.(address),
+    ...reset?.fieldsAt(address),
   });
   const note = (part: BrokerJobs): void => {
     changed += part.changed;
@@ -112,10 +152,12 @@ export async function changeJobs(
   try {
     const parts = await partsOf(scope, 'GANTRY_CHANGE_JOBS', query, fieldsAt, note);
     const repeated = sumBy(parts, (part) => part.repeated ?? 0);
-    return { written: true, changed, ...countsOf(scope, query, parts), ...(repeated > 0 && { repeated }) };
+    const change = { written: true, changed, ...countsOf(scope, query, parts), ...(repeated > 0 && { repeated }) };
+    return { change, parts };
   } catch (error) {
+    const total = changed + (reset?.changedBefore ?? 0);
     // The error keeps its class and its codes, which programs match on.
-    if (error instanceof GantryError) error.message = `${progressText(changed, error)}${error.message}`;
+    if (error instanceof GantryError) error.message = `${progressText(total, error)}${error.message}`;
     throw error;
   }
 }

@@ -4,7 +4,8 @@
 import { countOf, countText, GantryError, sumBy } from '../../common/index.ts';
 import type { JobChange, QueueReset, StayingRetries } from '../../protocol/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
-import { changeJobs, hasOrderedJobs, jobRemarks, OldBrokerError } from './jobs.ts';
+import { changeJobs, hasOrderedJobs, jobRemarks, OldBrokerError, previewOfReset, UNCONFIRMED_NOTE } from './jobs.ts';
+import { type DroppedChange, dropOldRetries } from './old-retries.ts';
 import { type MasterReset, previewReset, QUEUE_END, type ResetPlan, resetAt, resetMasters } from './reset.ts';
 
 export type RetryTotals = Omit<StayingRetries, 'retryTopics'>;
@@ -55,6 +56,8 @@ export interface DroppedRetries {
   readonly remarks: string[];
   /** Whether a retry stays that waits, or that a simple consumer holds. */
   readonly hasLeftSome: boolean;
+  /** Whether a failover could still bring dropped jobs back. */
+  readonly isUnconfirmed: boolean;
 }
 
 /** Counts what `resetAndDropRetries` would drop, with the same selection. @throws GantryError if it could not do that */
@@ -70,7 +73,7 @@ async function previewDrop(
   expectDroppable(plan);
   const scope = { requests, masters: plan.masters, group };
   try {
-    return { change: await changeJobs(scope, 'drop', { topic, dryRun: true }, () => 'now'), hasOldBroker: false };
+    return { change: await previewOfReset(scope, topic), hasOldBroker: false };
   } catch (error) {
     if (!(error instanceof OldBrokerError) || (await hasOrderedJobs(scope, topic))) throw error;
     return { change: await changeJobs(scope, 'drop', { topic, dryRun: true }), hasOldBroker: true };
@@ -100,7 +103,7 @@ export async function resetAndDropRetries(
   };
   try {
     const scope = { requests, masters: plan.masters, group };
-    return { done, ...droppedBy(await changeJobs(scope, 'drop', { topic }, resetMsOf)) };
+    return { done, ...droppedBy(await dropOldRetries(scope, topic, resetMsOf)) };
   } catch (error) {
     // The error keeps its class and its codes, which programs match on.
     if (error instanceof GantryError)
@@ -127,12 +130,20 @@ async function dropBeforeReset(requests: AdminRequests, { masters, moves, spec }
 }
 
 /** The reset skips the retries that are due, so they count as dropped. It repeats messages on purpose. */
-function droppedBy(change: JobChange): DroppedRetries {
+function droppedBy(change: JobChange & Partial<Pick<DroppedChange, 'runningIds'>>): DroppedRetries {
   const remarks = jobRemarks(
     { ...change, ready: 0, repeated: 0, running: change.held },
     '"gantry jobs drop --with-held"',
   );
   const running = change.running - change.held;
   if (running > 0) remarks.push(`Still running: ${countOf(running, 'job')}. A job that fails now is still retried.`);
-  return { dropped: change.changed + change.ready, remarks, hasLeftSome: change.left.length + change.held > 0 };
+  const { runningIds = [] } = change;
+  if (runningIds.length > 0) {
+    const more = change.running > runningIds.length ? ' and others' : '';
+    remarks.push(`The ids of the jobs that consumers still have: ${runningIds.join(', ')}${more}.`);
+  }
+  const isUnconfirmed = change.notes.includes(UNCONFIRMED_NOTE);
+  if (isUnconfirmed) remarks.push(`Note that ${UNCONFIRMED_NOTE}.`);
+  const hasLeftSome = change.left.length + change.held > 0;
+  return { dropped: change.changed + change.ready, remarks, hasLeftSome, isUnconfirmed };
 }

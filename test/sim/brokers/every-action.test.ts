@@ -120,6 +120,7 @@ class World {
     await group.popOnce(this.#pick(TOPICS), 1 + this.#random.int(5));
     for (const job of group.model.in('running')) {
       if (this.#oneIn(3)) await group.acknowledge(job);
+      else if (group.model.order === 'none' && this.#oneIn(5)) await group.acknowledgeLate(job, this.#dueMs());
       else if (this.#oneIn(2)) await group.fail(job, this.#pick(CAUSES), this.#dueMs());
     }
   }

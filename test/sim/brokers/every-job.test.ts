@@ -24,7 +24,7 @@ const BY_KEY = 'by-key';
 const STEPS = 70;
 const KEY_WANTS = { order: true, gantryOrder: 'key', gantryLease: true, invisibleTime: 20_000, maxMsgNums: 1 };
 
-/** What the table must have. `popped` is missing for a delayed retry. */
+/** What the table must have. `popped` is missing for a delayed retry whose consumer has no more use for its handle. */
 interface Expected {
   readonly body: string;
   readonly popped?: Popped;
@@ -175,12 +175,17 @@ class World {
       usesLevel && isRefused(slotMs) ? 2 ** 40 : 0,
     );
     const fields = { gantryFailed: true, gantryLastError: `long ${this.counts.copies++}` };
+    let changed: Popped | 'lost' = 'lost';
     for (let times = 1 + this.#random.int(2); times > 0; times--) {
-      await this.#s.until(() => this.#pops.change(job.popped!, delayMs, fields));
+      changed = await this.#s.until(() => this.#pops.change(job.popped!, delayMs, fields));
     }
+    assert.ok(changed !== 'lost');
     pendingAt.mock.restore();
     this.#open.delete(job);
-    this.#open.add({ body: job.body, dueMs: this.#s.time.now + delayMs, text: `copy ${fields.gantryLastError}` });
+    // A push consumer may only have asked for more time, and then goes on with the handle of the answer.
+    const handle = !usesLevel && this.#random.int(2) === 0 ? { popped: changed } : {};
+    const text = `copy ${fields.gantryLastError}`;
+    this.#open.add({ body: job.body, ...handle, dueMs: this.#s.time.now + delayMs, text });
   }
 
   async #passAnHour(): Promise<void> {

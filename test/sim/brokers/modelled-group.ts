@@ -16,6 +16,8 @@ import type { Scenario } from './scenario.ts';
 
 /** No lease ends by itself, as long as no hours are skipped. */
 const LEASE_MS = HOUR_MS / 2;
+/** By then a reset has moved the offsets, and still waits for its running jobs. */
+const RESET_UNDERWAY_MS = 700;
 
 export class ModelledGroup {
   readonly name: string;
@@ -101,6 +103,16 @@ export class ModelledGroup {
     this.model.end(job);
   }
 
+  /** Asks for hours as a push consumer does, which looks like a failure, and then acknowledges the job all the same. */
+  async acknowledgeLate(job: Job, dueMs: number): Promise<void> {
+    const pops = this.#pops(job.message.topic);
+    const waitMs = Math.round(dueMs - this.#s.time.now);
+    const extended = await this.#s.until(() => pops.change(job.popped!, waitMs, { gantryFailed: true }));
+    assert.ok(extended !== 'lost');
+    job.popped = extended;
+    await this.acknowledge(job);
+  }
+
   /** The error names its request, as those of real services do. */
   async fail(job: Job, cause: string, dueMs: number): Promise<void> {
     const error = `${cause} in request ${1000 + this.#failures++}`;
@@ -164,10 +176,19 @@ export class ModelledGroup {
 
   /**
    * Resets the group while its consumer keeps popping, and fails what it gets. The consumer has taken all that it could
-   * before, so it may get only what the reset repeats. The reset must not drop those new failures.
+   * before, so it may get only what the reset repeats. The reset must not drop those new failures. Without order, some of
+   * the jobs that were running before fail meanwhile, and the reset must drop these if it drops retries.
    */
   async resetUnderLoad(topic: string, to: 'start' | 'end', dropsRetries: boolean, dueMs: number): Promise<void> {
     await this.popAll(topic);
+    const old = this.model.order === 'none' ? this.model.in('running', topic).filter((_, at) => at % 2 === 0) : [];
+    const failOld = async (): Promise<void> => {
+      await this.#s.time.sleep(RESET_UNDERWAY_MS);
+      for (const job of old.slice(0, 3)) {
+        await this.fail(job, 'timeout', dueMs);
+        if (dropsRetries) this.model.end(job);
+      }
+    };
     let isOver = false;
     const consume = async (): Promise<void> => {
       while (!isOver) for (const job of await this.popOnce(topic, 2)) await this.fail(job, 'timeout', dueMs);
@@ -175,7 +196,7 @@ export class ModelledGroup {
     const reset = this.reset(topic, to, dropsRetries).finally(() => {
       isOver = true;
     });
-    await Promise.all([reset, consume()]);
+    await Promise.all([reset, consume(), failOld()]);
   }
 
   async reset(topic: string, to: 'start' | 'end', dropsRetries: boolean): Promise<void> {

@@ -7,6 +7,7 @@ import type { Receipt, Unfinished } from '../popped/tracker.ts';
 import type { Job } from '../unordered/job.ts';
 import { Step } from '../unordered/job-table.ts';
 import type { Durability, JobTracker } from '../unordered/job-tracker.ts';
+import type { Reset } from '../unordered/recent-resets.ts';
 import { changeOrdered, type OrderedDependencies, orderedTrackerOf, readLockOf } from './ordered-trackers.ts';
 import type { PendingQueries } from './queries.ts';
 
@@ -34,6 +35,11 @@ export class Interventions {
     onRefusal: (reason: string) => void,
   ): Durability {
     return this.#deps.jobs.endByRecord({ group, topic, queueId, handle: job.handle }, offset, onRefusal);
+  }
+
+  /** Remembers an offset reset, so that the retries from before it can be dropped afterwards. */
+  noteReset(group: string, topic: string, reset: Reset): void {
+    this.#deps.jobs.resets.add(group, topic, reset);
   }
 
   /** Stops tracking a retry that was waiting in the timer and has been cancelled. */

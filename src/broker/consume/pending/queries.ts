@@ -14,6 +14,7 @@ import { type DelayServices, deliveredRetries } from '../unordered/delayed-retri
 import type { DelayedRetry, Job } from '../unordered/job.ts';
 import type { JobRebuild } from '../unordered/job-rebuild.ts';
 import type { JobTracker } from '../unordered/job-tracker.ts';
+import type { Reset } from '../unordered/recent-resets.ts';
 import type { AdoptionDependencies } from './adoption.ts';
 
 export interface QueryDependencies extends AdoptionDependencies, DelayServices {
@@ -126,9 +127,9 @@ export class PendingQueries {
       if (!queue.jobs.isEmpty) yield queue;
   }
 
-  /** Returns whether the group has popped any message of a topic at or after `timeMs`. */
-  hasPoppedSince(group: string, topic: string, timeMs: number): boolean {
-    return this.#deps.queues.ofGroup(group).some((queue) => queue.topic === topic && queue.usedMs >= timeMs);
+  /** Returns the group's last reset in a topic, if this master has made it. */
+  lastReset(group: string, topic: string): Reset | undefined {
+    return this.#deps.jobs.resets.find({ group, topic });
   }
 
   /** Whether a group has acknowledged a message in any queue of a topic since a time. */

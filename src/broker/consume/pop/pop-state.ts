@@ -225,6 +225,7 @@ export class PopState {
     this.late.forget();
     this.buffer.stop();
     this.jobs.unstored.stop();
+    this.jobs.resets.forget();
     this.queues.stop();
   }
 

@@ -38,6 +38,15 @@ for (const [wait, delayMs] of Object.entries({ short: 10_000, long: 2 * HOUR_MS 
     assert.equal(message.reconsumeTimes, 2);
   });
 
+  test(`a retry after a ${wait} wait does not inherit the first pop time of a message that was sent on`, async () => {
+    const w = await opened();
+    await w.broker.put(messageWith({ topic: 'T', reconsumeTimes: 2, properties: new Map([['1ST_POP_TIME', '17']]) }));
+    await w.broker.dispatched();
+    const first = await w.pop();
+    const { message } = await retryAfter(w, first.popped[0]!, delayMs);
+    assert.ok(Number(message.properties.get('1ST_POP_TIME')) >= Number(first.ext['popTime']));
+  });
+
   test(`a retry after a ${wait} wait counts no attempt for a lease that expired before its handler ran`, async () => {
     const w = await opened();
     await w.send(['a']);

@@ -11,7 +11,7 @@ import {
   type StoredMessage,
   setLastError,
 } from '../../../message/index.ts';
-import { retryTopic } from '../../../protocol/index.ts';
+import { isRetryTopic, retryTopic } from '../../../protocol/index.ts';
 import { isStored, type MessageStore } from '../../../store/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import { copyOf, maxPropertiesBytes, putInternal } from '../../base/internal-put.ts';
@@ -79,8 +79,15 @@ export function buildPopRetry(
   retry.reconsumeTimes += delivery.attempts;
   if (delivery.countsUnseen && retry.reconsumeTimes > 0) retry.reconsumeTimes--;
   // If the added properties don't fit into a record, the retry is stored without them. RocketMQ fails to store it.
-  retry.properties = retryProperties(deps, message, delivery) ?? retry.properties;
+  const properties = retryProperties(deps, message, delivery);
+  if (properties !== undefined) retry.properties = properties;
+  else if (isFirstDelivery(message)) retry.properties.delete(FIRST_POP_TIME);
   return retry;
+}
+
+/** A dead letter that is replayed, or a message that an application sends on, can have the 1ST_POP_TIME of an earlier life. */
+function isFirstDelivery({ reconsumeTimes, topic }: StoredMessage): boolean {
+  return reconsumeTimes === 0 || !isRetryTopic(topic);
 }
 
 /**
@@ -94,7 +101,7 @@ function retryProperties(
 ): Map<string, string> | undefined {
   const properties = new Map(message.properties);
   properties.delete(PropertyName.CRC32);
-  if (message.reconsumeTimes === 0 || !properties.has(FIRST_POP_TIME)) properties.set(FIRST_POP_TIME, String(popTime));
+  if (isFirstDelivery(message) || !properties.has(FIRST_POP_TIME)) properties.set(FIRST_POP_TIME, String(popTime));
   if (lastError !== undefined) setLastError(properties, lastError);
   properties.set(PropertyName.ORIGIN_GROUP, group);
   return message.storeSize <= MAX_SHORT_BYTES || fitsRecord(deps, properties) ? properties : undefined;

@@ -21,6 +21,7 @@ import {
   type PopCheckPoint,
   type StoredMessage,
 } from '../../../message/index.ts';
+import { isRetryTopic } from '../../../protocol/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
@@ -44,6 +45,7 @@ import type { LateResults } from './late-results.ts';
 import { BufferedJob, type PopBufferMerge } from './pop-buffer-merge.ts';
 import type { PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
+import { RecentResets } from './recent-resets.ts';
 import { RetryHandles } from './retry-handles.ts';
 import { MAX_AHEAD_MS, type PopOrigin, type RevivePut } from './revive-put.ts';
 import { MAX_UNACKNOWLEDGED, UnstoredPops } from './unstored-pops.ts';
@@ -90,6 +92,7 @@ export interface JobTrackerDependencies extends BaseDependencies, ConsumptionTab
 
 export class JobTracker implements Tracker<Taken> {
   readonly unstored: UnstoredPops;
+  readonly resets: RecentResets = new RecentResets();
   readonly #deps: JobTrackerDependencies;
   readonly #retryHandles: RetryHandles;
   readonly #warnings: RateLimitedWarning;
@@ -111,6 +114,7 @@ export class JobTracker implements Tracker<Taken> {
     if (next <= start) return `queue ${queue.queueId} of ${queue.topic} is corrupt at offset ${start}`;
     const ck = this.checkPointOf(queue, start, handout, distances);
     offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
+    this.resets.find(ck)?.popped(ck.popTime);
     const { popRefusal } = revive.log.sink;
     if (popRefusal === undefined) {
       const refusal = this.#takeWithRecord(taken, ck, handout);
@@ -332,6 +336,7 @@ export class JobTracker implements Tracker<Taken> {
     // So `starts` must learn the new pop time too: it can be earlier than the old pop time if the clock was set back,
     // or if the former master's clock was ahead.
     offsets.starts.popped(group, popTime);
+    this.resets.find(ck)?.popped(popTime);
     if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
     // A row of kvStore reaches the disk and the replicas apart from the log. A crash or a failover could therefore keep
     // the cancellation of a delayed retry, and lose the row that replaces that retry.
@@ -491,6 +496,9 @@ export class JobTracker implements Tracker<Taken> {
     const { group, popTime, suspend, topic } = ck;
     const { failing } = this.#deps;
     const job = this.#end(Step.EXPIRE, ck, this.#find(ck), ck, [offset], 0);
+    if (job !== undefined && message !== undefined && !isRetryTopic(topic)) {
+      this.resets.find(ck)?.revived(ck, message, job.sinceMs);
+    }
     const consumer = job?.isOut ? job.holder : undefined;
     if (consumer !== undefined) {
       failing.popFailed(topic, group, popTime, consumer.isOpen ? 'expired' : 'left', consumer.remoteAddress);

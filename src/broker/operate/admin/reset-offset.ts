@@ -27,6 +27,7 @@ import {
 } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { Reset } from '../../consume/unordered/recent-resets.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
@@ -58,11 +59,22 @@ function isDryRun(request: Request): boolean {
 
 /**
  * With Gantry's own header field `gantryWantsTime`, the answer says when the offsets were moved. A tool then drops only the
- * retries from before that time. The returned function makes the fields of the answer.
+ * retries from before that time. The returned function must be called when the offsets are moved. It notes the reset, and
+ * makes the fields of the answer.
  */
-function timeFieldOf({ clock }: Context, request: Request): () => { gantryResetMs: number } | null {
-  const wantsTime = request.header.bool('gantryWantsTime', false);
-  return () => (wantsTime ? { gantryResetMs: clock.now() } : null);
+function timeFieldOf(
+  { clock, pop, store }: Context,
+  request: Request,
+  group: string,
+  topic: string,
+): (targets: ReadonlyMap<number, number>) => { gantryResetMs: number } | null {
+  if (!request.header.bool('gantryWantsTime', false)) return () => null;
+  const dryRun = isDryRun(request);
+  return (targets) => {
+    const reset = new Reset(clock, clock.now(), store.watermarks.wrote, targets);
+    if (!dryRun) pop.pending.interventions.noteReset(group, topic, reset);
+    return { gantryResetMs: reset.atMs };
+  };
 }
 
 /** Returns the target of a reset to a given offset, and refuses one outside the queue. */
@@ -100,7 +112,7 @@ function resetHere(context: Context, request: Request): void {
   const timestamp = header.longOr('timestamp', -1);
   const wanted = header.longOr('offset', -1);
   const by = senderOf(request);
-  const timeOfReset = timeFieldOf(context, request);
+  const timeOfReset = timeFieldOf(context, request, group, topic);
   const queueIds = onlyId < 0 ? Array.from({ length: config.readQueueNums }, (_, id) => id) : [onlyId];
   answerLater(request, async (responder) => {
     if (!dryRun) await rowsCopied(context, group, topic);
@@ -118,7 +130,7 @@ function resetHere(context: Context, request: Request): void {
     const offsetTable = new Map<MessageQueue, number>();
     const moves: string[] = [];
     if (!dryRun) await recordReset(context, { by, group, topic }, targets, isBroadcast || warning !== undefined);
-    const time = timeOfReset();
+    const time = timeOfReset(targets);
     if (!dryRun && !isBroadcast) noteReset(context, group, topic, targets);
     for (const [queueId, offset] of targets) {
       const before = context.offsets.query(group, topic, queueId);
@@ -178,7 +190,7 @@ function resetAtClients(context: Context, request: Request): void {
   // C++ clients expect the offsets as a list, and all others as a map.
   const asList = header.language === 'CPP';
   const by = senderOf(request);
-  const timeOfReset = timeFieldOf(context, request);
+  const timeOfReset = timeFieldOf(context, request, group, topic);
   answerLater(request, async (responder) => {
     await rowsCopied(context, group, topic);
     const offsetTable = new Map<MessageQueue, number>();
@@ -214,7 +226,7 @@ function resetAtClients(context: Context, request: Request): void {
     context.logger.info(`${clients.length} clients of group ${group} are told to reset their offsets on ${topic}`, {
       queues: toJson([...offsetTable.values()]),
     });
-    responder.respond(ResponseCode.SUCCESS, null, timeOfReset(), toJsonBytes({ offsetTable }));
+    responder.respond(ResponseCode.SUCCESS, null, timeOfReset(targets), toJsonBytes({ offsetTable }));
   });
 }
 

@@ -4,15 +4,18 @@
 
 import { countOf } from '../../../common/index.ts';
 import { decodeMessages, normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
+import { batchesFrom } from '../../base/queue-batches.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { hasRun } from '../../consume/pending/job-list.ts';
 import { retryTopicsToRead } from '../../consume/popped/retry-topics.ts';
+import type { Reset } from '../../consume/unordered/recent-resets.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { type JobTally, Left } from './job-tally.ts';
 
 export type RetryContext = Pick<BrokerContext, 'config' | 'unconsumed' | 'pop' | 'store' | 'topics'>;
-export type SkipContext = RetryContext & Parameters<typeof noteReset>[0] & Pick<BrokerContext, 'recordEvent'>;
+export type SkipContext = RetryContext & Parameters<typeof noteReset>[0] & Pick<BrokerContext, 'recordEvent' | 'state'>;
 
 type GroupTopic = Omit<GroupQueue, 'queueId'>;
 
@@ -71,24 +74,64 @@ export async function readyRetriesWithId(
   });
 }
 
+/** Yields the retries in a queue that the group has yet to pop. A topic with a V1 name may also have other groups'. */
+async function* unreadRetries(
+  { pop, store }: RetryContext,
+  queue: GroupQueue,
+  from = 0,
+): AsyncGenerator<StoredMessage> {
+  const { group, queueId, topic } = queue;
+  const start = Math.max(from, pop.nextOffset(topic, group, queueId));
+  for await (const batch of batchesFrom(store, topic, queueId, start, store.maxOffsetInQueue(topic, queueId))) {
+    yield* batch.filter(({ properties }) => (properties.get(PropertyName.ORIGIN_GROUP) ?? group) === group);
+  }
+}
+
+/** Returns the offset of the first unread retry that may be from after the reset, or else the end of the queue. */
+async function endOfOldRetries(context: RetryContext, queue: GroupQueue, reset: Reset): Promise<number> {
+  const { store } = context;
+  const { queueId, topic } = queue;
+  const end = store.maxOffsetInQueue(topic, queueId);
+  // The retries that were stored before the reset need not be read.
+  for await (const retry of unreadRetries(context, queue, store.offsetAtPosition(topic, queueId, reset.logEnd))) {
+    if (reset.ageOfRetry(retry) !== 'old') return retry.queueOffset;
+  }
+  return end;
+}
+
+/** Counts the due retries that `skipDueRetries` could not skip, although they are or may be from before the reset. */
+export async function leaveDueRetries(
+  context: RetryContext,
+  groupTopic: GroupTopic,
+  reset: Reset,
+  tally: JobTally,
+): Promise<void> {
+  for (const queue of retryQueuesOf(context, groupTopic)) {
+    for await (const retry of unreadRetries(context, queue)) {
+      const age = reset.ageOfRetry(retry);
+      if (age !== 'new') tally.leave(age === 'old' ? Left.BEHIND_NEW : Left.UNSURE, retry.messageId);
+    }
+  }
+}
+
 /**
  * After a reset of the group's offsets in `topic`, moves its offsets in the retry topics past the due retries from
- * before the reset. Returns how many were skipped. If the group has popped the topic since the reset, retries that were
- * stored after the reset are not skipped, because they may come from new failures.
+ * before the reset, up to the first retry that may be newer. Returns how many were skipped.
  */
 export async function skipDueRetries(
   context: SkipContext,
   { group, topic }: GroupTopic,
-  resetMs: number,
+  reset: Reset,
   by: string,
 ): Promise<number> {
-  const { offsets, pop, recordEvent, store } = context;
+  const { offsets, pop, recordEvent, state } = context;
+  const queues = retryQueuesOf(context, { group, topic }).filter((queue) => retriesAhead(context, queue) > 0);
+  // The journal must not take the new offsets to a slave that lacks the rows of the retries that were popped before.
+  if (queues.length > 0 && pop.rows !== undefined) await state.copiedToSlaves();
   let skipped = 0;
-  for (const queue of retryQueuesOf(context, { group, topic })) {
+  for (const queue of queues) {
     const { queueId, topic: retryTopic } = queue;
-    const firstSinceReset = await store.offsetInQueueByTime(retryTopic, queueId, resetMs, 'LOWER');
-    const mayHaveNewFailures = pop.pending.queries.hasPoppedSince(group, topic, resetMs);
-    const to = mayHaveNewFailures ? firstSinceReset : store.maxOffsetInQueue(retryTopic, queueId);
+    const to = await endOfOldRetries(context, queue, reset);
     const count = retriesAhead(context, queue, to);
     if (count === 0) continue;
     skipped += count;

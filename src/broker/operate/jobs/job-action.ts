@@ -12,7 +12,7 @@
 
 import { countOf, errorText, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
-import { type JobAction, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
+import { isRetryTopic, type JobAction, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
@@ -70,6 +70,8 @@ export class JobActionRun {
    * has the first few such ids of the whole request, for the entry in the broker's history.
    */
   #batchIds: string[] = [];
+  /** For a reset, the ids of the batch's old retries that were popped again after the reset are here instead. */
+  #laterIds: string[] = [];
   readonly #firstIds: string[] = [];
   /** The topics to which the messages affected by the action were originally sent. */
   readonly #topics = new Set<string>();
@@ -91,11 +93,16 @@ export class JobActionRun {
 
   async change(batch: readonly FoundJob[]): Promise<void> {
     const { clock } = this.#context;
-    const jobs = batch.filter((job) => {
-      const obstacle = this.#isMeant(job) ? obstacleOf(job, this.#scan.selector, clock.now()) : undefined;
-      if (obstacle !== undefined) this.#tally.leave(obstacle, job.kind === 'delayed' ? job.retry.msgId : undefined);
-      return this.#isMeant(job) && obstacle === undefined;
-    });
+    const jobs: FoundJob[] = [];
+    for (const job of batch) {
+      if (!this.#isMeant(job)) {
+        await this.#nameRunning(job);
+        continue;
+      }
+      const obstacle = obstacleOf(job, this.#scan.selector, clock.now());
+      if (obstacle === undefined) jobs.push(job);
+      else this.#tally.leave(obstacle, this.#tally.wantsId(obstacle) ? await this.#idOf(job) : undefined);
+    }
     const [first] = jobs;
     if (first === undefined || this.#room === 0) return;
     if (this.#asked.action === 'dead-letter') await makeDeadLetterTopic(this.#context, this.#scan.group);
@@ -160,12 +167,27 @@ export class JobActionRun {
     return state === 'waiting' || (state === 'held' && this.#asked.withHeld);
   }
 
+  /** A reset names the jobs that it has to leave running. */
+  async #nameRunning(job: FoundJob): Promise<void> {
+    const { runningIds } = this.#tally;
+    if (this.#scan.selector.reset === undefined || runningIds.length >= MAX_NAMED_JOBS) return;
+    const msgId = await this.#idOf(job);
+    if (msgId !== undefined) runningIds.push(msgId);
+  }
+
+  /** The id only serves to name a job that stays, so a message that can't be read must not end the action. */
+  async #idOf(job: FoundJob): Promise<string | undefined> {
+    if (job.kind === 'delayed') return job.retry.msgId;
+    return (await messageOf(this.#context, job).catch(() => undefined))?.messageId;
+  }
+
   // --- Check points
 
   async #changePopped(found: PoppedJob): Promise<void> {
     const { clock, pop } = this.#context;
     const { interventions, queries } = pop.pending;
     const { job, offset, queue } = found;
+    const { reset } = this.#scan.selector;
     const [message, ...restOfBatch] = await messagesOf(this.#context, found);
     const successors = await this.#successorsOf(found, message, job.attempts, job.lastError);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, message?.messageId);
@@ -176,7 +198,9 @@ export class JobActionRun {
     // this check and the action.
     const meant = queries.jobsAt(queue, offset).filter((one) => {
       const now = poppedJobOf(this.#context, queue, 'popped', offset, one);
-      return this.#isMeant(now) && this.#scan.selector.matchesStatus(now) && one.dueMs > clock.now();
+      // A reset may have delivered the message again. That delivery is new, or the broker is unsure of it.
+      const isOld = reset === undefined || isRetryTopic(queue.topic) || reset.ageOfPop(now.sinceMs) === 'old';
+      return isOld && this.#isMeant(now) && this.#scan.selector.matchesStatus(now) && one.dueMs > clock.now();
     });
     if (meant.length === 0)
       return this.#tally.leave(job.dueMs > clock.now() ? Left.TAKEN : Left.DUE, message?.messageId);
@@ -355,7 +379,7 @@ export class JobActionRun {
     refuse(ResponseCode.SYSTEM_ERROR, `the change is not stored safely: ${this.#failure}`);
   }
 
-  #count({ kind, queue }: FoundJob, msgId: string | undefined): void {
+  #count({ kind, queue, sinceMs }: FoundJob, msgId: string | undefined): void {
     this.#tally.changed++;
     this.#topics.add(originOf(queue));
     // A delayed retry was popped either from the original topic or from the retry topic, so the offsets of both must be
@@ -363,22 +387,24 @@ export class JobActionRun {
     if (kind !== 'head' && this.#context.pop.rows !== undefined) this.#awaitsFeed = true;
     else this.#journaledTopics.add(originOf(queue)).add(queue.topic);
     if (msgId === undefined) return;
-    this.#batchIds.push(msgId);
+    (this.#scan.selector.reset?.ageOfPop(sinceMs) === 'new' ? this.#laterIds : this.#batchIds).push(msgId);
     if (this.#firstIds.length < MAX_NAMED_JOBS) this.#firstIds.push(msgId);
   }
 
   #noteDrops(queue: GroupQueue): void {
     const { action, by } = this.#asked;
-    const msgIds = this.#batchIds;
+    const [msgIds, laterIds] = [this.#batchIds, this.#laterIds];
     this.#batchIds = [];
+    this.#laterIds = [];
     // Dropped messages are noted in the log, so that `gantry trace` can report them. That is skipped after a failed
     // write, because some of these messages may still be waiting for their retry.
     if (action !== 'drop' || this.#failure !== undefined) return;
     // Dropping retries as part of an offset reset applies only to the deliveries before the reset. So the note that
     // records the drop for `gantry trace` is dated just before the reset. The same messages may have been delivered
     // again since.
-    const { resetMs } = this.#scan.selector;
-    const atMs = resetMs === undefined ? this.#context.clock.now() : resetMs - 1;
-    for (const note of dropNotes(this.#context, queue, by, msgIds, atMs)) this.#append(note);
+    const { reset } = this.#scan.selector;
+    const nowMs = this.#context.clock.now();
+    const notes = dropNotes(this.#context, queue, by, msgIds, reset === undefined ? nowMs : reset.atMs - 1);
+    for (const note of [...notes, ...dropNotes(this.#context, queue, by, laterIds, nowMs)]) this.#append(note);
   }
 }

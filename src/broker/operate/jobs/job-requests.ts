@@ -1,7 +1,7 @@
 // Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS, which select jobs (popped, unfinished messages) in the same way.
 // They are separate requests because listing needs neither the Update permission nor a confirmation from replicas.
 
-import { countText, errorText, sumBy } from '../../../common/index.ts';
+import { countText, errorText, pause, sumBy } from '../../../common/index.ts';
 import { type BrokerJobs, isRetryTopic, JOB_ACTIONS, MAX_JOB_PAGE } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
@@ -9,6 +9,7 @@ import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { MAX_TRACKED } from '../../consume/unordered/job-table.ts';
 import {
+  leaveDueRetries,
   readyRetries,
   readyRetriesWithId,
   retriesAhead,
@@ -31,6 +32,8 @@ type Context = ActionContext & SelectorContext & SkipContext & Pick<BrokerContex
  * request is refused as busy.
  */
 const MAX_REBUILD_WAIT_MS = 1000;
+/** A reset repeats its drop with the field `isRepeat`. This pause lets the jobs that it has left take their next step. */
+const REPEAT_PAUSE_MS = 200;
 
 export function registerJobs(registry: HandlerRegistry, context: Context): void {
   // Only one action (retry, drop or dead-letter) may run on a group at a time. Two concurrent actions could each store
@@ -80,16 +83,8 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
   if (limit < 0) refuse(ResponseCode.INVALID_PARAMETER, 'limit must not be negative');
   const asked = { action, by: senderOf(request), withHeld: header.bool('withHeld', false), limit };
   const selector = new JobSelector(context, request, true);
-  const { group, resetMs, topic } = selector;
-  if (resetMs !== undefined && resetMs > context.clock.now()) {
-    refuse(
-      ResponseCode.SYSTEM_ERROR,
-      "the broker's clock has gone back since the offset reset, so dropping the old " +
-        'retries would also drop messages that failed after the reset',
-    );
-  }
-  const skipDue = async (): Promise<number> =>
-    await skipDueRetries(context, { group, topic: topic! }, resetMs!, asked.by);
+  const { group, reset, topic } = selector;
+  const skipDue = (): Promise<number> => skipDueRetries(context, { group, topic: topic! }, reset!, asked.by);
   answer(context, request, selector, async (scan, tally) => {
     if (changing.has(scan.group)) {
       refuse(
@@ -104,13 +99,16 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
       // `retry` adds more such retries, so they are counted before it runs. For the other actions they are counted
       // afterwards.
       if (action === 'retry' && scan.isFirst) tally.ready = readyIn(context, scan);
-      if (resetMs !== undefined) tally.ready += await skipDue();
+      if (reset !== undefined) tally.ready += await skipDue();
       for await (const batch of scan.batches()) {
         for (const job of batch) tally.count(job);
         await run.change(batch);
       }
       // More retries may have reached the retry topic during the loop above, and the offset reset must skip those too.
-      if (resetMs !== undefined) tally.ready += await skipDue();
+      if (reset !== undefined) tally.ready += await skipDue();
+      if (reset !== undefined && scan.resume === undefined) {
+        await leaveDueRetries(context, { group, topic: topic! }, reset, tally);
+      }
       await leaveReadyRetries(context, scan, tally);
       await run.commit();
     } catch (error) {
@@ -120,7 +118,7 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
       changing.delete(scan.group);
       run.recordEvent();
     }
-    if (action !== 'retry' && resetMs === undefined && scan.resume === undefined) tally.ready = readyIn(context, scan);
+    if (action !== 'retry' && reset === undefined && scan.resume === undefined) tally.ready = readyIn(context, scan);
     return [];
   });
 }
@@ -130,8 +128,8 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
  * retries that the reset will skip in the retry topics.
  */
 function readyIn(context: Context, scan: JobScan): number {
-  const { group, resetMs, topic } = scan.selector;
-  if (resetMs === undefined) return sumBy(scan.queues(), (queue) => readyRetries(context, queue));
+  const { group, reset, topic } = scan.selector;
+  if (reset === undefined) return sumBy(scan.queues(), (queue) => readyRetries(context, queue));
   return sumBy(retryQueuesOf(context, { group, topic: topic! }), (queue) => retriesAhead(context, queue));
 }
 
@@ -163,6 +161,7 @@ function answer(
   const { groups, peerClock, pop, subscriptions } = context;
   const { group } = selector;
   const resume = request.header.get('resume');
+  const isRepeat = resume === undefined && request.header.bool('isRepeat', false);
   if (!groups.has(group)) refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `there is no group ${group}`);
   const expectKnown = (): void => {
     if (!pop.pending.queries.isKnown)
@@ -175,6 +174,7 @@ function answer(
     );
   };
   answerLater(request, async (responder) => {
+    if (isRepeat) await pause(peerClock, REPEAT_PAUSE_MS);
     await pop.pending.queries.rebuilt(peerClock, MAX_REBUILD_WAIT_MS);
     expectKnown();
     await selector.resolveIds();
@@ -188,6 +188,7 @@ function answer(
     const pops = pulled.length < topics.length;
     const { hasHiddenTopics, matched } = selector;
     const body: BrokerJobs = { ...tally.counts, jobs, pulled, pops, matched, hasHiddenTopics, resume: scan.resume };
+    if (selector.reset !== undefined) body.passing = tally.passing;
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(body)));
   });
 }

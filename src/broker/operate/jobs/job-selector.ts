@@ -13,12 +13,13 @@ import type { BrokerContext } from '../../broker-context.ts';
 import type { FoundJob } from '../../consume/pending/job-list.ts';
 import { keyBitsOf, selectableKeysOf } from '../../consume/popped/key-names.ts';
 import type { DelayedRetry } from '../../consume/unordered/job.ts';
-import { MAX_AHEAD_MS } from '../../consume/unordered/revive-put.ts';
+import type { Reset } from '../../consume/unordered/recent-resets.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { copyIn, messagesWithOffsetId } from '../trace/copies.ts';
 import { messageOf, originOf, type ReadContext } from './found-job.ts';
+import { ageOfJob, mayBeOld, resetIn } from './old-jobs.ts';
 
-export type SelectorContext = ReadContext & Pick<BrokerContext, 'clock' | 'rights'>;
+export type SelectorContext = ReadContext & Pick<BrokerContext, 'clock' | 'pop' | 'rights'>;
 
 /**
  * One message id that the request selects. If it is an offsetMsgId, which encodes a position in the log, `record` is a
@@ -33,8 +34,8 @@ export class JobSelector {
   readonly group: string;
   readonly topic: string | undefined;
   readonly state: 'running' | 'waiting' | undefined;
-  /** The time of the offset reset, if the request drops retries as part of such a reset, or previews that drop. */
-  readonly resetMs: number | undefined;
+  /** The offset reset, if the request drops retries as part of such a reset, or previews that drop. */
+  readonly reset: Reset | undefined;
   /** Whether a topic of the group was left out, because the user lacks the right to it. */
   hasHiddenTopics = false;
   readonly #context: SelectorContext;
@@ -48,6 +49,8 @@ export class JobSelector {
    * `comparable`.
    */
   readonly #byId = new Map<string, NamedId[]>();
+  /** The selected jobs that may just as well have been popped after the reset. */
+  readonly #unsure = new WeakSet<FoundJob>();
   readonly #matchedIds = new Set<string>();
   readonly #matchedKeys = new Set<string>();
 
@@ -56,7 +59,7 @@ export class JobSelector {
    * dead-letter) and for its preview, and false for a plain list.
    */
   constructor(context: SelectorContext, request: Request, isChange: boolean) {
-    const { clock, rights } = context;
+    const { rights } = context;
     const { code, header } = request;
     const state = header.get('state');
     if (state !== undefined && state !== 'running' && state !== 'waiting') {
@@ -68,7 +71,7 @@ export class JobSelector {
     this.group = header.required('group');
     this.topic = reset === undefined ? header.get('topic') : header.required('topic');
     this.state = state;
-    this.resetMs = reset === undefined ? undefined : reset === 'now' ? clock.now() + 1 : header.long('resetMs');
+    this.reset = reset === undefined ? undefined : resetIn(context, request);
     this.#error = header.get('error')?.toLowerCase();
     this.#msgIds = msgIds;
     this.#keys = new Set(keys);
@@ -127,19 +130,28 @@ export class JobSelector {
    */
   async select(jobs: readonly FoundJob[]): Promise<FoundJob[]> {
     const likely = jobs.filter((job) => this.matchesStatus(job));
-    if (!this.isByName) return likely;
+    if (!this.isByName && this.reset === undefined) return likely;
     const selected: FoundJob[] = [];
-    for (const job of likely) if (await this.#hasNames(job)) selected.push(job);
+    for (const job of likely) {
+      const age = this.reset && (await ageOfJob(this.#context, this.reset, job));
+      if (age === 'unsure') this.#unsure.add(job);
+      if (age !== 'new' && (!this.isByName || (await this.#hasNames(job)))) selected.push(job);
+    }
     return selected;
+  }
+
+  /** Returns whether the broker can't tell if a selected job is from before the reset. */
+  isUnsure(job: FoundJob): boolean {
+    return this.#unsure.has(job);
   }
 
   /**
    * Checks an unfinished message's state, last error and delivery time against the request's criteria. Unlike ids and
    * keys, these can change, so an action checks them again just before it acts on the message.
    */
-  matchesStatus(job: Pick<FoundJob, 'kind' | 'lastError' | 'sinceMs' | 'state'>): boolean {
+  matchesStatus(job: FoundJob): boolean {
     if (this.state !== undefined && (this.state === 'waiting') !== (job.state === 'waiting')) return false;
-    return this.#matchesError(job.lastError) && this.#isFromBeforeReset(job);
+    return this.#matchesError(job.lastError) && (this.reset === undefined || mayBeOld(this.reset, job));
   }
 
   /**
@@ -153,19 +165,6 @@ export class JobSelector {
     return (
       lastError.toLowerCase().includes(error) || (error.includes('#') && errorKindOf(lastError).toLowerCase() === error)
     );
-  }
-
-  /**
-   * If the request drops retries as part of an offset reset, returns whether a message is unordered and was popped
-   * before the reset. Ordered messages are excluded, because the reset has already cleared their state, and dropping a
-   * newly delivered message would let the messages behind it run. A message that was popped after the reset is a new
-   * failure, which must keep its retry.
-   */
-  #isFromBeforeReset({ kind, sinceMs }: Pick<FoundJob, 'kind' | 'sinceMs'>): boolean {
-    if (this.resetMs === undefined) return true;
-    // A delivery time in the future also counts as before the reset, because the clock must have been set back since
-    // that delivery.
-    return kind !== 'head' && (sinceMs < this.resetMs || sinceMs > this.#context.clock.now() + MAX_AHEAD_MS);
   }
 
   async #hasNames(job: FoundJob): Promise<boolean> {

@@ -1,7 +1,13 @@
 // Counts the jobs (popped, unfinished messages) that one request has selected, by state and by outcome.
 
-import { getOrCreate } from '../../../common/index.ts';
-import { type BrokerJobs, ErrorCounts, type JobsLeft, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
+import { getOrCreate, sumBy } from '../../../common/index.ts';
+import {
+  type BrokerJobs,
+  ErrorCounts,
+  type JobsLeft,
+  MAX_NAMED_JOBS,
+  type PassingJobs,
+} from '../../../protocol/index.ts';
 import type { FoundJob } from '../../consume/pending/job-list.ts';
 import { Job, Place } from '../../consume/unordered/job.ts';
 import type { JobSelector } from './job-selector.ts';
@@ -25,8 +31,15 @@ export const Left = {
   IN_BUFFER:
     "they were popped moments ago, and are still in the broker's in-memory merge buffer; repeat this in a few seconds",
   TOO_LARGE: "their messages would exceed the store's size limits once the retry properties are added",
+  BEHIND_NEW: 'they are already due, and lie behind a newer retry in the retry topic, which must not be skipped',
+  UNSURE: "the broker's clock has gone back, so they may have been popped after the reset",
   TAKEN: 'a consumer received them while this action was running',
 } as const;
+
+/** A later request may be able to change a job that is left for one of these reasons. */
+const AWAITING_BROKER: readonly string[] = [Left.DUE, Left.IN_BUFFER];
+const AWAITING_CONSUMER: readonly string[] = [Left.BEHIND_NEW, Left.TAKEN];
+const OF_DUE_JOBS: readonly string[] = [Left.DUE, Left.READY, Left.BEHIND_NEW];
 
 export class JobTally {
   running = 0;
@@ -36,6 +49,8 @@ export class JobTally {
   changed = 0;
   repeated = 0;
   isUnconfirmed = false;
+  /** The ids of the first few running jobs. They are collected only for a reset. */
+  readonly runningIds: string[] = [];
   readonly #errors = new ErrorCounts();
   readonly #left = new Map<string, JobsLeft>();
 
@@ -53,10 +68,24 @@ export class JobTally {
     const left = getOrCreate(
       this.#left,
       reason,
-      (): JobsLeft => ({ reason, isDue: reason === Left.DUE || reason === Left.READY, count: 0, msgIds: [] }),
+      (): JobsLeft => ({ reason, isDue: OF_DUE_JOBS.includes(reason), count: 0, msgIds: [] }),
     );
     left.count++;
     if (msgId !== undefined && left.msgIds.length < MAX_NAMED_JOBS) left.msgIds.push(msgId);
+  }
+
+  /** Returns whether `leave` would name another job for this reason. */
+  wantsId(reason: string): boolean {
+    return (this.#left.get(reason)?.count ?? 0) < MAX_NAMED_JOBS;
+  }
+
+  get passing(): PassingJobs {
+    const countOf = (reason: string): number => this.#left.get(reason)?.count ?? 0;
+    return {
+      awaitingBroker: sumBy(AWAITING_BROKER, countOf),
+      awaitingConsumer: this.running - this.held + sumBy(AWAITING_CONSUMER, countOf),
+      runningIds: this.runningIds,
+    };
   }
 
   get counts(): Omit<BrokerJobs, 'jobs' | 'pops' | 'pulled'> {
@@ -79,7 +108,9 @@ export class JobTally {
  * Returns the reason why an operator can't retry, drop or dead-letter a waiting message, or undefined if there is none.
  * Only the checks that need no read from the store are made here.
  */
-export function obstacleOf(job: FoundJob, { isByName }: JobSelector, nowMs: number): string | undefined {
+export function obstacleOf(job: FoundJob, selector: JobSelector, nowMs: number): string | undefined {
+  const { isByName } = selector;
+  if (selector.isUnsure(job)) return Left.UNSURE;
   // If an ordered message has timed out without a reported failure, its consumer has probably crashed. The message may
   // have nothing to do with that crash, so it is changed only if the operator selects it by id or key.
   if (job.kind === 'head') return job.state === 'waiting' && job.job.isOut && !isByName ? Left.NOT_FAILED : undefined;
