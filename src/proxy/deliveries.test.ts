@@ -72,6 +72,28 @@ test("a push consumer that returns a message at once gets the pause of its group
   assert.deepEqual(await pauses('simple', false), [2000, 2000, 2000]);
 });
 
+for (const enableBatchAck of [false, true]) {
+  test(`a push consumer that asks for two hours can still acknowledge, with enableBatchAck=${enableBatchAck}`, async (t) => {
+    const world = await openProxyWorld(t, { enableBatchAck });
+    const client = new TestCaller(t, world.proxy.port);
+    await world.createTopic(topic, 'NORMAL', 1);
+    await world.createGroup(GROUP);
+    for (const body of ['done', 'done', 'failed']) await store(world, body);
+    const names = { topic: { name: topic }, group: { name: GROUP } };
+    const entries = [];
+    for (const { systemProperties } of (await client.receive(topic, { autoRenew: true })).messages) {
+      const request = { ...systemProperties, ...names, invisibleDuration: { seconds: 7200 } };
+      const { receiptHandle } = await client.ask<ChangeInvisibleDurationResponse>('ChangeInvisibleDuration', request);
+      entries.push({ ...systemProperties, receiptHandle });
+    }
+    const retries = { group: GROUP, topic: `%RETRY%${GROUP}_${topic}`, queueId: 0 };
+    const countWaiting = (): number => world.broker.internals.pop.jobs.delayedRetries(retries).length;
+    assert.equal(countWaiting(), 3);
+    assert.equal((await client.ask('AckMessage', { ...names, entries: entries.slice(0, 2) })).status.code, Code.OK);
+    assert.equal(countWaiting(), 1);
+  });
+}
+
 test("a push consumer's retry may wait for days, but a simple consumer's invisible time may not", async (t) => {
   const { client, world } = await open(t);
   const groupRetryPolicy = { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [4 * 86_400_000] } };

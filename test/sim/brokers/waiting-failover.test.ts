@@ -56,6 +56,24 @@ for (const mode of ['controller', 'dledger'] as const) {
     assert.deepEqual(await retriesOf(s, pops), [popped[0]!.body]);
   });
 
+  for (const popConsumerKVServiceEnable of ['false', 'true']) {
+    const title = `${mode}: an acknowledgement ends a delayed retry between two failovers, kvStore ${popConsumerKVServiceEnable}`;
+    scenario(title, { mode, settings: { popConsumerKVServiceEnable } }, async (s) => {
+      const { pops, popped } = await popAll(s, 2);
+      const extended = await s.until(() => pops.change(popped[0]!, HOUR_MS, FAILED));
+      assert.ok(extended !== 'lost');
+      await s.until(() => pops.change(popped[1]!, HOUR_MS, FAILED));
+      await s.time.sleep(2000);
+      const first = await s.master();
+      await killMaster(s);
+      first.start();
+      await s.healthy();
+      await s.until(() => pops.ack(extended));
+      await killMaster(s);
+      assert.deepEqual(await retriesOf(s, pops), ['m1']);
+    });
+  }
+
   const options = { mode, settings: { autoCreateTopicEnable: 'true' } };
   scenario(`${mode}: a topic that a delayed send has created exists after a failover`, options, async (s) => {
     const producer = new Producer({ ...s.clientOptions(), group: 'reminders' });
