@@ -15,7 +15,7 @@ import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { type JobTally, Left } from './job-tally.ts';
 
 export type RetryContext = Pick<BrokerContext, 'config' | 'unconsumed' | 'pop' | 'store' | 'topics'>;
-export type SkipContext = RetryContext & Parameters<typeof noteReset>[0] & Pick<BrokerContext, 'recordEvent' | 'state'>;
+export type SkipContext = RetryContext & Parameters<typeof noteReset>[0] & Pick<BrokerContext, 'recordEvent'>;
 
 type GroupTopic = Omit<GroupQueue, 'queueId'>;
 
@@ -123,11 +123,11 @@ export async function skipDueRetries(
   { group, topic }: GroupTopic,
   reset: Reset,
   by: string,
+  beforeMoving: () => Promise<void>,
 ): Promise<number> {
-  const { offsets, pop, recordEvent, state } = context;
+  const { offsets, pop, recordEvent } = context;
   const queues = retryQueuesOf(context, { group, topic }).filter((queue) => retriesAhead(context, queue) > 0);
-  // The journal must not take the new offsets to a slave that lacks the rows of the retries that were popped before.
-  if (queues.length > 0 && pop.rows !== undefined) await state.copiedToSlaves();
+  if (queues.length > 0) await beforeMoving();
   let skipped = 0;
   for (const queue of queues) {
     const { queueId, topic: retryTopic } = queue;

@@ -79,6 +79,7 @@ export class JobActionRun {
   readonly #journaledTopics = new Set<string>();
   /** Whether the action has changed an unordered job while kvStore is open. */
   #awaitsFeed = false;
+  #hasAwaitedPass = false;
   #failure: string | undefined;
   /** The writes that are still under way. They never reject, but record a failure in `#failure`. */
   #writes: Array<Promise<unknown>> = [];
@@ -124,15 +125,29 @@ export class JobActionRun {
    * replicated.
    */
   async commit(): Promise<void> {
-    const { offsets, state } = this.#context;
+    const { offsets } = this.#context;
     // The log is synced first, because an offset is saved only once the check points of the pops before it are durable.
     await this.#whenDurable();
     for (const topic of this.#journaledTopics) offsets.reportAsChange(this.#scan.group, topic);
     if (!this.#awaitsFeed) return;
     // The offset has also passed other jobs, whose rows of kvStore are not in the log. A new master that got the offset
     // from the journal without those rows would lose these jobs. The change feed brings both together.
-    const [isCopied] = await Promise.all([state.copiedToSlaves(), offsets.saved(), offsets.pendingResets.saved()]);
-    if (!isCopied) this.#tally.isUnconfirmed = true;
+    await Promise.all([this.#awaitPass(), offsets.saved(), offsets.pendingResets.saved()]);
+  }
+
+  /**
+   * Must be awaited before the request moves an offset, which the journal will record. With kvStore, the slaves then
+   * have the rows of the earlier pops, and the journal gets those that change from now on.
+   */
+  async beforeMovingOffsets(): Promise<void> {
+    if (this.#context.pop.rows === undefined || this.#hasAwaitedPass) return;
+    await this.#awaitPass();
+  }
+
+  /** Once a slave has not confirmed a pass, the request does not wait again, because its client would time out. */
+  async #awaitPass(): Promise<void> {
+    this.#hasAwaitedPass = true;
+    this.#tally.isUnconfirmed ||= !(await this.#context.state.copiedToSlaves());
   }
 
   /** Resolves when all changes in the log are on disk and on the replicas. */

@@ -84,7 +84,6 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
   const asked = { action, by: senderOf(request), withHeld: header.bool('withHeld', false), limit };
   const selector = new JobSelector(context, request, true);
   const { group, reset, topic } = selector;
-  const skipDue = (): Promise<number> => skipDueRetries(context, { group, topic: topic! }, reset!, asked.by);
   answer(context, request, selector, async (scan, tally) => {
     if (changing.has(scan.group)) {
       refuse(
@@ -94,6 +93,8 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
     }
     changing.add(scan.group);
     const run = new JobActionRun(context, scan, tally, asked);
+    const skipDue = (): Promise<number> =>
+      skipDueRetries(context, { group, topic: topic! }, reset!, asked.by, () => run.beforeMovingOffsets());
     try {
       // `ready` counts the retries that are already in the retry topic, which the action does not touch. The action
       // `retry` adds more such retries, so they are counted before it runs. For the other actions they are counted
