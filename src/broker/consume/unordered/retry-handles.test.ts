@@ -162,7 +162,7 @@ test('an acknowledgement ends a delayed retry whose original message has expired
   assert.deepEqual(await retriesAfterHours(w), []);
 });
 
-test('two deliveries of a message that fail in the same millisecond have a retry each', async () => {
+test('two deliveries of a message that fail in the same millisecond have a retry each', async (t) => {
   const { a, b, w } = await withJobs();
   await acknowledge(w, b);
   const deliveries = [a];
@@ -172,10 +172,13 @@ test('two deliveries of a message that fail in the same millisecond have a retry
     deliveries.push((await w.settle(w.pop({ maxMsgNums: 1 }))).popped[0]!);
   }
   await w.pass(10, 10);
+  const nowMs = w.clock.now();
+  const now = t.mock.method(w.clock, 'now', () => nowMs);
   const first = await extend(w, deliveries[0]!, 2 * HOUR_MS);
   await extend(w, deliveries[1]!, 2 * HOUR_MS);
   for (let times = 0; times < 2; times++) await acknowledge(w, first);
   await extend(w, deliveries[2]!, 2 * HOUR_MS);
+  now.mock.restore();
   assert.deepEqual(await retriesAfterHours(w), ['a', 'a']);
 });
 
