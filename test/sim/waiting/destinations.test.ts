@@ -1,10 +1,11 @@
 // The topic, the queue or a limit changes while messages wait for their time or for their commit.
 
 import assert from 'node:assert/strict';
-import { TransactionProducer } from '../../../src/client/index.ts';
+import { Producer, TransactionProducer } from '../../../src/client/index.ts';
 import { HOUR_MS } from '../../../src/common/index.ts';
 import { internalsOf } from '../brokers/master-faults.ts';
 import { createGroup, createTopic, queueOf, readQueue } from '../brokers/model/feature.ts';
+import { attempt } from '../brokers/operator.ts';
 import { RawPops } from '../brokers/raw-pops.ts';
 import { type Scenario, scenario } from '../brokers/scenario.ts';
 
@@ -85,4 +86,37 @@ for (const changes of [{ brokerClusterName: 'shop' }, { reviveQueueNum: '1' }, {
       assert.deepEqual(again!.map(({ body }) => body).sort(), names.slice(0, 4));
     },
   );
+}
+
+const CANCELLING = [
+  [{ timerPrecisionMs: '1000' }, { timerPrecisionMs: '100' }],
+  [{ timerPrecisionMs: '100' }, { timerPrecisionMs: '1000' }],
+  [{ appendTopicForTimerDeleteKey: 'true' }, { appendTopicForTimerDeleteKey: 'false' }],
+  [{ timerMaxDelaySec: '86400' }, { timerMaxDelaySec: '60' }],
+] as const;
+
+for (const [settings, changes] of CANCELLING) {
+  const title = `a drop and a recall under ${Object.entries(changes)[0]!.join('=')} outlast the change back`;
+  scenario(title, { mode: 'single', settings }, async (s) => {
+    await createGroup(s, 'workers');
+    await createTopic(s, LATER, 1);
+    const producer = new Producer({ ...s.clientOptions(), group: 'reminders' });
+    await producer.start();
+    const pops = new RawPops(s.operator, 'workers', 'orders');
+    await s.send(1);
+    // Both due times lie in the middle of a second, where the two precisions give different slots.
+    await s.time.sleep(1500 - (s.time.now % 1000));
+    const [job] = (await pops.pop({ invisibleTime: 30_000 }))!;
+    await pops.change(job!, 2 * HOUR_MS, { gantryFailed: true });
+    const { recallHandle } = await producer.send({ topic: LATER, body: 'recalled', delayMs: 2 * HOUR_MS });
+
+    await s.restart(await s.master(), changes);
+    assert.equal((await s.until(() => attempt(s.operator.admin.dropJobs('workers')))).changed, 1);
+    await s.until(() => attempt(producer.recall(LATER, recallHandle!)));
+    await s.restart(await s.master(), settings);
+    assert.equal((await s.until(() => attempt(s.operator.admin.listJobs('workers')))).waiting, 0);
+    s.time.skip(3 * HOUR_MS);
+    await s.time.sleep(15_000);
+    assert.deepEqual([await pops.pop({ invisibleTime: 3000 }), await namesIn(s, 0)], [[], []]);
+  });
 }

@@ -7,7 +7,7 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import { cancellationOf } from '../../produce/send/recall-message.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
-import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
+import { deleteKey } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { recordIdOf } from './delayed-retries.ts';
 import type { DelayedRetry } from './job.ts';
@@ -22,7 +22,7 @@ export interface RecallDependencies {
 /** A retry in the timer. `queue` names the retry topic in which it would arrive. */
 export interface WaitingRetry {
   readonly queue: Omit<GroupQueue, 'queueId'>;
-  readonly retry: Pick<DelayedRetry, 'dueMs' | 'msgId' | 'timerId'>;
+  readonly retry: Pick<DelayedRetry, 'msgId' | 'slotMs' | 'timerId'>;
 }
 
 /** The target of a cancellation: a slot of the timer wheel, and the key of the records to delete in that slot. */
@@ -31,8 +31,8 @@ export interface Recall {
   readonly key: string;
 }
 
-export function recallOf({ config, timer }: RecallDependencies, { retry, queue }: WaitingRetry): Recall {
-  return { slotMs: slotOf(retry.dueMs, timer.precisionMs), key: deleteKey(config, queue.topic, recordIdOf(retry)!) };
+export function recallOf({ config }: Pick<RecallDependencies, 'config'>, { retry, queue }: WaitingRetry): Recall {
+  return { slotMs: retry.slotMs, key: deleteKey(config, queue.topic, recordIdOf(retry)!) };
 }
 
 export function cancellationOfRetry(deps: RecallDependencies, waiting: WaitingRetry): InternalMessage {

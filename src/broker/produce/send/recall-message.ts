@@ -23,7 +23,7 @@ import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/req
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
-import { deleteKey, toTimerTopic } from '../timer/timer-put.ts';
+import { deleteKey, MIN_PRECISION, toTimerTopic } from '../timer/timer-put.ts';
 import type { SendDeduplication } from './send-deduplication.ts';
 import type { Refusal } from './send-outcome.ts';
 
@@ -56,15 +56,18 @@ function recall(context: Context, request: Request, deduplication: SendDeduplica
   if (refusal !== undefined) return request.respond(refusal.code, refusal.remark, common);
   const handle = decodeRecallHandle(request.header.get('recallHandle') ?? '');
   if (handle === undefined) return request.respond(ResponseCode.ILLEGAL_OPERATION, 'recall handle is invalid', common);
-  // The time in the broker's own handles is the start of the slot plus 1 ms, hence the `- 1` below. Any later time
-  // within the slot maps to the same slot.
-  const { precisionMs } = context.timer;
-  const slotMs = Math.floor((Number(handle.timestamp) - 1) / precisionMs) * precisionMs;
-  const wrong = wrongHandle(context, topic, handle, slotMs);
+  const slotMs = slotOfHandle(handle, context.timer.precisionMs);
+  const wrong = wrongHandle(context, topic, handle);
   if (wrong !== undefined) return request.respond(ResponseCode.ILLEGAL_OPERATION, wrong, common);
   const bornHost = request.channel.remoteHost;
   answerLater(request, async (responder) => {
     const fate = await fateOf(context, handle, slotMs);
+    const { timerMaxDelaySec } = context.config;
+    // The limit may have been lowered since the message was accepted, so it holds only for a message that is not found.
+    if ((fate === 'unknown' || fate === 'trusted') && slotMs - context.clock.now() >= timerMaxDelaySec * 1000) {
+      const remark = `recall failed, timestamp invalid (it lies beyond timerMaxDelaySec, which is ${timerMaxDelaySec})`;
+      return responder.respond(ResponseCode.ILLEGAL_OPERATION, remark, common);
+    }
     if (fate === 'foreign') {
       const remark = 'recall failed, topic not match (the message belongs to another topic)';
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, remark, common);
@@ -137,20 +140,19 @@ function refusalOf({ config, topics, clock, timer }: Context, topic: string): Re
   return undefined;
 }
 
-function wrongHandle(
-  { config, clock }: Context,
-  topic: string,
-  handle: RecallHandle,
-  slotMs: number,
-): string | undefined {
+/**
+ * The time in the broker's own handles is the message's TIMER_OUT_MS plus 1 ms. That time is kept as it is, because
+ * `timerPrecisionMs` may have changed since the send. Any other time stands for the slot in which it lies.
+ */
+function slotOfHandle({ timestamp }: RecallHandle, precisionMs: number): number {
+  const timeMs = Number(timestamp) - 1;
+  return timeMs % MIN_PRECISION === 0 ? timeMs : Math.floor(timeMs / precisionMs) * precisionMs;
+}
+
+function wrongHandle({ config }: Context, topic: string, handle: RecallHandle): string | undefined {
   if (topic !== handle.topic) return 'recall failed, topic not match';
   if (config.brokerName !== handle.brokerName) return 'recall failed, broker service not available';
-  const valid = /^\d{1,15}$/.test(handle.timestamp);
-  if (!valid) return 'recall failed, timestamp invalid';
-  if (slotMs - clock.now() >= config.timerMaxDelaySec * 1000) {
-    return `recall failed, timestamp invalid (it lies beyond timerMaxDelaySec, which is ${config.timerMaxDelaySec})`;
-  }
-  return undefined;
+  return /^\d{1,15}$/.test(handle.timestamp) ? undefined : 'recall failed, timestamp invalid';
 }
 
 /** Looks up the message's state in the index. Without an index every handle is trusted, as in RocketMQ. */
@@ -158,15 +160,17 @@ async function fateOf(
   context: Context,
   handle: RecallHandle,
   slotMs: number,
-): Promise<'there' | 'cancelled' | 'foreign' | 'unknown'> {
+): Promise<'there' | 'trusted' | 'cancelled' | 'foreign' | 'unknown'> {
   const { clock, config, store } = context;
   const { messageIndexEnable, indexFileWriteEnable, indexFileReadEnable } = store.config;
   const hasFiles = messageIndexEnable && indexFileWriteEnable && indexFileReadEnable;
   // The send may have been answered before its message was indexed, so this waits for dispatch to catch up.
   await endsWithin(clock, MAX_INDEX_WAIT_MS, store.whenDispatched(store.watermarks.wrote));
-  if (!(store.rows?.answersQueries ? await store.rows.caughtUp() : hasFiles)) return 'there';
+  if (!(store.rows?.answersQueries ? await store.rows.caughtUp() : hasFiles)) return 'trusted';
   const records = await recordsWithId(store, TIMER_TOPIC, handle.messageId, MAX_RECORDS);
-  const sameId = records.flatMap((record) => decodeMessages(record)).filter((message) => isOf(message, handle, slotMs));
+  const sameId = records
+    .flatMap((record) => decodeMessages(record))
+    .filter((message) => isOf(message, handle, slotMs, context.timer.precisionMs));
   const waiting = sameId.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === handle.topic);
   // A message with this id and time may wait for another topic. Unless appendTopicForTimerDeleteKey is on, the key of a
   // cancellation has no topic in it, so the cancellation would delete that message.
@@ -174,11 +178,10 @@ async function fateOf(
   return waiting.some((message) => message.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) ? 'cancelled' : 'there';
 }
 
-function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: number): boolean {
-  return (
-    properties.get(PropertyName.UNIQ_KEY) === handle.messageId &&
-    properties.get(PropertyName.TIMER_OUT_MS) === String(slotMs)
-  );
+function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: number, precisionMs: number): boolean {
+  const itsMs = Number(properties.get(PropertyName.TIMER_OUT_MS));
+  const isInSlot = Math.floor(itsMs / precisionMs) === Math.floor(slotMs / precisionMs);
+  return isInSlot && properties.get(PropertyName.UNIQ_KEY) === handle.messageId;
 }
 
 /** Returns the cancellation, in the form in which RocketMQ stores it. */

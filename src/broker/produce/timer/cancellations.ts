@@ -39,7 +39,7 @@ export class Cancellations {
   readonly #fetch: RecordFetch;
   /**
    * The keys of cancelled messages that are not due yet, by slot of the timer wheel. The value is the log offset at
-   * which the cancellation ends.
+   * which the cancellation ends. A message from before a change of the precision can name any time within its slot.
    */
   readonly #cancelled = new Map<number, Map<string, number>>();
 
@@ -53,7 +53,7 @@ export class Cancellations {
    * in the log before the physical offset `logEnd`.
    */
   note(slotMs: number, key: string, logEnd: number): void {
-    const keys = innerMap(this.#cancelled, slotMs);
+    const keys = innerMap(this.#cancelled, this.#state.tick(slotMs));
     if (!keys.has(key)) keys.set(key, logEnd);
   }
 
@@ -64,7 +64,7 @@ export class Cancellations {
 
   /** Returns the keys of the messages in a slot of the timer wheel whose cancellations have been noted in memory. */
   cancelledIn(slotMs: number): ReadonlyMap<string, number> | undefined {
-    return this.#cancelled.get(slotMs);
+    return this.#cancelled.get(this.#state.tick(slotMs));
   }
 
   /** Forgets the cancellations of a slot of the timer wheel after the slot has been delivered. */

@@ -10,7 +10,8 @@ import { type Destination, delayLevelOf } from '../../base/internal-put.ts';
 
 const { TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS, TIMER_DEL_UNIQKEY, TIMER_OUT_MS } = PropertyName;
 const PRECISIONS = [1000, 500, 200];
-const MIN_PRECISION = 100;
+/** Every other precision is a multiple of this. */
+export const MIN_PRECISION = 100;
 /**
  * `timerMaxDelaySec` limits only what clients ask for. The broker's own records may wait for a year. They need some
  * limit, because the timer stores a message again every two days.
