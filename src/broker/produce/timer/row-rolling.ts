@@ -55,7 +55,9 @@ export class RowRolling {
     const state = this.#state;
     const { config, watermarks } = state.store;
     const newestFile = watermarks.wrote - (watermarks.wrote % config.mappedFileSizeCommitLog);
-    const fromMs = state.clock.now() + Math.max(1, config.timerRocksDBRollRangeHours) * HOUR_MS;
+    const aheadMs = state.clock.now() + Math.max(1, config.timerRocksDBRollRangeHours) * HOUR_MS;
+    // The rows of delivered messages are kept for a while, and lie ahead if the clock has been set back.
+    const fromMs = Math.max(aheadMs, timeline.doneMs);
     const pace = new Pace(state, config.timerRocksDBRollMaxTps);
     for await (const message of messagesOfRows(state, timeline, fromMs, newestFile)) {
       if (!this.#mayRoll || this.#delivery.deliver(message, undefined, true) === RETRY) return;

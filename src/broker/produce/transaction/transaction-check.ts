@@ -289,7 +289,8 @@ export class TransactionCheck {
     const since = Math.min(half.bornTimestamp, half.storeTimestamp);
     const immunity = immunityOf(half, config.transactionTimeOut);
     const immune = immunity !== undefined && now - since <= immunity;
-    if (immunity === undefined && now - since <= config.transactionTimeOut) {
+    // A message from before the clock was set back would hold up all later ones until the clock has caught up.
+    if (immunity === undefined && Math.abs(now - since) <= config.transactionTimeOut) {
       this.#nextFirstCheckMs = Math.min(this.#nextFirstCheckMs, since + config.transactionTimeOut + 1);
       return { action: 'wait' };
     }
