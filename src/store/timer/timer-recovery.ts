@@ -20,12 +20,12 @@ import { TimerCheckpoint } from './timer-checkpoint.ts';
 import { TimerMagic, TimerUnit } from './timer-format.ts';
 import { TimerLog } from './timer-log.ts';
 import { BLANK_SLOTS, SLOTS, TimerSlot, TimerWheel, WHEEL_SLOTS_TOTAL } from './timer-wheel.ts';
+import { doneTime, firstUnitFrom, movesOf } from './waiting-units.ts';
 
 /** Scanning this many bytes of the log takes as long as reading a single unit. */
 const BYTES_A_READ = 8192;
 /** If the clock is behind the timer by no more than this, the timer stays where it is and waits for the clock. */
 export const MAX_CLOCK_STEP_MS = 5000;
-const MAX_PRECISION_MS = 1000;
 const REBUILT = 'the wheel is rebuilt from the messages that wait';
 
 export interface TimerOptions {
@@ -142,10 +142,16 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     // The units are about to go, and only they say that some messages before the saved time are not delivered.
     if (doneMs < savedMs) await Object.assign(checkpoint, { lastReadTimeMs: doneMs }).flush();
   } else usable = repairWheel(wheel, log, { end, readMs, hasWheel }, logger);
-  if (usable < end) ({ end, newestPos, postponed } = findEnd(log, usable, truth.logEnd));
+  const losesUnits = usable < end;
+  if (losesUnits) ({ end, newestPos, postponed } = findEnd(log, usable, truth.logEnd));
+  const newest = await ordinalOfUnit(log, newestPos, truth);
+  // The queue is read again after the message of the newest unit. If that message has left the local log, its offset is
+  // unknown. The whole queue must then be read, and so no unit may stay.
+  const losesAll = losesUnits && newest === undefined;
+  if (losesAll) ({ end, newestPos, postponed } = findEnd(log, log.first, truth.logEnd));
   log.cut(end);
   // The wheel goes after the log. Otherwise a crash in between would leave no sign of the old precision.
-  if (isDiscarded) wheel.remove();
+  if (isDiscarded || losesAll) wheel.remove();
   const isWhole = known && end >= checkpoint.lastTimerLogFlushPos;
 
   const saved = checkpoint.lastTimerQueueOffset;
@@ -158,9 +164,6 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   let queueOffset = knownOffset;
   let linkedOffset = 0;
   if (newestPos >= 0) {
-    const unit = new TimerUnit();
-    log.read(newestPos, unit);
-    const newest = await truth.ordinalOf(unit.offset, unit.size);
     linkedOffset = (newest ?? -1) + 1;
     if (newest !== undefined) queueOffset = known ? Math.min(linkedOffset, knownOffset) : linkedOffset;
   } else {
@@ -179,6 +182,11 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   const moves = movesOf(log, postponed, readMs);
   const files = { wheel, log, checkpoint, earlier };
   return { ...files, queueOffset, knownOffset, linkedOffset, readMs, moves, isWhole, checkpointWaits };
+}
+
+async function ordinalOfUnit(log: TimerLog, position: number, truth: TimerTruth): Promise<number | undefined> {
+  const unit = new TimerUnit();
+  return position >= 0 && log.read(position, unit) ? await truth.ordinalOf(unit.offset, unit.size) : undefined;
 }
 
 function clockWarning(savedMs: number, nowMs: number): string {
@@ -208,42 +216,6 @@ function repairWheel(
     );
   }
   return built;
-}
-
-/**
- * Returns the time before which all messages are delivered. That is the saved time, unless a message that was due
- * earlier waits in a later slot: because it was postponed, or because it arrived while its own slot was being delivered.
- */
-function doneTime(log: TimerLog, end: number, savedMs: number): number {
-  const postponed = new Map<number, number>();
-  let doneMs = savedMs;
-  const visit = (position: number, { delay, isPostponed, offset, slotTime }: TimerUnit): boolean => {
-    if (position >= end) return false;
-    if (isPostponed) postponed.set(offset, slotTime);
-    else if (slotTime === savedMs && delay <= 0) doneMs = savedMs - MAX_PRECISION_MS;
-    return true;
-  };
-  log.scan(log.first, visit, new TimerUnit(), () => {});
-  return Math.min(doneMs, ...movesOf(log, postponed, savedMs).values());
-}
-
-/** Returns the position of the first unit whose slot is at `readMs` or later, or else `end`. */
-function firstUnitFrom(log: TimerLog, end: number, readMs: number): number {
-  const visit = (position: number, { slotTime }: TimerUnit): boolean => position < end && slotTime < readMs;
-  return Math.min(end, log.scan(log.first, visit, new TimerUnit()));
-}
-
-/** The first unit of a postponed message names its original slot. The whole log is read only if such a message waits. */
-function movesOf(log: TimerLog, postponed: Map<number, number>, readMs: number): Map<number, number> {
-  const moves = new Map<number, number>();
-  for (const [offset, slotMs] of postponed) if (slotMs < readMs) postponed.delete(offset);
-  const visit = (_position: number, { offset, slotTime }: TimerUnit): boolean => {
-    const toMs = postponed.get(offset);
-    if (toMs !== undefined) moves.set(toMs, Math.min(slotTime, moves.get(toMs) ?? slotTime));
-    return true;
-  };
-  if (postponed.size > 0) log.scan(log.first, visit, new TimerUnit(), () => {});
-  return moves;
 }
 
 /** Saves the repairs. Returns false if the disk is full, which doesn't prevent startup. @throws GantryError IO. */

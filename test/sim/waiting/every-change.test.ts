@@ -55,6 +55,7 @@ class History {
   async #waitThrough(changes: SettingTexts, otherwise: SettingTexts): Promise<void> {
     const messages = this.#messages;
     await messages.add();
+    if (this.#s.cluster.settingsOf(this.#broker).value('timerStopEnqueue') === true) messages.excuseRecalls();
     await this.#disturb();
     await this.#change(changes, otherwise);
     await this.#disturb();

@@ -103,6 +103,11 @@ export class WaitingMessages {
     if (await attempt(this.#producer.recall(LATER, sent.result.recallHandle!))) this.#recalled.add(sent.name);
   }
 
+  /** Under timerStopEnqueue the timer reads no cancellations, so the messages that were recalled so far may arrive. */
+  excuseRecalls(): void {
+    this.#recalled.clear();
+  }
+
   /** Pops, and finishes every job but the one named `name`. */
   async #pop(pops: RawPops, wants: ExtFields, name?: string): Promise<Popped | undefined> {
     const popped = (await pops.pop({ gantryLease: true, ...wants })) ?? [];

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { DAY_MS, HOUR_MS } from '../../../common/index.ts';
 import { writeWhole } from '../../../io/index.ts';
 import { verifyStore } from '../../../offline/verify/index.ts';
-import { defaultStoreConfig } from '../../../store/index.ts';
+import { defaultStoreConfig, recoverTimer } from '../../../store/index.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 const EARLIER_PROGRESS = '/store/gantry/timer-progress.json';
@@ -160,3 +160,23 @@ for (const [what, text] of [
     await w.stop();
   });
 }
+
+test('a rebuild reads the whole queue if the last message that was done has expired', async () => {
+  const w = await new TimerWorld().start();
+  await w.at(w.clock.now() + 2000, 'done');
+  await w.pass(120_000, 1000);
+  await w.at(w.clock.now() + 30_000, 'waits');
+  await w.pass(2000);
+  const { watermarks } = w.broker.context.store;
+  await w.stop();
+  const options = { fs: w.fs, logger: w.broker.logger, root: '/store', precisionMs: 1000, logFileBytes: 52 * 20 + 20 };
+  const { log, queueOffset } = await recoverTimer(options, {
+    logEnd: watermarks.wrote,
+    queueMin: 1,
+    queueMax: 2,
+    nowMs: w.clock.now() - 60_000,
+    ordinalOf: async (offset) => (offset === 0 ? undefined : 1),
+  });
+  log.close();
+  assert.equal(queueOffset, 1);
+});
