@@ -5,7 +5,7 @@ import type { Clock } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../../message/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
-import { cancellationOf } from '../../produce/send/recall-message.ts';
+import { cancellationOf } from '../../produce/send/cancellation.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';

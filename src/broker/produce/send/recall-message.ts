@@ -23,15 +23,14 @@ import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/req
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
-import { deleteKey, toTimerTopic } from '../timer/timer-put.ts';
+import { deleteKey } from '../timer/timer-put.ts';
+import { cancellationOf } from './cancellation.ts';
 import type { SendDeduplication } from './send-deduplication.ts';
 import type { Refusal } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer' | 'topics'>;
 
 const UNKNOWN_REMARK = 'no message of this handle is known to wait';
-const RECALL_TAG = '_RECALL_TAG_';
-const RECALL_BODY = Buffer.from('0');
 /**
  * At most this many records are read for one key: the message, the copies that the timer makes of a message with a long
  * delay, and cancellations.
@@ -179,39 +178,4 @@ function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: numbe
     properties.get(PropertyName.UNIQ_KEY) === handle.messageId &&
     properties.get(PropertyName.TIMER_OUT_MS) === String(slotMs)
   );
-}
-
-/** Returns the cancellation, in the form in which RocketMQ stores it. */
-export function cancellationOf(
-  { clock }: Pick<Context, 'clock'>,
-  handle: RecallHandle,
-  key: string,
-  slotMs: number,
-  producerGroup: string,
-  bornHost: Uint8Array,
-): InternalMessage {
-  const now = clock.now();
-  const properties = new Map([
-    [PropertyName.TAGS, RECALL_TAG],
-    [PropertyName.TIMER_DEL_UNIQKEY, key],
-    [PropertyName.UNIQ_KEY, handle.messageId],
-    [PropertyName.TIMER_DELIVER_MS, handle.timestamp],
-    [PropertyName.BORN_TIMESTAMP, String(now)],
-    [PropertyName.PGROUP, producerGroup],
-  ] as Array<[string, string]>);
-  const cancellation: InternalMessage = {
-    topic: handle.topic,
-    queueId: 0,
-    flag: 0,
-    sysFlag: 0,
-    bornTimestamp: now,
-    bornHost,
-    reconsumeTimes: 0,
-    preparedTransactionOffset: 0,
-    body: RECALL_BODY,
-    properties,
-    waitStoreMsgOK: true,
-  };
-  toTimerTopic(cancellation, slotMs);
-  return cancellation;
 }
