@@ -571,13 +571,15 @@ export class TimerMessageService implements RetentionFloor {
    * @internal
    */
   recalled(slotMs: number, key: string): void {
-    if (this.mayRecall(slotMs)) this.#work!.cancellations.note(slotMs, key, this.#deps.store.watermarks.wrote);
+    // The message may have been stored under another timerPrecisionMs, so its time need not be that of a slot.
+    const { wrote } = this.#deps.store.watermarks;
+    if (this.mayRecall(slotMs)) this.#work!.cancellations.note(this.#work!.state.tick(slotMs), key, wrote);
     this.noted();
   }
 
   /** Whether a cancellation for this key is known to wait in a slot of the timer wheel. @internal */
   isRecalled(slotMs: number, key: string): boolean {
-    return this.#work?.cancellations.cancelledIn(slotMs)?.has(key) ?? false;
+    return this.#work?.cancellations.cancelledIn(this.#work.state.tick(slotMs))?.has(key) ?? false;
   }
 
   /**
