@@ -83,6 +83,7 @@ export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecor
       bornMs,
       sinceMs,
       dueMs,
+      slotMs: level === 0 ? Number(properties.get(PropertyName.TIMER_OUT_MS)) : 0,
       level,
       queueOffset,
     },

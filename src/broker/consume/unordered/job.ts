@@ -219,6 +219,11 @@ export interface DelayedRetry {
   readonly sinceMs: number;
   readonly dueMs: number;
   /**
+   * The record's TIMER_OUT_MS, which its cancellation must have too. It can't be computed from `dueMs`, because
+   * timerPrecisionMs may have changed since. It is 0 at a delay level.
+   */
+  readonly slotMs: number;
+  /**
    * `level` is the delay level at which the retry waits, or 0 for the timer. `queueOffset` is the retry's offset in the
    * queue of that level or of the timer.
    */

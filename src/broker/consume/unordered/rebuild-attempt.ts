@@ -20,7 +20,7 @@ import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '..
 import { isRetryTopic, isReviveTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import { isDeletedRetry } from '../../base/deleted-retries.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
-import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
+import { deleteKey } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deliveryKey } from '../popped/tracker.ts';
 import { type DelayServices, delayedEntryOf, recordIdOf } from './delayed-retries.ts';
@@ -147,7 +147,7 @@ export class RebuildAttempt {
     for (const { jobs, topic } of queues.all()) {
       for (const [id, retry] of jobs.delayedRetries()) {
         const key = deleteKey(config, topic, recordIdOf(retry) ?? '');
-        const isRecalled = retry.level === 0 && timer.isRecalled(slotOf(retry.dueMs, timer.precisionMs), key);
+        const isRecalled = retry.level === 0 && timer.isRecalled(retry.slotMs, key);
         if (isRecalled) jobs.change(Step.RECALL, id, retry, undefined);
         if (this.#slice.step()) await this.#slice.next();
       }

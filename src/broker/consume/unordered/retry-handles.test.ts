@@ -140,6 +140,24 @@ test('with kvStore, the check point that replaces a delayed retry precedes the c
   assert.deepEqual(await retriesAfterHours(w), ['a']);
 });
 
+for (const [before, after] of [
+  [1000, 100],
+  [100, 1000],
+] as const) {
+  test(`an acknowledgement ends a delayed retry after timerPrecisionMs has gone from ${before} to ${after}`, async () => {
+    const { a, b, w } = await withJobs({ broker: { timerPrecisionMs: before } });
+    const extended = await extend(w, a, 2 * HOUR_MS + 555);
+    await extend(w, b, 2 * HOUR_MS + 555);
+    Object.assign(w.config, { timerPrecisionMs: after });
+    await restart(w);
+    assert.equal(w.context.timer.precisionMs, after);
+    await acknowledge(w, extended);
+    await restart(w);
+    assert.deepEqual(waitingIds(w), ['b']);
+    assert.deepEqual(await retriesAfterHours(w), ['b']);
+  });
+}
+
 test('a consumer that has missed the answer gets the handle of the stored retry', async () => {
   const { a, b, w } = await withJobs();
   await acknowledge(w, b);

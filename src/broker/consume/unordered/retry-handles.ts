@@ -7,11 +7,12 @@
 import { createHash } from 'node:crypto';
 import { normalTopicOf } from '../../../message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
+import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
+import { slotOf } from '../../produce/timer/timer-put.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { Receipt } from '../popped/tracker.ts';
 import { type DelayedEntry, tableIdOf } from './delayed-retries.ts';
-import { Place } from './job.ts';
 import type { JobRebuild } from './job-rebuild.ts';
 import { Step } from './job-table.ts';
 import type { PopQueues } from './pop-queues.ts';
@@ -22,6 +23,7 @@ export interface RetryHandleDependencies extends RecallDependencies, Pick<Consum
   readonly queues: PopQueues;
   readonly rebuild: JobRebuild;
   readonly revive: RevivePut;
+  readonly timer: TimerMessageService;
 }
 
 /** The pop time and the invisible time of a receipt handle. Their sum is the time at which the retry is due. */
@@ -70,20 +72,16 @@ export class RetryHandles {
   }
 
   /**
-   * Cancels the delayed retry that a handle stands for. The result is `cancelled` if the handle can stand for nothing
-   * else, and `refused` if the log refuses the cancellation. Otherwise the handle may belong to a check point.
+   * Cancels the delayed retry that a handle stands for. The result is `cancelled` if a JobTable had the retry, and
+   * `refused` if the log refuses the cancellation. Otherwise the handle may still belong to a check point.
    */
   cancel(receipt: Receipt, offset: number): 'cancelled' | 'refused' | undefined {
-    const { clock, config, queues, rebuild, revive, timer } = this.#deps;
+    const { queues, rebuild, timer } = this.#deps;
     const entry = this.find(receipt, offset, receipt.handle);
     if (entry === undefined) {
       // While the tables are incomplete, the retry is cancelled in case it exists. No other record has its id.
       const possible = rebuild.knows(receipt.group) ? [] : this.#possibleRetries(receipt, offset, receipt.handle);
-      if (!possible.every((waiting) => this.#append(waiting))) return 'refused';
-      // The timer refuses both a check point and an acknowledgement for such a long time. kvStore accepts both.
-      const isTooLong =
-        receipt.handle.popTime + receipt.handle.invisibleTimeMs - clock.now() > config.timerMaxDelaySec * 1000;
-      return possible.length > 0 && isTooLong && revive.place !== Place.ROW ? 'cancelled' : undefined;
+      return possible.every((waiting) => this.#append(waiting)) ? undefined : 'refused';
     }
     // The timer has begun to deliver the retry, so the request comes too late.
     if (!timer.mayRecall(recallOf(this.#deps, entry).slotMs)) return undefined;
@@ -102,8 +100,8 @@ export class RetryHandles {
   }
 
   #possibleRetries(queue: GroupQueue, offset: number, terms: RetryTerms): WaitingRetry[] {
-    const dueMs = terms.popTime + terms.invisibleTimeMs;
-    const retry = { dueMs, msgId: undefined, timerId: timerIdOf(queue, offset, terms) };
+    const slotMs = slotOf(terms.popTime + terms.invisibleTimeMs, this.#deps.timer.precisionMs);
+    const retry = { slotMs, msgId: undefined, timerId: timerIdOf(queue, offset, terms) };
     return this.#retryTopicsOf(queue).map((topic) => ({ queue: { group: queue.group, topic }, retry }));
   }
 

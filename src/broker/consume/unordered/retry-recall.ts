@@ -6,8 +6,7 @@ import { normalTopicOf, PropertyName } from '../../../message/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import { cancellationOf } from '../../produce/send/cancellation.ts';
-import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
-import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
+import { deleteKey } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { recordIdOf } from './delayed-retries.ts';
 import type { DelayedRetry } from './job.ts';
@@ -16,13 +15,12 @@ export interface RecallDependencies {
   readonly clock: Clock;
   readonly config: BrokerConfig;
   readonly storeHost: Uint8Array;
-  readonly timer: TimerMessageService;
 }
 
 /** A retry in the timer. `queue` names the retry topic in which it would arrive. */
 export interface WaitingRetry {
   readonly queue: Omit<GroupQueue, 'queueId'>;
-  readonly retry: Pick<DelayedRetry, 'dueMs' | 'msgId' | 'timerId'>;
+  readonly retry: Pick<DelayedRetry, 'msgId' | 'slotMs' | 'timerId'>;
 }
 
 /** The target of a cancellation: a slot of the timer wheel, and the key of the records to delete in that slot. */
@@ -31,8 +29,8 @@ export interface Recall {
   readonly key: string;
 }
 
-export function recallOf({ config, timer }: RecallDependencies, { retry, queue }: WaitingRetry): Recall {
-  return { slotMs: slotOf(retry.dueMs, timer.precisionMs), key: deleteKey(config, queue.topic, recordIdOf(retry)!) };
+export function recallOf({ config }: RecallDependencies, { retry, queue }: WaitingRetry): Recall {
+  return { slotMs: retry.slotMs, key: deleteKey(config, queue.topic, recordIdOf(retry)!) };
 }
 
 export function cancellationOfRetry(deps: RecallDependencies, waiting: WaitingRetry): InternalMessage {
