@@ -7,6 +7,7 @@
 import { createHash } from 'node:crypto';
 import { normalTopicOf } from '../../../message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
+import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import { slotOf } from '../../produce/timer/timer-put.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
@@ -22,6 +23,7 @@ export interface RetryHandleDependencies extends RecallDependencies, Pick<Consum
   readonly queues: PopQueues;
   readonly rebuild: JobRebuild;
   readonly revive: RevivePut;
+  readonly timer: TimerMessageService;
 }
 
 /** The pop time and the invisible time of a receipt handle. Their sum is the time at which the retry is due. */
@@ -70,8 +72,8 @@ export class RetryHandles {
   }
 
   /**
-   * Cancels the delayed retry that a handle stands for. The result is `cancelled` if the handle can stand for nothing
-   * else, and `refused` if the log refuses the cancellation. Otherwise the handle may belong to a check point.
+   * Cancels the delayed retry that a handle stands for. The result is `cancelled` if a JobTable had the retry, and
+   * `refused` if the log refuses the cancellation. Otherwise the handle may still belong to a check point.
    */
   cancel(receipt: Receipt, offset: number): 'cancelled' | 'refused' | undefined {
     const { queues, rebuild, timer } = this.#deps;

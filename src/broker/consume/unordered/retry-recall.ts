@@ -5,8 +5,7 @@ import type { Clock } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../../message/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
-import { cancellationOf } from '../../produce/send/recall-message.ts';
-import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
+import { cancellationOf } from '../../produce/send/cancellation.ts';
 import { deleteKey } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { recordIdOf } from './delayed-retries.ts';
@@ -16,7 +15,6 @@ export interface RecallDependencies {
   readonly clock: Clock;
   readonly config: BrokerConfig;
   readonly storeHost: Uint8Array;
-  readonly timer: TimerMessageService;
 }
 
 /** A retry in the timer. `queue` names the retry topic in which it would arrive. */
@@ -31,7 +29,7 @@ export interface Recall {
   readonly key: string;
 }
 
-export function recallOf({ config }: Pick<RecallDependencies, 'config'>, { retry, queue }: WaitingRetry): Recall {
+export function recallOf({ config }: RecallDependencies, { retry, queue }: WaitingRetry): Recall {
   return { slotMs: retry.slotMs, key: deleteKey(config, queue.topic, recordIdOf(retry)!) };
 }
 
