@@ -14,7 +14,7 @@ declare const GANTRY_COMMIT: string | undefined;
 export const BUILD: Build = {
   version: '0.10.0',
   commit: typeof GANTRY_COMMIT === 'string' ? GANTRY_COMMIT : 'unknown',
-  storeFormat: 10,
+  storeFormat: 11,
 };
 
 /** Returns what is shown after the version. */

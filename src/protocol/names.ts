@@ -262,7 +262,10 @@ export function replyTopic(cluster: string): string {
   return `${cluster}_REPLY_TOPIC`;
 }
 
-/** Returns whether a topic holds the records of pops. Its name ends with that of the cluster, which may have changed. */
+/**
+ * Returns whether a topic holds the records of pops. Its name ends with that of the cluster, which may have changed.
+ * @internal
+ */
 export function isReviveTopic(topic: string): boolean {
   return topic.startsWith(REVIVE_TOPIC_PREFIX);
 }

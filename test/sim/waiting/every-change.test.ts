@@ -138,11 +138,11 @@ function roundsOf(seed: number): Setting[][] {
   );
 }
 
-for (
-  let seed = Number(process.env['FROM'] ?? 0);
-  seed < Number(process.env['TO'] ?? seedCount(5 * SEEDS_PER_PASS));
-  seed++
-) {
+/** These have each found a fault. */
+const FIXED_SEEDS = [46, 97];
+const seeds = new Set([...Array(seedCount(5 * SEEDS_PER_PASS)).keys(), ...FIXED_SEEDS]);
+
+for (const seed of seeds) {
   const beginning = BEGINNINGS[new SeededRandom(seed).int(2 * BEGINNINGS.length)] ?? {};
   const own = CHANGED_SETTINGS.filter(({ key }) => key in beginning);
   const options = { mode: 'single', settings: { ...SETTINGS, ...beginning } } as const;
