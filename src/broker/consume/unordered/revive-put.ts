@@ -127,7 +127,7 @@ export class RevivePut {
    */
   checkPointInLog(ck: PopCheckPoint, reviveQueueId: number, isNew = false): boolean {
     const due = reviveTimeOf(ck) - ACK_TIME_INTERVAL_MS;
-    const isStored = this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due, isNew);
+    const isStored = this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due, isNew ? undefined : 0);
     this.#deps.stats.events?.reviveWritten(ck, 'CK', this.result.status);
     return isStored;
   }
@@ -137,7 +137,7 @@ export class RevivePut {
    * invisible time of the pop ends.
    */
   ack(ack: AckMsg, reviveQueueId: number, reviveTime: number): boolean {
-    const isStored = this.#put(encodeAckMsg(ack), ackUniqueId(ack), ACK_TAG, reviveQueueId, reviveTime);
+    const isStored = this.#put(encodeAckMsg(ack), ackUniqueId(ack), ACK_TAG, reviveQueueId, reviveTime, ack.popTime);
     this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
@@ -147,7 +147,14 @@ export class RevivePut {
    * a client's batch.
    */
   batchAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
-    const isStored = this.#put(encodeBatchAckMsg(ack), ackUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
+    const isStored = this.#put(
+      encodeBatchAckMsg(ack),
+      ackUniqueId(ack),
+      BATCH_ACK_TAG,
+      reviveQueueId,
+      reviveTime,
+      ack.popTime,
+    );
     this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
@@ -157,7 +164,14 @@ export class RevivePut {
    * collected in memory (enablePopBufferMerge).
    */
   bufferedAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
-    const isStored = this.#put(encodeBatchAckMsg(ack), batchAckUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
+    const isStored = this.#put(
+      encodeBatchAckMsg(ack),
+      batchAckUniqueId(ack),
+      BATCH_ACK_TAG,
+      reviveQueueId,
+      reviveTime,
+      ack.popTime,
+    );
     this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
@@ -188,7 +202,11 @@ export class RevivePut {
     return reason === '' ? putStatusName(status) : reason;
   }
 
-  #put(body: string, uniqKey: string, tag: string, reviveQueueId: number, due: number, isNew = false): boolean {
+  /**
+   * `popTime` is undefined for a new check point, to which the timer's limits apply. It is 0 for a check point that the
+   * broker stores again, whose pop time no client has named.
+   */
+  #put(body: string, uniqKey: string, tag: string, reviveQueueId: number, due: number, popTime?: number): boolean {
     const { clock, timer } = this.#deps;
     const { result } = this;
     // Group and broker name come from the client's receipt handle. A separator in them would add properties, such as
@@ -204,7 +222,8 @@ export class RevivePut {
     if (isLater) {
       // Unlike in RocketMQ, an acknowledgement is accepted even if its slot of the timer wheel is congested. Refusing
       // it would redeliver the message, which adds to the load.
-      const out = isNew ? timerSlotOf(this.#deps, due, now) : ownSlotOf(this.#deps.config, due, now);
+      const out =
+        popTime === undefined ? timerSlotOf(this.#deps, due, now) : ownSlotOf(this.#deps.config, due, now, popTime);
       if (typeof out !== 'number') {
         result.status = out.status;
         result.reason = out.reason;

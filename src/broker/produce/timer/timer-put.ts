@@ -79,11 +79,13 @@ export function timerSlotOf(
 }
 
 /**
- * Works like `timerSlotOf` for a record about a message or a pop that the broker has accepted earlier. The limits for new
- * messages, `timerMaxDelaySec` and `timerCongestNumEachSlot`, don't apply.
+ * Works like `timerSlotOf` for a record about a pop that the broker has accepted at `popTime`. The limits for new messages,
+ * `timerMaxDelaySec` and `timerCongestNumEachSlot`, don't apply. A receipt handle comes from the client, so a pop time
+ * that is itself beyond `timerMaxDelaySec` is refused.
  */
-export function ownSlotOf(config: BrokerConfig, deliver: number, now: number): number | TimerRefusal {
-  return slotHoweverFull(config, deliver, now, Math.max(MAX_OWN_DELAY_MS, config.timerMaxDelaySec * 1000));
+export function ownSlotOf(config: BrokerConfig, deliver: number, now: number, popTime: number): number | TimerRefusal {
+  const maxMs = config.timerMaxDelaySec * 1000;
+  return slotHoweverFull(config, deliver, now, popTime - now > maxMs ? maxMs : Math.max(MAX_OWN_DELAY_MS, maxMs));
 }
 
 function slotHoweverFull(

@@ -24,6 +24,7 @@ function startWith(
   };
   const settings = {
     hasOwnFile: true,
+    knows: () => true,
     value: () => value,
     isGiven: () => true,
     origin: () => 'the file',
