@@ -195,6 +195,21 @@ export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; ins
     instead,
     reason: 'It uses members of `Broker.internals`, which are not promised and have other names now.',
   })),
+  ...Object.entries({
+    'JobTracker.prototype': 'Object.getPrototypeOf(world.mq.broker.internals.pop.jobs)',
+    'JobTable.prototype': "Object.getPrototypeOf(mq.broker.internals.pop.queues.of(topic, 'unused', 0).jobs)",
+  }).map(([source, instead]) => ({
+    release: '8293a9ea',
+    source,
+    instead,
+    reason: "It replaces a method of a class that is not exported. Only an instance leads to today's class.",
+  })),
+  {
+    release: '8293a9ea',
+    source: 'const retry = await popRetryOf(',
+    instead: 'context.topics.createForPops = context.topics.createImplicitly; const retry = await popRetryOf(',
+    reason: 'It uses a member of `Broker.internals`, which is not promised and has another name now.',
+  },
   ...['be74fbf', '323cf92', '2dfedd74', '4327c724', '516793fa'].map((release) => ({
     release,
     source: "test('a listener that ends after the invisible time",
