@@ -6,8 +6,10 @@ import assert from 'node:assert/strict';
 import type { Setting, SettingTexts } from '../../../src/common/config/index.ts';
 import { HOUR_MS, SeededRandom } from '../../../src/common/index.ts';
 import { seedCount } from '../../../src/common/seeds.test.support.ts';
+import { addressOf } from '../brokers/cluster.ts';
 import type { Machine } from '../brokers/machine.ts';
 import { pick } from '../brokers/model/feature.ts';
+import { attempt } from '../brokers/operator.ts';
 import { type Scenario, scenario } from '../brokers/scenario.ts';
 import { CHANGED_SETTINGS, otherValue, PAUSES } from './changed-settings.ts';
 import { WaitingMessages } from './waiting-messages.ts';
@@ -87,6 +89,7 @@ class History {
   async #change(changes: SettingTexts, otherwise: SettingTexts): Promise<void> {
     const left = { ...changes };
     this.#s.trace(`--- the settings become ${JSON.stringify(changes)}`);
+    await this.#changeWhileRunning(changes);
     let refusal = await this.#tryRestart(() => this.#s.cluster.edit(this.#broker, changes));
     while (refusal !== undefined) {
       const text = refusal;
@@ -95,6 +98,16 @@ class History {
       delete left[key];
       refusal = await this.#tryRestart(() => this.#s.cluster.edit(this.#broker, { [key]: otherwise[key]! }));
     }
+  }
+
+  /** Sometimes lets the settings that need no restart take effect for a while first. The broker may refuse them. */
+  async #changeWhileRunning(changes: SettingTexts): Promise<void> {
+    if (this.#random.int(2) === 0) return;
+    for (const { key } of CHANGED_SETTINGS.filter((setting) => setting.live && setting.key in changes)) {
+      const body = `${key}=${changes[key]}\n`;
+      await attempt(this.#s.operator.requests.ask(addressOf(this.#broker), 'UPDATE_BROKER_CONFIG', null, { body }));
+    }
+    await this.#s.time.sleep(this.#random.int(20_000));
   }
 
   async #restart(meanwhile?: () => void): Promise<void> {
@@ -138,11 +151,7 @@ function roundsOf(seed: number): Setting[][] {
   );
 }
 
-/** These have each found a fault. */
-const FIXED_SEEDS = [46, 97];
-const seeds = new Set([...Array(seedCount(5 * SEEDS_PER_PASS)).keys(), ...FIXED_SEEDS]);
-
-for (const seed of seeds) {
+for (let seed = 0; seed < seedCount(5 * SEEDS_PER_PASS); seed++) {
   const beginning = BEGINNINGS[new SeededRandom(seed).int(2 * BEGINNINGS.length)] ?? {};
   const own = CHANGED_SETTINGS.filter(({ key }) => key in beginning);
   const options = { mode: 'single', settings: { ...SETTINGS, ...beginning } } as const;

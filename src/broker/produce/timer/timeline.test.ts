@@ -139,6 +139,18 @@ test('a long delay is stored again, and retention keeps a file only until then',
   assert.deepEqual(await w.bodies(), ['far']);
 });
 
+test('a delivered row is not stored again when the clock has been set back', async () => {
+  const w = await started();
+  await w.at(w.clock.now() + 2000, 'm');
+  await fill(w);
+  await w.pass(5000);
+  w.clock.jump(-8 * HOUR_MS);
+  await w.pass(3000);
+  await w.pass(HOUR_MS + 120_000, 60_000);
+  assert.deepEqual([w.broker.context.timer.figures.rolled, await w.bodies()], [0, ['m']]);
+  await w.stop();
+});
+
 test('a stop in the middle of a slot repeats nothing', async () => {
   const w = await started({ timerRocksDBTimeExpiredMaxTps: 10 });
   const due = w.clock.now() + 1000;
