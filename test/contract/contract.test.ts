@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { Producer, type ReceivedMessage, Worker } from '../../src/client/index.ts';
 import { MessageType } from '../../src/proxy/protocol/codes.ts';
-import { ADDED_NAME, addBroker } from '../sim/brokers/added-broker.ts';
+import { addBroker } from '../sim/brokers/added-broker.ts';
 import { addressOf } from '../sim/brokers/cluster.ts';
 import { GrpcClient } from '../sim/brokers/grpc-client.ts';
 import { createGroup } from '../sim/brokers/model/feature.ts';
 import { PROXY_PORT } from '../sim/brokers/proxy.ts';
 import { type Scenario, scenario, TOPIC } from '../sim/brokers/scenario.ts';
-import { BROKER_NAME } from '../sim/brokers/set-up.ts';
+import { ADDED_NAME, BROKER_NAME } from '../sim/brokers/set-up.ts';
 import { checkContract } from './clauses.ts';
 import { clusterStage } from './cluster-stage.ts';
 import { OUR_CONSUMERS, WORKER } from './our-consumers.ts';

@@ -92,6 +92,12 @@ async function electRestored({ model, operator, time }: Stage, broker: Machine):
 const fits = ({ hasBucket }: SetUp): boolean => hasBucket;
 
 export const BACKUPS: readonly Episode[] = [
-  { name: 'the group is restored from the bucket', fits, isQuiet: true, run: restoreGroup },
+  {
+    name: 'the group is restored from the bucket',
+    // The model can't take one of two groups back in time.
+    fits: (setUp) => fits(setUp) && !setUp.hasActingMaster,
+    isQuiet: true,
+    run: restoreGroup,
+  },
   { name: 'the bucket loses objects', fits, run: loseObjects },
 ];

@@ -1,5 +1,6 @@
 // The servers of a history, each on a machine of its own: name servers, controllers, and one group of brokers. A
-// broker is started from a configuration file, as `gantry broker -c FILE` does it.
+// broker is started from a configuration file, as `gantry broker -c FILE` does it. If the slave of a pair may act as
+// master, the cluster also has a second master.
 
 import { KEY_LIMITS } from '../../../src/broker/consume/by-key/key-queue.ts';
 import { Broker, defaultBrokerConfig } from '../../../src/broker/index.ts';
@@ -21,6 +22,7 @@ import { readWhole, saveDurably } from '../../../src/io/index.ts';
 import { brokerIdOf, haPortOption } from '../../../src/server/start-replication.ts';
 import { defaultStoreConfig, type MessageStore, type MessageStoreConfig } from '../../../src/store/index.ts';
 import { backupOf, restore } from '../cluster/backup.ts';
+import { secondMaster } from './added-broker.ts';
 import { forkRandom, Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
 import { leaveJavaStore, mountTier } from './model/java-tier.ts';
 import { BROKER_NAME, INNER_LOGIN, type SetUp, STORE } from './set-up.ts';
@@ -41,6 +43,7 @@ export class Cluster {
   readonly nameServers: readonly Machine[];
   readonly controllers: readonly Machine[];
   readonly brokers: readonly Machine[];
+  readonly secondMaster: Machine | undefined;
   /** Whether the first broker still runs alone, without any setting of a group. */
   isSingle: boolean;
   /** The broker that the settings of a pair make the master. */
@@ -75,6 +78,7 @@ export class Cluster {
     if (hasProvider) this.#provider = drawProvider(this.nameServers[0]!.process.clock, forkRandom(around.random));
     this.isSingle = setUp.grows || setUp.mode === 'single';
     this.fixedMaster = this.brokers[0]!;
+    this.secondMaster = setUp.hasActingMaster ? secondMaster(setUp, () => this.namesrvAddr, around) : undefined;
   }
 
   get nameServerAddresses(): string[] {
@@ -95,7 +99,14 @@ export class Cluster {
   }
 
   get servers(): readonly Machine[] {
-    return [...this.nameServers, ...this.controllers, ...this.members];
+    return [...this.nameServers, ...this.controllers, ...this.members].concat(this.secondMaster ?? []);
+  }
+
+  /** Whether a slave acts as master at the moment. */
+  get isSlaveActing(): boolean {
+    return this.members.some(
+      ({ process, server }) => process.isAlive && server instanceof Broker && server.internals.role.isActing,
+    );
   }
 
   /** A broker that believes it is the master. Faults are aimed with this, while the operator has to ask. */
@@ -212,16 +223,21 @@ export class Cluster {
         };
       case 'pair': {
         const id = brokers.filter((one) => one !== this.fixedMaster).indexOf(broker) + 1;
-        if (!setUp.waitsForReplicas) return { brokerRole: id === 0 ? 'ASYNC_MASTER' : 'SLAVE', brokerId: String(id) };
+        const totalReplicas = String(brokers.length);
+        if (!setUp.waitsForReplicas) {
+          const brokerRole = id === 0 ? 'ASYNC_MASTER' : 'SLAVE';
+          return { brokerRole, brokerId: String(id), ...(setUp.hasActingMaster && { totalReplicas }) };
+        }
         const brokerRole = id === 0 ? 'SYNC_MASTER' : 'SLAVE';
-        return { brokerRole, brokerId: String(id), totalReplicas: String(brokers.length), inSyncReplicas: '2' };
+        return { brokerRole, brokerId: String(id), totalReplicas, inSyncReplicas: '2' };
       }
     }
   }
 
   #startNameServer(at: number, deps: ProcessDependencies): Promise<NameServer> {
     const host = this.nameServers[at]!.ip;
-    return NameServer.start({ host, port: NAMESRV_PORT, kvConfigPath: '/data/kvConfig.json', deps });
+    const acting = this.setUp.hasActingMaster && { config: { supportActingMaster: true } };
+    return NameServer.start({ host, port: NAMESRV_PORT, kvConfigPath: '/data/kvConfig.json', ...acting, deps });
   }
 
   #startController(at: number, { network, ...deps }: ProcessDependencies): Promise<Controller> {

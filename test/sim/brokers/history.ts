@@ -23,16 +23,20 @@
 // - the group is restored: all its machines are lost. One store is restored from the bucket: whole, `--recent` or
 //   `--until`. Consumers that have read the lost messages keep running.
 // - another member leads: in the instant in which `doctor` says healthy, the master is lost with its disk.
+// - with kvStore, an action comes just before a failover (kv-store.ts).
+// - the slave of a pair acts as master for seconds or days, and its master returns (acting-master.ts).
 
 import assert from 'node:assert/strict';
-import { SeededRandom } from '../../../src/common/index.ts';
+import { type Random, SeededRandom } from '../../../src/common/index.ts';
 import { readWhole } from '../../../src/io/index.ts';
+import { SLAVE_ACTS } from './acting-master.ts';
 import { BACKUPS } from './backups.ts';
 import { drawCalmSetUp, playCalm } from './calm.ts';
 import { untilHealthy } from './care.ts';
 import { addressOf, Cluster } from './cluster.ts';
 import { Faults } from './faults.ts';
 import { isolated } from './isolation.ts';
+import { ACTION_BEFORE_FAILOVER } from './kv-store.ts';
 import { Liveness } from './liveness.ts';
 import { ANOTHER_LEADS, LOST_DISKS, LOST_END } from './lost-disks.ts';
 import { forkRandom, type Machine, type Trace } from './machine.ts';
@@ -42,8 +46,20 @@ import { SimulatedNetwork } from './network.ts';
 import { drawOdds } from './odds.ts';
 import { Operator } from './operator.ts';
 import { OUTAGES } from './outages.ts';
-import type { FeatureName } from './set-up.ts';
-import { drawSetUp, drawTinyLimits, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
+import {
+  drawActingMaster,
+  drawKvStore,
+  drawSetUp,
+  drawTinyLimits,
+  drawVariants,
+  type FeatureName,
+  HOUR_MS,
+  MODES,
+  type Mode,
+  SETTLE_MS,
+  type SetUp,
+  STORE,
+} from './set-up.ts';
 import { SLOW_PARTS } from './slow-parts.ts';
 import { type Episode, isGroup, type Stage } from './stage.ts';
 import { Timeline } from './timeline.ts';
@@ -71,6 +87,17 @@ const STORM_WITHOUT_FEED: Episode = {
   },
 };
 
+type Draw = (mode: Mode, random: Random) => SetUp;
+
+function drawOptions(setUp: SetUp, random: Random): SetUp {
+  return drawTinyLimits(drawVariants(setUp, random), random);
+}
+
+/** What is added here must be drawn last, so that a seed keeps the rest of its set-up. */
+function drawHistory(mode: Mode, random: Random): SetUp {
+  return drawActingMaster(drawKvStore(drawOptions(drawSetUp(mode, random), random), random), random);
+}
+
 /** Without a mode, the seed chooses one. @throws if the group differs from the model, or does not recover. */
 export function runBrokersHistory(
   seed: number,
@@ -78,7 +105,8 @@ export function runBrokersHistory(
   mode: Mode = modeOf(seed),
   features?: readonly FeatureName[],
 ): Promise<Record<string, number>> {
-  return runHistory(seed, trace, mode, (...given) => ({ ...drawSetUp(...given), ...(features && { features }) }), play);
+  const draw: Draw = (...given) => ({ ...drawHistory(...given), ...(features && { features }) });
+  return runHistory(seed, trace, mode, draw, play);
 }
 
 /** Works like `runBrokersHistory`, with only such troubles as must harm nobody. */
@@ -87,14 +115,15 @@ export function runCalmHistory(
   trace?: Trace,
   mode: Mode = modeOf(seed),
 ): Promise<Record<string, number>> {
-  return runHistory(seed, trace, mode, drawCalmSetUp, (stage) => startServers(stage).then(() => playCalm(stage)));
+  const draw: Draw = (_, random) => drawOptions(drawCalmSetUp(mode, random), random);
+  return runHistory(seed, trace, mode, draw, (stage) => startServers(stage).then(() => playCalm(stage)));
 }
 
 async function runHistory(
   seed: number,
   trace: Trace,
   mode: Mode,
-  draw: typeof drawSetUp,
+  draw: Draw,
   story: (stage: Stage) => Promise<void>,
 ): Promise<Record<string, number>> {
   const time = new Timeline();
@@ -114,10 +143,9 @@ function modeOf(seed: number): Mode {
   return MODES_OF_SEEDS[seed % MODES_OF_SEEDS.length]!;
 }
 
-function setStage(seed: number, mode: Mode, time: Timeline, trace: Trace, draw = drawSetUp): Stage {
+function setStage(seed: number, mode: Mode, time: Timeline, trace: Trace, draw: Draw = drawHistory): Stage {
   const random = new SeededRandom(seed * MODES.length + MODES.indexOf(mode));
-  const choices = forkRandom(random);
-  const setUp = drawTinyLimits(drawVariants(draw(mode, choices), choices), choices);
+  const setUp = draw(mode, forkRandom(random));
   const odds = drawOdds(forkRandom(random));
   trace?.(JSON.stringify({ ...setUp, odds }));
   const around = { time, random, trace, network: new SimulatedNetwork(time, forkRandom(random), setUp.socketBytes) };
@@ -144,7 +172,7 @@ function reportOf({ faults, liveness, model, time }: Stage): Record<string, numb
   };
 }
 
-/** Returns a storm, and one or two other episodes, in any order. */
+/** Returns a storm, one or two other episodes, and those of the set-up's variants, in any order. */
 function drawEpisodes({ cluster: { setUp }, random }: Stage): Episode[] {
   const fits = (episode: Episode): boolean => episode.fits?.(setUp) ?? true;
   const families = [[STORM], [STORM, STORM_WITHOUT_FEED], OUTAGES, OUTAGES, LOST_DISKS, UPKEEP, BACKUPS, SLOW_PARTS]
@@ -155,6 +183,7 @@ function drawEpisodes({ cluster: { setUp }, random }: Stage): Episode[] {
   add(pick(random, pick(random, families)));
   if (fits(LOST_END)) add(LOST_END);
   else if (random.int(2) === 0) add(pick(random, pick(random, families)));
+  for (const episode of [ACTION_BEFORE_FAILOVER, SLAVE_ACTS].filter(fits)) add(episode);
   // Much of the primary state matters only once files have expired, and shows only when another member leads.
   const first = [...(random.int(4) === 0 ? [DAYS_PASS] : []), ...(setUp.grows ? [GROWTH] : [])];
   return [...first, ...drawn, ...(fits(ANOTHER_LEADS) && random.int(3) === 0 ? [ANOTHER_LEADS] : [])];
@@ -217,17 +246,23 @@ async function expectDeliveries(stage: Stage): Promise<void> {
   if (!model.hasWaiting) return;
   trace?.('=== all waiting messages fall due');
   await makeProgress(stage);
-  for (const hours of [35, 30]) {
-    await skipHours(stage, hours);
-    await model.missing();
-  }
+  await skipHours(stage, 35);
+  // A lost job must be noticed now. In the end it may have expired, which would excuse it.
+  await untilArrived(stage, 35 * HOUR_MS);
+  await skipHours(stage, 30);
+  await model.missing();
   time.skip(36 * HOUR_MS);
+  await untilArrived(stage);
+  await model.audit();
+}
+
+/** With `afterMs`, it expects only the messages of those features in which nothing waits for longer. */
+async function untilArrived({ model, time }: Stage, afterMs?: number): Promise<void> {
   for (const end = time.elapsed + MAX_DELIVERY_MS; ; await time.sleep(500)) {
-    const missing = await model.missing();
+    const missing = await model.missing(afterMs);
     if (missing.length === 0) break;
     assert.ok(time.elapsed < end, `${missing.length} messages never arrive: ${missing.slice(0, 8).join(', ')}`);
   }
-  await model.audit();
 }
 
 /** Every slave has the master's bytes in each file that both have, and gives consumers the same messages. */

@@ -132,8 +132,13 @@ export class Operator {
     return addresses[this.#failures % addresses.length]!;
   }
 
-  async #masterAt(nameServer: string): Promise<string> {
+  async #membersAt(nameServer: string): Promise<Array<{ brokerId: number; address: string }>> {
     const { brokers } = await routesAt(this.requests, nameServer);
+    return brokers.filter(({ brokerName }) => brokerName === BROKER_NAME);
+  }
+
+  async #masterAt(nameServer: string): Promise<string> {
+    const brokers = await this.#membersAt(nameServer);
     const master = brokers.find(({ brokerId }) => brokerId === MASTER_ID)?.address;
     if (master === undefined) throw new GantryError('NO_ROUTE', 'the name server knows no master');
     return master;
@@ -141,7 +146,7 @@ export class Operator {
 
   /** Returns whether a name server knows a master and all other members. @throws GantryError */
   async areAllRouted(): Promise<boolean> {
-    const { brokers } = await routesAt(this.requests, this.#nameServer);
+    const brokers = await this.#membersAt(this.#nameServer);
     return brokers.length >= this.#cluster.members.length && brokers.some(({ brokerId }) => brokerId === MASTER_ID);
   }
 
@@ -206,6 +211,14 @@ export class Operator {
   ask(name: RequestName, fields: ExtFields | null, body?: object | string): Promise<RemotingResponse> {
     const more = body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) };
     return this.insist(name, (master) => this.requests.ask(master, name, fields, more));
+  }
+
+  /** Works like `ask`, at the second master. It does nothing in a cluster without one. */
+  async askSecondMaster(name: RequestName, fields: ExtFields | null, body?: object): Promise<void> {
+    const { secondMaster } = this.#cluster;
+    if (secondMaster === undefined) return;
+    const more = body === undefined ? {} : { body: JSON.stringify(body) };
+    await this.insist(name, () => this.requests.ask(addressOf(secondMaster), name, fields, more));
   }
 
   /** Sends one request over a new connection, as another user. */

@@ -11,6 +11,8 @@
 //   segments, or timers, transactions, the index, queues and tables in RocksDB, whose engine is simulated with the
 //   disk.
 // - features: plain queues, and about three of the others in the model.
+// - variants with an episode of their own: pops in kvStore, and a pair whose slave acts as master beside a second
+//   master.
 // - odds: a weight for each kind of fault, which is zero for many; how dense and how long faults are; how many aim at
 //   the master.
 // - episodes: a storm, and one to five others (history.ts).
@@ -41,6 +43,7 @@ const FEATURE_NAMES = [
 export type FeatureName = (typeof FEATURE_NAMES)[number];
 
 export const BROKER_NAME = 'broker-a';
+export const ADDED_NAME = 'broker-b';
 export const CLUSTER_NAME = 'DefaultCluster';
 export const STORE = '/data/store';
 export const HOUR_MS = 3_600_000;
@@ -87,6 +90,10 @@ export interface SetUp {
   /** What all brokers share, whatever their group is. */
   readonly settings: SettingTexts;
   readonly keyLimits?: KeyLimits;
+  /** Whether all brokers open kvStore. If it is `switched`, the operator turns its use on and off while they run. */
+  readonly kvStore?: 'used' | 'switched';
+  /** Whether the slave of a pair acts as master. The cluster then has a second master, which takes its messages. */
+  readonly hasActingMaster?: boolean;
   /** These replace any other value, also those with which nothing is lost. */
   readonly overrides?: { readonly broker: SettingTexts; readonly controller: SettingTexts };
 }
@@ -262,4 +269,28 @@ export function drawTinyLimits(setUp: SetUp, random: Random): SetUp {
     .map(([name, [min, max]]) => [name, String(min + random.int(max - min + 1))]);
   const keyLimits = { openKeys: 1 + random.int(4), cachedOfKey: 1 + random.int(2), cached: random.int(3) };
   return { ...setUp, keyLimits, settings: { ...setUp.settings, ...Object.fromEntries(drawn) } };
+}
+
+/** The models of these features expect each message on one group, although an acting master moves retries to another. */
+const NEED_ONE_GROUP: readonly FeatureName[] = ['readers', 'fates', 'proxy'];
+
+function withFeatures(setUp: SetUp, ...added: FeatureName[]): FeatureName[] {
+  return FEATURE_NAMES.filter((name) => setUp.features.includes(name) || added.includes(name));
+}
+
+/** Gives one set-up in six both kvStore and the pops that use it. Other set-ups may have both by chance. */
+export function drawKvStore(setUp: SetUp, random: Random): SetUp {
+  if (random.int(6) !== 1) return setUp;
+  const kvStore = random.int(2) === 0 ? 'used' : 'switched';
+  const isEnabled = kvStore === 'used' || random.int(2) === 0;
+  const settings = { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable: String(isEnabled) };
+  return { ...setUp, kvStore, features: withFeatures(setUp, 'pops'), settings: { ...setUp.settings, ...settings } };
+}
+
+/** Lets the slave act as master in a third of the pairs that begin as a pair. */
+export function drawActingMaster(setUp: SetUp, random: Random): SetUp {
+  if (setUp.mode !== 'pair' || setUp.grows || random.int(3) !== 1) return setUp;
+  const features = withFeatures(setUp, 'deliveries', 'pops').filter((name) => !NEED_ONE_GROUP.includes(name));
+  const settings = { ...setUp.settings, enableSlaveActingMaster: 'true', enableRemoteEscape: 'true' };
+  return { ...setUp, hasActingMaster: true, features, settings };
 }

@@ -12,8 +12,18 @@ import {
 import { decodeOffsetMessageId, SysFlag } from '../../../../src/message/index.ts';
 import type { ExtFields } from '../../../../src/remoting/index.ts';
 import { attempt } from '../operator.ts';
-import { HOUR_MS, MAX_SKEW_MS, SETTLE_MS } from '../set-up.ts';
-import { createGroup, createTopic, type Feature, isKept, nameIn, pick, queueOf, type World } from './feature.ts';
+import { ADDED_NAME, HOUR_MS, MAX_SKEW_MS, SETTLE_MS } from '../set-up.ts';
+import {
+  createGroup,
+  createOnAllMasters,
+  type Feature,
+  hasActedSince,
+  isKept,
+  nameIn,
+  pick,
+  queueOf,
+  type World,
+} from './feature.ts';
 import type { Queues } from './queues.ts';
 
 const GROUP = 'listeners';
@@ -47,12 +57,14 @@ interface Waiting {
   /** The request with which its producer commits it after an operator's rollback. */
   lateCommit?: ExtFields | undefined;
   recallHandle?: string | undefined;
+  /** Whether it was recalled after an acting master may have handed it to the second master. */
+  mayMissRecall?: boolean;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
   /** When a timed or delayed message is stored again: for another round of the wheel, and when it is due. */
   storedAt?: number[];
-  /** The queue offset at which it first arrived. */
-  offset?: number;
+  /** The broker and the queue offset at which it first arrived. */
+  place?: string;
   /** When it first arrived. */
   arrivedAt?: number;
   /** From this wall time on, its delivery is saved and copied, so that the broker must not store it again. */
@@ -71,7 +83,7 @@ export class Deliveries implements Feature {
   }
 
   async create(): Promise<void> {
-    await createTopic(this.#world, TOPIC, 1);
+    await createOnAllMasters(this.#world, TOPIC);
     await createGroup(this.#world, GROUP);
   }
 
@@ -139,7 +151,7 @@ export class Deliveries implements Feature {
   #received({ body, queue, queueOffset, storeTimestamp, topic }: ReceivedMessage): void {
     const { setUp, time, trace } = this.#world;
     const name = nameIn(body);
-    trace?.(`received ${name} from ${queue.topic}:${queue.queueId}@${queueOffset}`);
+    trace?.(`received ${name} from ${queue.brokerName} ${queue.topic}:${queue.queueId}@${queueOffset}`);
     this.state.received.add(name);
     if (topic !== TOPIC) {
       // The master of a pair that has lost its slave shows messages that only its own disk has.
@@ -148,14 +160,22 @@ export class Deliveries implements Feature {
     }
     const waiting = this.state.waiting.get(name);
     assert.ok(waiting !== undefined, `${name} arrives, although it was sent after the time of the restore`);
-    assert.ok(waiting.fate !== 'unwanted', `${name} arrives, although it was rolled back or recalled`);
+    const isHandedOver = queue.brokerName === ADDED_NAME;
+    if (isHandedOver) this.#world.count(`from the second master: ${name.replace(/\d+$/, '')}`);
+    const hasMissedRecall = waiting.fate === 'unwanted' && isHandedOver && waiting.mayMissRecall === true;
+    if (hasMissedRecall) this.#world.count('recalls that missed a timer on the second master');
+    assert.ok(
+      waiting.fate !== 'unwanted' || hasMissedRecall,
+      `${name} arrives, although it was rolled back or recalled`,
+    );
     assert.ok(time.now > waiting.dueAt - EARLY_MS, `${name} arrives ${waiting.dueAt - time.now} ms early`);
     waiting.arrivedAt ??= time.elapsed;
     // A repeat that a fault has caused may reach a consumer late, so the time of its record counts.
     assert.ok(storeTimestamp < (waiting.settledAt ?? Infinity), `${name} is delivered again much later`);
-    waiting.offset ??= queueOffset;
+    const place = `${queue.brokerName}@${queueOffset}`;
+    waiting.place ??= place;
     const isNearFault = (at: number) => this.#world.faultTimes.some(({ from, to }) => at > from - REPEAT_MS && at < to);
-    if (queueOffset !== waiting.offset && waiting.storedAt !== undefined) {
+    if (place !== waiting.place && waiting.storedAt !== undefined) {
       assert.ok(waiting.storedAt.some(isNearFault), `${name} is stored twice, although no fault came near it`);
     }
   }
@@ -196,6 +216,9 @@ export class Deliveries implements Feature {
     const handle = waiting.recallHandle!;
     Object.assign(waiting, { fate: 'unsure', recallHandle: undefined });
     if ((await attempt(application.producer.recall(TOPIC, handle))) !== undefined) waiting.fate = 'unwanted';
+    const [rolledAt = 0] = waiting.storedAt!;
+    waiting.mayMissRecall =
+      rolledAt < waiting.dueAt && time.now > rolledAt - EARLY_MS && hasActedSince(this.#world, rolledAt - EARLY_MS);
     trace?.(`recall ${name}: ${waiting.fate}`);
   }
 
@@ -256,6 +279,12 @@ export class Deliveries implements Feature {
     const isEnded = (await attempt(operator.atMaster(end))) === true;
     trace?.(`the operator ${commit ? 'commits' : 'rolls back'} ${body}: ${isEnded}`);
     if (isEnded) this.#world.count('transactions that an operator has ended');
+    // An acting master may have handed a copy to the second master, where the operator's end does not count.
+    if (hasActedSince(this.#world, waiting.dueAt)) {
+      const outcome = commit ? 'COMMIT_MESSAGE' : 'ROLLBACK_MESSAGE';
+      Object.assign(waiting, { isEnded, fate: commit ? 'wanted' : 'unwanted', mayRepeat: true, outcome });
+      return;
+    }
     const outcome = commit === isEnded ? 'ROLLBACK_MESSAGE' : 'COMMIT_MESSAGE';
     Object.assign(waiting, { isEnded, fate: commit ? 'wanted' : 'unwanted', mayRepeat: !isEnded, outcome });
   }

@@ -8,6 +8,7 @@ import type { ClientInstance, ClientOptions, MessageQueue, TransactionProducer }
 import type { Random } from '../../../../src/common/index.ts';
 import { decodeMessages } from '../../../../src/message/index.ts';
 import { TOOLS_GROUP } from '../../../../src/protocol/index.ts';
+import type { ExtFields } from '../../../../src/remoting/index.ts';
 import type { Trace } from '../machine.ts';
 import type { Operator } from '../operator.ts';
 import type { SetUp } from '../set-up.ts';
@@ -27,6 +28,8 @@ export interface World {
   readonly wasRestored: boolean;
   /** The wall times of the episodes that had faults. */
   readonly faultTimes: Array<{ from: number; to: number }>;
+  /** The wall times in which a slave has acted as master. */
+  readonly actingTimes: Array<{ from: number; to: number }>;
   count(what: string): void;
 }
 
@@ -45,6 +48,8 @@ export interface Feature {
   readonly senders?: number;
   /** Whether it knows what a fault may take under ASYNC_FLUSH or from late replicas. Otherwise it then rests. */
   readonly toleratesLoss?: boolean;
+  /** No message of it waits for longer. Without this, its messages are expected only at the very end. */
+  readonly longestWaitMs?: number;
   /** Creates topics and groups. */
   create(): Promise<void>;
   /** Starts the feature's own clients, and returns them. */
@@ -73,14 +78,18 @@ export async function createTopic(
   queues: number,
   attributes = '',
 ): Promise<void> {
+  await operator.ask('UPDATE_AND_CREATE_TOPIC', topicFields(topic, queues, attributes));
+}
+
+function topicFields(topic: string, queues: number, attributes: string): ExtFields {
   const settings = { readQueueNums: queues, writeQueueNums: queues, perm: 6, topicFilterType: 'SINGLE_TAG' };
-  await operator.ask('UPDATE_AND_CREATE_TOPIC', {
-    topic,
-    defaultTopic: 'TBW102',
-    ...settings,
-    order: false,
-    attributes,
-  });
+  return { topic, defaultTopic: 'TBW102', ...settings, order: false, attributes };
+}
+
+/** Creates a topic with one queue on every master. An acting master can then hand its messages over. */
+export async function createOnAllMasters(world: World, topic: string): Promise<void> {
+  await createTopic(world, topic, 1);
+  await world.operator.askSecondMaster('UPDATE_AND_CREATE_TOPIC', topicFields(topic, 1, ''));
 }
 
 export async function createGroup(
@@ -89,6 +98,7 @@ export async function createGroup(
   config = {},
 ): Promise<void> {
   await operator.ask('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { groupName, ...config });
+  await operator.askSecondMaster('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { groupName, ...config });
 }
 
 export async function deleteGroup({ operator }: World, group: string): Promise<void> {
@@ -106,6 +116,11 @@ export async function deleteTopic(world: World, topic: string): Promise<void> {
 /** Whether a fault may take back what is acknowledged now. Only the flush mode and late replicas allow for that. */
 export function isAtRisk({ isCalm, setUp }: World): boolean {
   return setUp.mayLose && !isCalm;
+}
+
+/** Whether a slave has acted as master at some time from this wall time on. */
+export function hasActedSince({ actingTimes }: World, since: number): boolean {
+  return actingTimes.some(({ to }) => to >= since);
 }
 
 /** Whether a send was acknowledged, and no fault may take it back. */

@@ -51,6 +51,7 @@ interface Held extends Popped {
 export class KeyedPops implements Feature {
   state: Map<string, Booking> = new Map();
   readonly toleratesLoss = true;
+  readonly longestWaitMs: number = HOUR_MS;
   readonly #world: World;
   readonly #attempts = new KeyAttempts();
   readonly #actions: JobActions;

@@ -27,6 +27,10 @@
 // - proxy: what a separate proxy acknowledges over either protocol reaches its gRPC consumer, although the proxy is
 //   killed too; it takes sends again after each episode.
 // - quotas: they are low enough to hold senders and consumers back, and all other rules stay as they are.
+// - kvStore: the rules of pops stay as they are, also if the operator turns it on and off.
+// - a slave that acts as master: timed and delayed messages, transactions and retries arrive from one of the two groups.
+//   The returning master does not repeat what its slave has delivered. A recall may miss only a timer that was stored
+//   again while the slave acted, and that then arrives from the second master.
 // - offsets and resets: the next pull gets the reset.
 // - groups, topics, request modes, permissions to read, live settings, limits of cold reads, users, quotas: each has
 //   the value that was last set with success.
@@ -54,6 +58,7 @@ import { Deliveries } from './deliveries.ts';
 import { type Application, type Feature, isAtRisk, type World } from './feature.ts';
 import { JavaTier } from './java-tier.ts';
 import { KeyedPops } from './keyed-pops.ts';
+import { KvSwitch } from './kv-switch.ts';
 import { OrderedPops, Pops } from './pops.ts';
 import { Progress } from './progress.ts';
 import { Proxied } from './proxied.ts';
@@ -66,6 +71,8 @@ import { Tables } from './tables.ts';
 /** The mean pause between two steps of a sender. */
 export const BUSY_MS = 40;
 export const STEADY_MS = 300;
+/** The model looks this often whether a slave acts as master. */
+const WATCH_MS = 20;
 
 export class Model implements World {
   readonly setUp: SetUp;
@@ -79,6 +86,7 @@ export class Model implements World {
   isCalm = true;
   wasRestored = false;
   readonly faultTimes: World['faultTimes'] = [];
+  readonly actingTimes: World['actingTimes'] = [];
   readonly #cluster: Cluster;
   readonly #network: Surroundings['network'];
   readonly #queues: Queues;
@@ -118,7 +126,22 @@ export class Model implements World {
       proxy: this.setUp.features.includes('proxy') ? [new Proxied(this, cluster, around)] : [],
     };
     const drawn = this.setUp.features.flatMap((name) => features[name]);
-    this.#features = [this.#queues, ...drawn, ...(this.setUp.hasTier ? [new JavaTier(this)] : [])];
+    this.#features = [this.#queues, ...drawn, ...(this.setUp.hasTier ? [new JavaTier(this)] : [])].concat(
+      this.setUp.kvStore === 'switched' ? new KvSwitch(this) : [],
+    );
+    if (this.setUp.hasActingMaster) this.#watchSlave(undefined);
+  }
+
+  /** `span` is the time for which the slave has acted, if it did so at the last look. */
+  #watchSlave(span: World['actingTimes'][number] | undefined): void {
+    const { now } = this.time;
+    const next = this.#cluster.isSlaveActing ? (span ?? { from: now, to: Infinity }) : undefined;
+    if (next === undefined && span !== undefined) span.to = now;
+    if (next !== undefined && span === undefined) {
+      this.actingTimes.push(next);
+      this.count('times that a slave has acted as master');
+    }
+    this.time.after(WATCH_MS, () => this.#watchSlave(next));
   }
 
   get machines(): Machine[] {
@@ -213,8 +236,10 @@ export class Model implements World {
     for (const feature of this.#features) feature.settled?.();
   }
 
-  async missing(): Promise<string[]> {
-    return (await Promise.all(this.#features.map((feature) => feature.missing?.() ?? []))).flat();
+  /** Lets all features fetch their messages. Returns those that have not arrived, although they are due after `afterMs`. */
+  async missing(afterMs: number = Infinity): Promise<string[]> {
+    const lists = await Promise.all(this.#features.map((feature) => feature.missing?.() ?? []));
+    return lists.filter((_, at) => (this.#features[at]!.longestWaitMs ?? Infinity) <= afterMs).flat();
   }
 
   /** Returns a function that takes the model back to the present moment. */

@@ -8,9 +8,10 @@ import { type GantryError, getOrCreate } from '../../../../src/common/index.ts';
 import { ResponseCode } from '../../../../src/remoting/index.ts';
 import { attempt } from '../operator.ts';
 import { RawPops } from '../raw-pops.ts';
-import { HOUR_MS, MAX_SKEW_MS } from '../set-up.ts';
+import { ADDED_NAME, HOUR_MS, MAX_SKEW_MS } from '../set-up.ts';
 import {
   createGroup,
+  createOnAllMasters,
   createTopic,
   type Feature,
   isKept,
@@ -24,6 +25,7 @@ import { JobActions, type Treated } from './job-actions.ts';
 
 const MARGIN_MS = 1000 + 2 * MAX_SKEW_MS;
 const LEASE_MS = 30_000;
+const LONGEST_MS = 30 * HOUR_MS;
 
 async function startConsumer({ application }: World, group: string, topic: string, fifo: boolean) {
   const { client } = application;
@@ -53,6 +55,7 @@ interface Job extends Treated {
 export class Pops implements Feature {
   state: Map<string, Job> = new Map();
   readonly toleratesLoss = true;
+  readonly longestWaitMs: number = LONGEST_MS;
   readonly #world: World;
   readonly #actions: JobActions;
   #consumer: SimpleConsumer | undefined;
@@ -65,7 +68,7 @@ export class Pops implements Feature {
 
   async create(): Promise<void> {
     this.#actions.expectWarnings();
-    await createTopic(this.#world, 'jobs', 1);
+    await createOnAllMasters(this.#world, 'jobs');
     await createGroup(this.#world, 'workers', { retryMaxTimes: 1000 });
   }
 
@@ -77,9 +80,9 @@ export class Pops implements Feature {
   async step(): Promise<void> {
     const { application, random, time } = this.#world;
     if (random.int(3) === 0) await this.#act();
-    if (random.int(6) === 0) return await this.#popAndFail(pick(random, [HOUR_MS / 2, 30 * HOUR_MS]));
+    if (random.int(6) === 0) return await this.#popAndFail(pick(random, [HOUR_MS / 2, LONGEST_MS]));
     if (random.int(5) < 2) {
-      return await this.#pop(pick(random, [3000, HOUR_MS, 30 * HOUR_MS]), () => random.int(2) === 0);
+      return await this.#pop(pick(random, [3000, HOUR_MS, LONGEST_MS]), () => random.int(2) === 0);
     }
     const body = `job${this.#serial++}`;
     const job = { sentAt: time.now, isStored: false, isDone: false, mayRepeat: false, hiddenUntil: 0 };
@@ -111,6 +114,7 @@ export class Pops implements Feature {
     for (const message of messages ?? []) {
       const name = nameIn(message.body);
       trace?.(`popped ${name} for ${invisibleMs} ms from ${message.queue.topic}@${message.queueOffset}`);
+      if (message.queue.brokerName === ADDED_NAME) this.#world.count('retries from the second master');
       const job = this.#delivered(name, message.msgId, poppedAt + invisibleMs);
       if (acknowledges()) await this.#acknowledge(message, job, isCalm);
     }

@@ -19,6 +19,7 @@ const MAX_RECOVERY_MS = 30_000;
 
 export class Proxied implements Feature {
   state: Map<string, { readonly sentAt: number; isStored: boolean; hasArrived: boolean }> = new Map();
+  readonly longestWaitMs: number = INVISIBLE_MS;
   readonly #world: World;
   readonly #proxy: Machine;
   readonly #machine: Machine;
