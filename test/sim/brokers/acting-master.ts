@@ -5,12 +5,10 @@ import assert from 'node:assert/strict';
 import type { Machine } from './machine.ts';
 import { pick } from './model/feature.ts';
 import { BUSY_MS, STEADY_MS } from './model/model.ts';
-import { SETTLE_MS } from './set-up.ts';
+import { MAX_TAKE_OVER_MS, SETTLE_MS } from './set-up.ts';
 import type { Episode, Stage } from './stage.ts';
 import { skipHours } from './upkeep.ts';
 
-/** A name server drops a master that has lost its power at one of its next scans. */
-const MAX_TAKE_OVER_MS = 30_000;
 /** In the longest absence, timers beyond the wheel's range must be stored again. */
 const ABSENCES_IN_HOURS = [[], [3], [21], [25, 25]];
 /** The services of an acting master have tried all that is due after this time, also for a second time. */
@@ -19,24 +17,23 @@ const HAND_OVER_MS = 4000;
 async function actAsMaster(stage: Stage): Promise<void> {
   const { cluster, faults, model, operator, random, time } = stage;
   const master = await operator.master();
-  model.startLoad(BUSY_MS);
-  await time.sleep(300 + random.int(700));
-  const loadsEnded = [model.stopLoad()];
+  await model.runLoad(BUSY_MS, 300 + random.int(700));
+  model.startLoad(STEADY_MS);
+  await time.sleep(random.int(400));
   if (random.int(3) > 0) faults.crash(master);
   else await stop(stage, master);
-  model.startLoad(STEADY_MS);
   for (const end = time.elapsed + MAX_TAKE_OVER_MS; !cluster.isSlaveActing; await time.sleep(100)) {
     assert.ok(time.elapsed < end, `${master.name} is away, but its slave does not act as master`);
   }
   await time.sleep(HAND_OVER_MS);
-  loadsEnded.push(model.stopLoad());
+  // Some steps end only when the master is back.
+  void model.stopLoad();
   for (const hours of pick(random, ABSENCES_IN_HOURS)) await letHoursPass(stage, hours);
   // The master must not repeat what has arrived until now.
   await time.sleep(SETTLE_MS);
   model.settled();
   faults.note(`${master.name} returns`);
   master.start();
-  await Promise.all([stage.healthy(), ...loadsEnded]);
 }
 
 async function stop({ faults }: Stage, master: Machine): Promise<void> {

@@ -50,6 +50,12 @@ const STEPS: readonly Step[] = [
     takeForGroup: (operator) => operator.electAnyInSync(),
   },
   {
+    // A controller knows that a new disk has replaced a replica only while both have the same address.
+    name: 'delete the replica of a lost disk',
+    advice: /If it is gone for good, remove it with "gantry replicas delete"/,
+    takeForGroup: (operator) => operator.deleteLostReplicas(),
+  },
+  {
     name: 'give up messages that only a replica has',
     advice: /To discard these messages instead, set gantryUncleanElections=true on this broker/,
     losesMessages: true,

@@ -127,6 +127,12 @@ export class Operator {
     return this.#cluster.setUp.mayLose;
   }
 
+  /** The address of the master that takes the messages of an acting master, if the cluster has one. */
+  get secondMaster(): string | undefined {
+    const { secondMaster } = this.#cluster;
+    return secondMaster && addressOf(secondMaster);
+  }
+
   get #nameServer(): string {
     const addresses = this.#cluster.nameServerAddresses;
     return addresses[this.#failures % addresses.length]!;
@@ -215,10 +221,10 @@ export class Operator {
 
   /** Works like `ask`, at the second master. It does nothing in a cluster without one. */
   async askSecondMaster(name: RequestName, fields: ExtFields | null, body?: object): Promise<void> {
-    const { secondMaster } = this.#cluster;
-    if (secondMaster === undefined) return;
+    const address = this.secondMaster;
+    if (address === undefined) return;
     const more = body === undefined ? {} : { body: JSON.stringify(body) };
-    await this.insist(name, () => this.requests.ask(addressOf(secondMaster), name, fields, more));
+    await this.insist(name, () => this.requests.ask(address, name, fields, more));
   }
 
   /** Sends one request over a new connection, as another user. */
@@ -314,6 +320,26 @@ export class Operator {
   /** Tries every broker, since the controller refuses those that are not in sync. */
   async electAnyInSync(): Promise<void> {
     for (const broker of this.#cluster.brokers) if (await attempt(this.elect(broker, true).then(() => true))) return;
+  }
+
+  /**
+   * Does `gantry replicas delete` for the replicas at addresses that no machine has any more, if every broker is listed
+   * under another id. @throws GantryError
+   */
+  async deleteLostReplicas(): Promise<void> {
+    const cluster = this.#cluster;
+    const { members, sets } = await askControllers(this.requests, cluster.controllerAddresses, [BROKER_NAME]);
+    const { inSyncReplicas = [], notInSyncReplicas = [] } = sets?.[BROKER_NAME] ?? {};
+    const replicas = [...inSyncReplicas, ...notInSyncReplicas];
+    const lost = replicas.filter(({ brokerAddress }) => cluster.brokerAt(brokerAddress) === undefined);
+    const leader = members.find(({ isLeader }) => isLeader);
+    if (leader === undefined || lost.length === 0 || replicas.length - lost.length < cluster.brokers.length) return;
+    await this.requests.ask(leader.address, 'CLEAN_BROKER_DATA', {
+      clusterName: CLUSTER_NAME,
+      brokerName: BROKER_NAME,
+      brokerControllerIdsToClean: lost.map(({ brokerId }) => brokerId).join(';'),
+      isCleanLivingBroker: false,
+    });
   }
 
   /** Sets enableElectUncleanMaster on all controllers. @throws GantryError */

@@ -54,6 +54,8 @@ export const BUCKET_LAG_MS = 1000;
 export const LONG_KEEP_HOURS = 720;
 /** Within this time, progress is saved and has reached every copy. */
 export const SETTLE_MS = 1300;
+/** A slave acts as master this long after the master's end. A name server drops a silent master only at a scan. */
+export const MAX_TAKE_OVER_MS = 20_000;
 /** A wall clock is at most this far from the true time. */
 export const MAX_SKEW_MS = 400;
 

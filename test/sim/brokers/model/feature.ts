@@ -87,7 +87,7 @@ function topicFields(topic: string, queues: number, attributes: string): ExtFiel
 }
 
 /** Creates a topic with one queue on every master. An acting master can then hand its messages over. */
-export async function createOnAllMasters(world: World, topic: string): Promise<void> {
+export async function createOnAllMasters(world: Pick<World, 'operator'>, topic: string): Promise<void> {
   await createTopic(world, topic, 1);
   await world.operator.askSecondMaster('UPDATE_AND_CREATE_TOPIC', topicFields(topic, 1, ''));
 }

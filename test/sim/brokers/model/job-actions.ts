@@ -80,7 +80,10 @@ export class JobActions {
   /** Checks that the group has the dead letters that were confirmed, and none that nobody asked for. Returns their names. */
   async auditLetters(jobs: ReadonlyMap<string, Treated>): Promise<Set<string>> {
     if (!this.#hasMadeLetters) return new Set();
-    const letters = new Set((await readQueue(this.#world, dlqTopic(this.#group), 0)).names.values());
+    const { secondMaster } = this.#world.operator;
+    const queues = [await readQueue(this.#world, dlqTopic(this.#group), 0)];
+    if (secondMaster !== undefined) queues.push(await readQueue(this.#world, dlqTopic(this.#group), 0, secondMaster));
+    const letters = new Set(queues.flatMap(({ names }) => [...names.values()]));
     for (const name of letters) {
       assert.ok(jobs.get(name)?.letterAskedAt !== undefined, `${name} is a dead letter, although no action named it`);
     }

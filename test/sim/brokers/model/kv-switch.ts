@@ -1,7 +1,6 @@
 // The operator turns the use of kvStore on and off while the brokers run. Pops of either kind are then open at once, and
 // the members may differ for a while. No other feature knows of that.
 
-import { attempt } from '../operator.ts';
 import type { Feature, World } from './feature.ts';
 
 export class KvSwitch implements Feature {
@@ -19,11 +18,11 @@ export class KvSwitch implements Feature {
     const { operator, random, trace } = this.#world;
     if (random.int(3) > 0) return;
     const body = `popConsumerKVServiceEnable=${random.int(2) === 0}\n`;
-    const answer = await attempt(
-      operator.atMaster((master) => operator.requests.ask(master, 'UPDATE_BROKER_CONFIG', null, { body })),
+    await operator.change('a change of the use of kvStore', (master) =>
+      operator.requests.ask(master, 'UPDATE_BROKER_CONFIG', null, { body }),
     );
-    trace?.(`the operator sets ${body.trim()}: ${answer !== undefined}`);
-    if (answer !== undefined) this.#world.count('live changes of popConsumerKVServiceEnable');
+    trace?.(`the operator has set ${body.trim()}`);
+    this.#world.count('live changes of popConsumerKVServiceEnable');
   }
 
   async audit(): Promise<void> {}

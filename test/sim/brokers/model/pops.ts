@@ -8,7 +8,7 @@ import { type GantryError, getOrCreate } from '../../../../src/common/index.ts';
 import { ResponseCode } from '../../../../src/remoting/index.ts';
 import { attempt } from '../operator.ts';
 import { RawPops } from '../raw-pops.ts';
-import { ADDED_NAME, HOUR_MS, MAX_SKEW_MS } from '../set-up.ts';
+import { ADDED_NAME, HOUR_MS, MAX_SKEW_MS, MAX_TAKE_OVER_MS } from '../set-up.ts';
 import {
   createGroup,
   createOnAllMasters,
@@ -50,6 +50,8 @@ interface Job extends Treated {
   mayRepeat: boolean;
   /** It must not come again before this time. */
   hiddenUntil: number;
+  /** When its pops would have ended without an acknowledgement. */
+  readonly deadlines: number[];
 }
 
 export class Pops implements Feature {
@@ -85,7 +87,7 @@ export class Pops implements Feature {
       return await this.#pop(pick(random, [3000, HOUR_MS, LONGEST_MS]), () => random.int(2) === 0);
     }
     const body = `job${this.#serial++}`;
-    const job = { sentAt: time.now, isStored: false, isDone: false, mayRepeat: false, hiddenUntil: 0 };
+    const job = { sentAt: time.now, isStored: false, isDone: false, mayRepeat: false, hiddenUntil: 0, deadlines: [] };
     this.state.set(body, job);
     const message = { topic: 'jobs', body, keys: ['any', body] };
     const result = await attempt(application.producer.send(message, { queue: queueOf('jobs') }));
@@ -146,13 +148,24 @@ export class Pops implements Feature {
   #delivered(name: string, msgId: string, invisibleUntil: number): Job {
     const job = this.state.get(name);
     assert.ok(job !== undefined, `${name} is popped, although it was sent after the time of the restore`);
+    job.mayRepeat ||= job.deadlines.some((deadline) => this.#isNearChangeOfRole(deadline));
     const fault =
       job.hiddenUntil === Infinity ? 'after its acknowledgement or its end by an action' : 'while it is invisible';
     assert.ok(job.mayRepeat || this.#world.time.now >= job.hiddenUntil, `${name} is popped again ${fault}`);
     assert.equal(msgId, job.msgId ?? msgId, `${name} comes again under another id`);
     job.msgId = msgId;
     job.hiddenUntil = invisibleUntil - MARGIN_MS;
+    job.deadlines.push(invisibleUntil);
     return job;
+  }
+
+  /**
+   * A check point falls due a second before its acknowledgement. If a slave begins or ends to act as master in between,
+   * the two go to different groups, and the job runs again.
+   */
+  #isNearChangeOfRole(deadline: number): boolean {
+    const isWithin = (from: number, to: number): boolean => deadline > from - MARGIN_MS && deadline < to + MARGIN_MS;
+    return this.#world.actingTimes.some(({ from, to }) => isWithin(from - MAX_TAKE_OVER_MS, from) || isWithin(to, to));
   }
 
   /** Names one invisible job by its id or key. The rules for all other jobs stay as they are. */
