@@ -18,7 +18,7 @@ export type MemberGroupDependencies = Pick<
   Member,
   'config' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'brokerAddress'
 > & {
-  readonly state: Pick<StateFollower, 'takeProgress'> & { readonly lacksSnapshot: boolean };
+  readonly state: Pick<StateFollower, 'replay' | 'takeProgress'> & { readonly lacksSnapshot: boolean };
 };
 
 /** The part of the broker that copies the log. The class Replication implements it. */
@@ -103,7 +103,10 @@ export class MemberGroup {
     const isAway = registered.size > 0 && !role.hasMaster;
     const isFirst = [...others.keys()].every((id) => id > config.brokerId);
     // Without its master's progress, a slave would deliver all delayed and timed messages of its log again.
-    await role.act(isAway && isFirst && !state.lacksSnapshot && peerClock.monotonic() >= this.#expectedUntil);
+    const isNeeded = isAway && isFirst && !state.lacksSnapshot;
+    // Otherwise it would serve without the master's last changes, and the returning master would reject its offsets.
+    if (isNeeded && role.isSlave && !role.isActing) await state.replay();
+    await role.act(isNeeded && peerClock.monotonic() >= this.#expectedUntil);
   }
 
   async #goOnline(others: ReadonlyMap<number, string>): Promise<void> {
@@ -122,13 +125,18 @@ export class MemberGroup {
   }
 
   async #takeBack(slaves: readonly string[]): Promise<void> {
-    const { brokerAddress: masterAddress, reach, state, store } = this.#deps;
+    const { brokerAddress: masterAddress, logger, reach, state, store } = this.#deps;
     const { ha, haAddress: masterHaAddress } = this.#streams;
     const own = { masterAddress, masterHaAddress, masterFlushOffset: store.watermarks.flushed };
     for (const address of slaves) await new PeerBroker(reach.invoke, address).ask('EXCHANGE_BROKER_HA_INFO', own);
     const isConnected = (): boolean => ha.runtimeInfo().haConnectionInfo.length >= slaves.length;
     await this.#until(isConnected, `not all of the slaves ${slaves.join(', ')} connect to ${masterHaAddress}`);
-    for (const address of slaves) if (!this.#rounds.stopped) await state.takeProgress(address);
+    for (const address of slaves) {
+      if (this.#rounds.stopped || (await state.takeProgress(address))) continue;
+      logger.warn(
+        `the slave ${address} lacks a change by an operator, so its offsets are not taken, and more may be repeated`,
+      );
+    }
   }
 
   async #until(condition: () => boolean, failure: string): Promise<void> {

@@ -50,8 +50,13 @@ export interface StateFollower {
   follow(masterAddr: string, isFollowing: () => boolean): StateCopy;
   /** Is awaited on every promotion: after the log is final and dispatched, and before sends are taken. */
   prepareToLead(): Promise<void>;
-  /** Takes the progress of a slave that has stood in for this master, where it is further. */
-  takeProgress(slaveAddr: string): Promise<unknown>;
+  /** Adopts the operator's changes that the log has, and that the change feed has not brought yet. */
+  replay(): Promise<unknown>;
+  /**
+   * Takes the progress of a slave that has stood in for this master, where it is further. Returns false if the slave
+   * lacks a change by an operator, so that its offsets were left out.
+   */
+  takeProgress(slaveAddr: string): Promise<boolean>;
 }
 
 /** Copies from one master, until it is stopped. */

@@ -163,7 +163,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   /**
    * Appends a topic that this master has created by itself, ahead of its first message. A message that waits in the timer,
    * at a delay level or for its commit leaves no queue, from which a new master could recover the topic.
-   * A master with a fixed role does not: after a crash, `takeProgress` would reject a slave that lacks the record.
+   * A master with a fixed role does not: after a crash, `takeProgress` would reject the offsets of a slave that lacks the record.
    */
   journalTopic(topic: string): void {
     if (this.#isMaster && isConfirmedByOthers(this.#deps.store.config)) this.#journalEntry('topics', topic);
@@ -229,7 +229,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
 
   /**
    * Takes the progress of a slave where it is further. This log must have all of the slave's. Returns false if the
-   * slave lacks a change by an operator, and nothing was taken.
+   * slave lacks a change by an operator. Only the kinds that the journal can't change are then taken, such as the timer.
    * @throws GantryError REMOTING_..., RESPONSE
    */
   async takeProgress(slave: string | PeerBroker): Promise<boolean> {
@@ -237,11 +237,12 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     const kinds = this.kinds.filter(({ advance }) => advance !== undefined);
     const { journal, parts } = await this.readFrom(peer, kinds);
     // Its offsets could undo a reset, or belong to a topic that was deleted since.
-    if (journal !== undefined && journal < this.journal.applied) return false;
+    const isCurrent = journal === undefined || journal >= this.journal.applied;
+    const taken = kinds.filter((kind) => parts.has(kind) && (isCurrent || kind.entries === undefined));
     await this.registry.inTurn(async () => {
-      for (const kind of kinds) if (parts.has(kind)) await kind.advance!(parts.get(kind)!);
+      for (const kind of taken) await kind.advance!(parts.get(kind)!);
     });
-    return true;
+    return isCurrent;
   }
 
   replay(): Promise<boolean> {

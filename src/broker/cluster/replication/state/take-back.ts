@@ -26,20 +26,24 @@ export async function takeBackProgress(deps: Dependencies, registration: NameSer
   const slaves = await registeredSlaves({ invoke, nameServers }, deps, MAX_WAIT_MS).catch(() => []);
   for (const address of slaves) {
     await takeFrom(deps, new PeerBroker(invoke, address)).then(
-      () =>
-        logger.info(`after the crash, this master continues from the progress that its slave ${address} has copied`),
+      (isWhole) =>
+        logger.info(
+          isWhole
+            ? `after the crash, this master continues from the progress that its slave ${address} has copied`
+            : `the slave ${address} lacks a change by an operator, so its offsets are not taken, and more may be repeated`,
+        ),
       (error: unknown) =>
         logger.info(`the progress of the slave ${address} is not taken, so more may be repeated: ${errorText(error)}`),
     );
   }
 }
 
-async function takeFrom({ state, store }: Dependencies, slave: PeerBroker): Promise<void> {
+async function takeFrom({ state, store }: Dependencies, slave: PeerBroker): Promise<boolean> {
   const { bytes, logEnd } = await slave.logTail();
   // The slave's progress may cover messages that this log has lost. Consumers would then skip the new messages that get
   // those offsets.
   if (logEnd > store.watermarks.wrote || !(await hasBytes(store, logEnd - bytes.length, bytes))) {
     throw new GantryError('RESPONSE', 'its log has messages that this one lacks');
   }
-  if (!(await state.takeProgress(slave))) throw new GantryError('RESPONSE', 'it lacks a change by an operator');
+  return await state.takeProgress(slave);
 }
