@@ -63,3 +63,14 @@ scenario('a master repeats no timed or delayed message although its slave lacks 
   assert.deepEqual(await bodiesAt(), []);
   assert.ok(s.lines.some((line) => line.includes('lacks a change by an operator, so its offsets are not taken')));
 });
+
+scenario('a slave copies the tables of a master that returns at once with another address', ACTING, async (s) => {
+  const [master, [slave]] = [await s.master(), await s.slaves()];
+  await s.time.sleep(2000);
+  s.cluster.move(master);
+  await s.time.sleep(250);
+  master.start();
+  await s.until(async () => (await attempt(s.operator.findMaster())) === addressOf(master));
+  await s.healthy();
+  assert.equal(internalsOf(slave).role.masterAddr, addressOf(master));
+});

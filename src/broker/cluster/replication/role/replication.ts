@@ -245,9 +245,12 @@ export class Replication {
       };
       return request.respond(ResponseCode.SUCCESS, null, role.isSlave ? this.#offerLog(request) : own);
     }
+    const masterAddr = request.header.get('masterAddress');
     answerLater(request, async (responder) => {
       if (role.isSlave && this.#replicas === undefined) {
         await this.#group?.expectMaster();
+        // The master may have returned at another address. A request for its tables would wait long at the old address.
+        if (role.masterAddr !== undefined && masterAddr !== undefined) role.follow(masterAddr);
         this.ha.setMaster(store.config.haMasterAddress || haAddress);
       }
       responder.respond(ResponseCode.SUCCESS);
