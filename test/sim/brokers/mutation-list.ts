@@ -49,6 +49,25 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   erasedByCopyBack('request modes', 'requestModes'),
   erasedByCopyBack('ordered pops', 'orderedPops'),
   fault('a new master does not replay the journal', 'journal', 'if (from >= end)', 'if (true)'),
+  {
+    ...fault(
+      'an action journals offsets that are ahead of the rows of kvStore',
+      '../../../operate/jobs/job-action',
+      "kind !== 'head' && this.#context.pop.rows !== undefined",
+      'false',
+    ),
+    episode: 'with kvStore',
+  },
+  {
+    ...fault(
+      "a returning master does not take its acting slave's progress",
+      '../role/member-group',
+      '(await state.takeProgress(address))',
+      'true',
+      'pair',
+    ),
+    episode: 'acts as master',
+  },
   notCopied('drains', 'drain'),
   notCopied("operators' rollbacks", 'rollbacks'),
   fault(
