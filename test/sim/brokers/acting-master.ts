@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import type { Machine } from './machine.ts';
+import { internalsOf } from './master-faults.ts';
 import { pick } from './model/feature.ts';
 import { BUSY_MS, STEADY_MS } from './model/model.ts';
 import { MAX_TAKE_OVER_MS, SETTLE_MS } from './set-up.ts';
@@ -31,9 +32,17 @@ async function actAsMaster(stage: Stage): Promise<void> {
   for (const hours of pick(random, ABSENCES_IN_HOURS)) await letHoursPass(stage, hours);
   // The master must not repeat what has arrived until now.
   await time.sleep(SETTLE_MS);
-  model.settled();
+  if (holdsRetryBack(stage, master)) model.count('returns of a master to a retry that its slave could not hand over');
+  else model.settled();
   faults.note(`${master.name} returns`);
   master.start();
+}
+
+/** Such a retry waits for the master, which then repeats the timed messages that were due after it. */
+function holdsRetryBack({ cluster }: Stage, master: Machine): boolean {
+  if (cluster.setUp.settings['enableRetryTopicV2'] !== 'true') return false;
+  const findings = internalsOf(cluster.members.find((one) => one !== master)!).findings.list();
+  return findings.some(({ id, subject }) => id === 'message-not-taken' && subject === 'timed messages');
 }
 
 async function stop({ faults }: Stage, master: Machine): Promise<void> {
