@@ -44,6 +44,8 @@ const EARLY_MS = 1000 + 2 * MAX_SKEW_MS;
 const ROLL_MS = 48 * HOUR_MS;
 /** A fault may repeat what was stored this long before it, since each calm phase ends with a skip of 10 s. */
 const REPEAT_MS = 15_000;
+/** It includes a refresh of the routes, and a rebalance that fails. */
+const MAX_REBALANCE_MS = 75_000;
 
 interface Waiting {
   /** When a timed message is due, or when the outcome of a transaction is known to its producer. */
@@ -57,8 +59,7 @@ interface Waiting {
   /** The request with which its producer commits it after an operator's rollback. */
   lateCommit?: ExtFields | undefined;
   recallHandle?: string | undefined;
-  /** Whether it was recalled after an acting master may have handed it to the second master. */
-  mayMissRecall?: boolean;
+  recalledAt?: number;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
   /** When a timed or delayed message is stored again: for another round of the wheel, and when it is due. */
@@ -75,6 +76,7 @@ export class Deliveries implements Feature {
   state: { waiting: Map<string, Waiting>; received: Set<string> } = { waiting: new Map(), received: new Set() };
   readonly #world: World;
   readonly #queues: Queues;
+  #consumer: PushConsumer | undefined;
   #serial = 0;
 
   constructor(world: World, queues: Queues) {
@@ -103,6 +105,7 @@ export class Deliveries implements Feature {
     });
     for (const topic of [...PLAIN_TOPICS, TOPIC]) consumer.subscribe(topic, '*');
     await consumer.start();
+    this.#consumer = consumer;
     await this.#sendTimed(LONGEST_MS);
     return [consumer];
   }
@@ -120,7 +123,8 @@ export class Deliveries implements Feature {
   }
 
   async audit(): Promise<void> {
-    const { operator } = this.#world;
+    const { operator, setUp } = this.#world;
+    if (setUp.hasActingMaster) await this.#untilBothAreRead();
     if (![...this.state.waiting.values()].some(({ isEnded }) => isEnded)) return;
     const open = await operator.insist('listing transactions', (at) =>
       new BrokerTransactions(operator.requests, at).open(),
@@ -131,6 +135,18 @@ export class Deliveries implements Feature {
     for (const { lateCommit } of this.state.waiting.values()) {
       if (lateCommit === undefined || this.#world.random.int(2) === 0) continue;
       await attempt(operator.atMaster((master) => operator.requests.ask(master, 'END_TRANSACTION', lateCommit)));
+    }
+  }
+
+  /**
+   * If a name server has known only one of the two groups, the consumer lacks the other's queue until its next
+   * rebalance. The days that may pass now would let that queue's messages expire.
+   */
+  async #untilBothAreRead(): Promise<void> {
+    const { time } = this.#world;
+    const readsBoth = (): boolean => this.#consumer!.assignment.filter(({ topic }) => topic === TOPIC).length === 2;
+    for (const end = time.elapsed + MAX_REBALANCE_MS; !readsBoth(); await time.sleep(200)) {
+      assert.ok(time.elapsed < end, `${GROUP} does not read ${TOPIC} from both groups`);
     }
   }
 
@@ -162,8 +178,8 @@ export class Deliveries implements Feature {
     assert.ok(waiting !== undefined, `${name} arrives, although it was sent after the time of the restore`);
     const isHandedOver = queue.brokerName === ADDED_NAME;
     if (isHandedOver) this.#world.count(`from the second master: ${name.replace(/\d+$/, '')}`);
-    const hasMissedRecall = waiting.fate === 'unwanted' && isHandedOver && waiting.mayMissRecall === true;
-    if (hasMissedRecall) this.#world.count('recalls that missed a timer on the second master');
+    const hasMissedRecall = waiting.fate === 'unwanted' && this.#mayMissRecall(waiting, isHandedOver);
+    if (hasMissedRecall) this.#world.count('recalls that an acting master has parted from their timers');
     assert.ok(
       waiting.fate !== 'unwanted' || hasMissedRecall,
       `${name} arrives, although it was rolled back or recalled`,
@@ -178,6 +194,18 @@ export class Deliveries implements Feature {
     if (place !== waiting.place && waiting.storedAt !== undefined) {
       assert.ok(waiting.storedAt.some(isNearFault), `${name} is stored twice, although no fault came near it`);
     }
+  }
+
+  /** An acting master hands a long timer or a long recall to the second master, while the other may stay behind. */
+  #mayMissRecall({ dueAt, recalledAt, storedAt = [] }: Waiting, isHandedOver: boolean): boolean {
+    const [rolledAt = dueAt] = storedAt;
+    if (recalledAt === undefined || rolledAt >= dueAt) return false;
+    const { appendTopicForTimerDeleteKey, timerRocksDBEnable } = this.#world.setUp.settings;
+    if (timerRocksDBEnable === 'true' && appendTopicForTimerDeleteKey === 'true') {
+      return dueAt - recalledAt > ROLL_MS && hasActedSince(this.#world, recalledAt + ROLL_MS / 2);
+    }
+    // Hours pass at once, so a recall from the hour of the send is stored again together with its message.
+    return isHandedOver && recalledAt > rolledAt - ROLL_MS + HOUR_MS;
   }
 
   #note(kind: string, delayMs: number): [string, Waiting] {
@@ -216,9 +244,7 @@ export class Deliveries implements Feature {
     const handle = waiting.recallHandle!;
     Object.assign(waiting, { fate: 'unsure', recallHandle: undefined });
     if ((await attempt(application.producer.recall(TOPIC, handle))) !== undefined) waiting.fate = 'unwanted';
-    const [rolledAt = 0] = waiting.storedAt!;
-    waiting.mayMissRecall =
-      rolledAt < waiting.dueAt && time.now > rolledAt - EARLY_MS && hasActedSince(this.#world, rolledAt - EARLY_MS);
+    waiting.recalledAt = time.now;
     trace?.(`recall ${name}: ${waiting.fate}`);
   }
 

@@ -29,8 +29,8 @@
 // - quotas: they are low enough to hold senders and consumers back, and all other rules stay as they are.
 // - kvStore: the rules of pops stay as they are, also if the operator turns it on and off.
 // - a slave that acts as master: timed and delayed messages, transactions and retries arrive from one of the two groups.
-//   The returning master does not repeat what its slave has delivered. A recall may miss only a timer that was stored
-//   again while the slave acted, and that then arrives from the second master.
+//   The returning master does not repeat what its slave has delivered. A recall may miss only a timer beyond the
+//   wheel's range, if the slave has handed over one of the two without the other.
 // - offsets and resets: the next pull gets the reset.
 // - groups, topics, request modes, permissions to read, live settings, limits of cold reads, users, quotas: each has
 //   the value that was last set with success.
