@@ -127,13 +127,24 @@ export class Operator {
     return this.#cluster.setUp.mayLose;
   }
 
+  /** The address of the master that takes the messages of an acting master, if the cluster has one. */
+  get secondMaster(): string | undefined {
+    const { secondMaster } = this.#cluster;
+    return secondMaster && addressOf(secondMaster);
+  }
+
   get #nameServer(): string {
     const addresses = this.#cluster.nameServerAddresses;
     return addresses[this.#failures % addresses.length]!;
   }
 
-  async #masterAt(nameServer: string): Promise<string> {
+  async #membersAt(nameServer: string): Promise<Array<{ brokerId: number; address: string }>> {
     const { brokers } = await routesAt(this.requests, nameServer);
+    return brokers.filter(({ brokerName }) => brokerName === BROKER_NAME);
+  }
+
+  async #masterAt(nameServer: string): Promise<string> {
+    const brokers = await this.#membersAt(nameServer);
     const master = brokers.find(({ brokerId }) => brokerId === MASTER_ID)?.address;
     if (master === undefined) throw new GantryError('NO_ROUTE', 'the name server knows no master');
     return master;
@@ -141,7 +152,7 @@ export class Operator {
 
   /** Returns whether a name server knows a master and all other members. @throws GantryError */
   async areAllRouted(): Promise<boolean> {
-    const { brokers } = await routesAt(this.requests, this.#nameServer);
+    const brokers = await this.#membersAt(this.#nameServer);
     return brokers.length >= this.#cluster.members.length && brokers.some(({ brokerId }) => brokerId === MASTER_ID);
   }
 
@@ -206,6 +217,14 @@ export class Operator {
   ask(name: RequestName, fields: ExtFields | null, body?: object | string): Promise<RemotingResponse> {
     const more = body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) };
     return this.insist(name, (master) => this.requests.ask(master, name, fields, more));
+  }
+
+  /** Works like `ask`, at the second master. It does nothing in a cluster without one. */
+  async askSecondMaster(name: RequestName, fields: ExtFields | null, body?: object): Promise<void> {
+    const address = this.secondMaster;
+    if (address === undefined) return;
+    const more = body === undefined ? {} : { body: JSON.stringify(body) };
+    await this.insist(name, () => this.requests.ask(address, name, fields, more));
   }
 
   /** Sends one request over a new connection, as another user. */
@@ -301,6 +320,26 @@ export class Operator {
   /** Tries every broker, since the controller refuses those that are not in sync. */
   async electAnyInSync(): Promise<void> {
     for (const broker of this.#cluster.brokers) if (await attempt(this.elect(broker, true).then(() => true))) return;
+  }
+
+  /**
+   * Does `gantry replicas delete` for the replicas at addresses that no machine has any more, if every broker is listed
+   * under another id. @throws GantryError
+   */
+  async deleteLostReplicas(): Promise<void> {
+    const cluster = this.#cluster;
+    const { members, sets } = await askControllers(this.requests, cluster.controllerAddresses, [BROKER_NAME]);
+    const { inSyncReplicas = [], notInSyncReplicas = [] } = sets?.[BROKER_NAME] ?? {};
+    const replicas = [...inSyncReplicas, ...notInSyncReplicas];
+    const lost = replicas.filter(({ brokerAddress }) => cluster.brokerAt(brokerAddress) === undefined);
+    const leader = members.find(({ isLeader }) => isLeader);
+    if (leader === undefined || lost.length === 0 || replicas.length - lost.length < cluster.brokers.length) return;
+    await this.requests.ask(leader.address, 'CLEAN_BROKER_DATA', {
+      clusterName: CLUSTER_NAME,
+      brokerName: BROKER_NAME,
+      brokerControllerIdsToClean: lost.map(({ brokerId }) => brokerId).join(';'),
+      isCleanLivingBroker: false,
+    });
   }
 
   /** Sets enableElectUncleanMaster on all controllers. @throws GantryError */

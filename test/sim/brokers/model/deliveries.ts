@@ -12,8 +12,18 @@ import {
 import { decodeOffsetMessageId, SysFlag } from '../../../../src/message/index.ts';
 import type { ExtFields } from '../../../../src/remoting/index.ts';
 import { attempt } from '../operator.ts';
-import { HOUR_MS, MAX_SKEW_MS, SETTLE_MS } from '../set-up.ts';
-import { createGroup, createTopic, type Feature, isKept, nameIn, pick, queueOf, type World } from './feature.ts';
+import { ADDED_NAME, HOUR_MS, MAX_SKEW_MS, SETTLE_MS } from '../set-up.ts';
+import {
+  createGroup,
+  createOnAllMasters,
+  type Feature,
+  hasActedSince,
+  isKept,
+  nameIn,
+  pick,
+  queueOf,
+  type World,
+} from './feature.ts';
 import type { Queues } from './queues.ts';
 
 const GROUP = 'listeners';
@@ -34,6 +44,8 @@ const EARLY_MS = 1000 + 2 * MAX_SKEW_MS;
 const ROLL_MS = 48 * HOUR_MS;
 /** A fault may repeat what was stored this long before it, since each calm phase ends with a skip of 10 s. */
 const REPEAT_MS = 15_000;
+/** It includes a refresh of the routes, and a rebalance that fails. */
+const MAX_REBALANCE_MS = 75_000;
 
 interface Waiting {
   /** When a timed message is due, or when the outcome of a transaction is known to its producer. */
@@ -47,12 +59,13 @@ interface Waiting {
   /** The request with which its producer commits it after an operator's rollback. */
   lateCommit?: ExtFields | undefined;
   recallHandle?: string | undefined;
+  recalledAt?: number;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
   /** When a timed or delayed message is stored again: for another round of the wheel, and when it is due. */
   storedAt?: number[];
-  /** The queue offset at which it first arrived. */
-  offset?: number;
+  /** The broker and the queue offset at which it first arrived. */
+  place?: string;
   /** When it first arrived. */
   arrivedAt?: number;
   /** From this wall time on, its delivery is saved and copied, so that the broker must not store it again. */
@@ -63,6 +76,7 @@ export class Deliveries implements Feature {
   state: { waiting: Map<string, Waiting>; received: Set<string> } = { waiting: new Map(), received: new Set() };
   readonly #world: World;
   readonly #queues: Queues;
+  #consumer: PushConsumer | undefined;
   #serial = 0;
 
   constructor(world: World, queues: Queues) {
@@ -71,7 +85,7 @@ export class Deliveries implements Feature {
   }
 
   async create(): Promise<void> {
-    await createTopic(this.#world, TOPIC, 1);
+    await createOnAllMasters(this.#world, TOPIC);
     await createGroup(this.#world, GROUP);
   }
 
@@ -91,6 +105,7 @@ export class Deliveries implements Feature {
     });
     for (const topic of [...PLAIN_TOPICS, TOPIC]) consumer.subscribe(topic, '*');
     await consumer.start();
+    this.#consumer = consumer;
     await this.#sendTimed(LONGEST_MS);
     return [consumer];
   }
@@ -108,7 +123,8 @@ export class Deliveries implements Feature {
   }
 
   async audit(): Promise<void> {
-    const { operator } = this.#world;
+    const { operator, setUp } = this.#world;
+    if (setUp.hasActingMaster) await this.#untilBothAreRead();
     if (![...this.state.waiting.values()].some(({ isEnded }) => isEnded)) return;
     const open = await operator.insist('listing transactions', (at) =>
       new BrokerTransactions(operator.requests, at).open(),
@@ -119,6 +135,18 @@ export class Deliveries implements Feature {
     for (const { lateCommit } of this.state.waiting.values()) {
       if (lateCommit === undefined || this.#world.random.int(2) === 0) continue;
       await attempt(operator.atMaster((master) => operator.requests.ask(master, 'END_TRANSACTION', lateCommit)));
+    }
+  }
+
+  /**
+   * If a name server has known only one of the two groups, the consumer lacks the other's queue until its next
+   * rebalance. The days that may pass now would let that queue's messages expire.
+   */
+  async #untilBothAreRead(): Promise<void> {
+    const { time } = this.#world;
+    const readsBoth = (): boolean => this.#consumer!.assignment.filter(({ topic }) => topic === TOPIC).length === 2;
+    for (const end = time.elapsed + MAX_REBALANCE_MS; !readsBoth(); await time.sleep(200)) {
+      assert.ok(time.elapsed < end, `${GROUP} does not read ${TOPIC} from both groups`);
     }
   }
 
@@ -139,7 +167,7 @@ export class Deliveries implements Feature {
   #received({ body, queue, queueOffset, storeTimestamp, topic }: ReceivedMessage): void {
     const { setUp, time, trace } = this.#world;
     const name = nameIn(body);
-    trace?.(`received ${name} from ${queue.topic}:${queue.queueId}@${queueOffset}`);
+    trace?.(`received ${name} from ${queue.brokerName} ${queue.topic}:${queue.queueId}@${queueOffset}`);
     this.state.received.add(name);
     if (topic !== TOPIC) {
       // The master of a pair that has lost its slave shows messages that only its own disk has.
@@ -148,16 +176,36 @@ export class Deliveries implements Feature {
     }
     const waiting = this.state.waiting.get(name);
     assert.ok(waiting !== undefined, `${name} arrives, although it was sent after the time of the restore`);
-    assert.ok(waiting.fate !== 'unwanted', `${name} arrives, although it was rolled back or recalled`);
+    const isHandedOver = queue.brokerName === ADDED_NAME;
+    if (isHandedOver) this.#world.count(`from the second master: ${name.replace(/\d+$/, '')}`);
+    const hasMissedRecall = waiting.fate === 'unwanted' && this.#mayMissRecall(waiting, isHandedOver);
+    if (hasMissedRecall) this.#world.count('recalls that an acting master has parted from their timers');
+    assert.ok(
+      waiting.fate !== 'unwanted' || hasMissedRecall,
+      `${name} arrives, although it was rolled back or recalled`,
+    );
     assert.ok(time.now > waiting.dueAt - EARLY_MS, `${name} arrives ${waiting.dueAt - time.now} ms early`);
     waiting.arrivedAt ??= time.elapsed;
     // A repeat that a fault has caused may reach a consumer late, so the time of its record counts.
     assert.ok(storeTimestamp < (waiting.settledAt ?? Infinity), `${name} is delivered again much later`);
-    waiting.offset ??= queueOffset;
+    const place = `${queue.brokerName}@${queueOffset}`;
+    waiting.place ??= place;
     const isNearFault = (at: number) => this.#world.faultTimes.some(({ from, to }) => at > from - REPEAT_MS && at < to);
-    if (queueOffset !== waiting.offset && waiting.storedAt !== undefined) {
+    if (place !== waiting.place && waiting.storedAt !== undefined) {
       assert.ok(waiting.storedAt.some(isNearFault), `${name} is stored twice, although no fault came near it`);
     }
+  }
+
+  /** An acting master hands a long timer or a long recall to the second master, while the other may stay behind. */
+  #mayMissRecall({ dueAt, recalledAt, storedAt = [] }: Waiting, isHandedOver: boolean): boolean {
+    const [rolledAt = dueAt] = storedAt;
+    if (recalledAt === undefined || rolledAt >= dueAt) return false;
+    const { appendTopicForTimerDeleteKey, timerRocksDBEnable } = this.#world.setUp.settings;
+    if (timerRocksDBEnable === 'true' && appendTopicForTimerDeleteKey === 'true') {
+      return dueAt - recalledAt > ROLL_MS && hasActedSince(this.#world, recalledAt + ROLL_MS / 2);
+    }
+    // Hours pass at once, so a recall from the hour of the send is stored again together with its message.
+    return isHandedOver && recalledAt > rolledAt - ROLL_MS + HOUR_MS;
   }
 
   #note(kind: string, delayMs: number): [string, Waiting] {
@@ -196,6 +244,7 @@ export class Deliveries implements Feature {
     const handle = waiting.recallHandle!;
     Object.assign(waiting, { fate: 'unsure', recallHandle: undefined });
     if ((await attempt(application.producer.recall(TOPIC, handle))) !== undefined) waiting.fate = 'unwanted';
+    waiting.recalledAt = time.now;
     trace?.(`recall ${name}: ${waiting.fate}`);
   }
 
@@ -256,6 +305,12 @@ export class Deliveries implements Feature {
     const isEnded = (await attempt(operator.atMaster(end))) === true;
     trace?.(`the operator ${commit ? 'commits' : 'rolls back'} ${body}: ${isEnded}`);
     if (isEnded) this.#world.count('transactions that an operator has ended');
+    // An acting master may have handed a copy to the second master, where the operator's end does not count.
+    if (hasActedSince(this.#world, waiting.dueAt)) {
+      const outcome = commit ? 'COMMIT_MESSAGE' : 'ROLLBACK_MESSAGE';
+      Object.assign(waiting, { isEnded, fate: commit ? 'wanted' : 'unwanted', mayRepeat: true, outcome });
+      return;
+    }
     const outcome = commit === isEnded ? 'ROLLBACK_MESSAGE' : 'COMMIT_MESSAGE';
     Object.assign(waiting, { isEnded, fate: commit ? 'wanted' : 'unwanted', mayRepeat: !isEnded, outcome });
   }

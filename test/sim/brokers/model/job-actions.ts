@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import type { JobActionOptions } from '../../../../src/client/index.ts';
+import { UNCONFIRMED_NOTE } from '../../../../src/client/operations/jobs.ts';
 import { GantryError } from '../../../../src/common/index.ts';
 import { dlqTopic, JOB_ACTIONS, type JobAction } from '../../../../src/protocol/index.ts';
 import { ACTION_METHODS, attempt } from '../operator.ts';
@@ -54,7 +55,9 @@ export class JobActions {
     if (result === undefined) this.#world.count('actions on jobs that failed');
     // A job that a consumer has got in the meantime is left, but may have its dead letter already.
     if (result?.changed === 0 && result.left.length === 0) return 'unchanged';
-    const isKept = result !== undefined && result.changed > 0 && !isAtRisk(this.#world);
+    const isUnconfirmed = result?.notes.includes(UNCONFIRMED_NOTE) === true;
+    if (isUnconfirmed) this.#world.count('actions on jobs that a slave has not confirmed');
+    const isKept = result !== undefined && result.changed > 0 && !isUnconfirmed && !isAtRisk(this.#world);
     if (isKept) this.#world.count(`actions on jobs: ${action}`);
     if (action === 'drop') job.mayBeDropped = true;
     if (action === 'dead-letter') job.letterAskedAt ??= askedAt;
@@ -77,7 +80,10 @@ export class JobActions {
   /** Checks that the group has the dead letters that were confirmed, and none that nobody asked for. Returns their names. */
   async auditLetters(jobs: ReadonlyMap<string, Treated>): Promise<Set<string>> {
     if (!this.#hasMadeLetters) return new Set();
-    const letters = new Set((await readQueue(this.#world, dlqTopic(this.#group), 0)).names.values());
+    const { secondMaster } = this.#world.operator;
+    const queues = [await readQueue(this.#world, dlqTopic(this.#group), 0)];
+    if (secondMaster !== undefined) queues.push(await readQueue(this.#world, dlqTopic(this.#group), 0, secondMaster));
+    const letters = new Set(queues.flatMap(({ names }) => [...names.values()]));
     for (const name of letters) {
       assert.ok(jobs.get(name)?.letterAskedAt !== undefined, `${name} is a dead letter, although no action named it`);
     }

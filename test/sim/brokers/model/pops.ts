@@ -8,9 +8,10 @@ import { type GantryError, getOrCreate } from '../../../../src/common/index.ts';
 import { ResponseCode } from '../../../../src/remoting/index.ts';
 import { attempt } from '../operator.ts';
 import { RawPops } from '../raw-pops.ts';
-import { HOUR_MS, MAX_SKEW_MS } from '../set-up.ts';
+import { ADDED_NAME, HOUR_MS, MAX_SKEW_MS, MAX_TAKE_OVER_MS } from '../set-up.ts';
 import {
   createGroup,
+  createOnAllMasters,
   createTopic,
   type Feature,
   isKept,
@@ -24,6 +25,7 @@ import { JobActions, type Treated } from './job-actions.ts';
 
 const MARGIN_MS = 1000 + 2 * MAX_SKEW_MS;
 const LEASE_MS = 30_000;
+const LONGEST_MS = 30 * HOUR_MS;
 
 async function startConsumer({ application }: World, group: string, topic: string, fifo: boolean) {
   const { client } = application;
@@ -48,11 +50,14 @@ interface Job extends Treated {
   mayRepeat: boolean;
   /** It must not come again before this time. */
   hiddenUntil: number;
+  /** When its pops would have ended without an acknowledgement. */
+  readonly deadlines: number[];
 }
 
 export class Pops implements Feature {
   state: Map<string, Job> = new Map();
   readonly toleratesLoss = true;
+  readonly longestWaitMs: number = LONGEST_MS;
   readonly #world: World;
   readonly #actions: JobActions;
   #consumer: SimpleConsumer | undefined;
@@ -65,7 +70,7 @@ export class Pops implements Feature {
 
   async create(): Promise<void> {
     this.#actions.expectWarnings();
-    await createTopic(this.#world, 'jobs', 1);
+    await createOnAllMasters(this.#world, 'jobs');
     await createGroup(this.#world, 'workers', { retryMaxTimes: 1000 });
   }
 
@@ -77,12 +82,12 @@ export class Pops implements Feature {
   async step(): Promise<void> {
     const { application, random, time } = this.#world;
     if (random.int(3) === 0) await this.#act();
-    if (random.int(6) === 0) return await this.#popAndFail(pick(random, [HOUR_MS / 2, 30 * HOUR_MS]));
+    if (random.int(6) === 0) return await this.#popAndFail(pick(random, [HOUR_MS / 2, LONGEST_MS]));
     if (random.int(5) < 2) {
-      return await this.#pop(pick(random, [3000, HOUR_MS, 30 * HOUR_MS]), () => random.int(2) === 0);
+      return await this.#pop(pick(random, [3000, HOUR_MS, LONGEST_MS]), () => random.int(2) === 0);
     }
     const body = `job${this.#serial++}`;
-    const job = { sentAt: time.now, isStored: false, isDone: false, mayRepeat: false, hiddenUntil: 0 };
+    const job = { sentAt: time.now, isStored: false, isDone: false, mayRepeat: false, hiddenUntil: 0, deadlines: [] };
     this.state.set(body, job);
     const message = { topic: 'jobs', body, keys: ['any', body] };
     const result = await attempt(application.producer.send(message, { queue: queueOf('jobs') }));
@@ -111,6 +116,7 @@ export class Pops implements Feature {
     for (const message of messages ?? []) {
       const name = nameIn(message.body);
       trace?.(`popped ${name} for ${invisibleMs} ms from ${message.queue.topic}@${message.queueOffset}`);
+      if (message.queue.brokerName === ADDED_NAME) this.#world.count('retries from the second master');
       const job = this.#delivered(name, message.msgId, poppedAt + invisibleMs);
       if (acknowledges()) await this.#acknowledge(message, job, isCalm);
     }
@@ -142,13 +148,24 @@ export class Pops implements Feature {
   #delivered(name: string, msgId: string, invisibleUntil: number): Job {
     const job = this.state.get(name);
     assert.ok(job !== undefined, `${name} is popped, although it was sent after the time of the restore`);
+    job.mayRepeat ||= job.deadlines.some((deadline) => this.#isNearChangeOfRole(deadline));
     const fault =
       job.hiddenUntil === Infinity ? 'after its acknowledgement or its end by an action' : 'while it is invisible';
     assert.ok(job.mayRepeat || this.#world.time.now >= job.hiddenUntil, `${name} is popped again ${fault}`);
     assert.equal(msgId, job.msgId ?? msgId, `${name} comes again under another id`);
     job.msgId = msgId;
     job.hiddenUntil = invisibleUntil - MARGIN_MS;
+    job.deadlines.push(invisibleUntil);
     return job;
+  }
+
+  /**
+   * A check point falls due a second before its acknowledgement. If a slave begins or ends to act as master in between,
+   * the two go to different groups, and the job runs again.
+   */
+  #isNearChangeOfRole(deadline: number): boolean {
+    const isWithin = (from: number, to: number): boolean => deadline > from - MARGIN_MS && deadline < to + MARGIN_MS;
+    return this.#world.actingTimes.some(({ from, to }) => isWithin(from - MAX_TAKE_OVER_MS, from) || isWithin(to, to));
   }
 
   /** Names one invisible job by its id or key. The rules for all other jobs stay as they are. */
