@@ -53,7 +53,7 @@ async function run(mutation: Mutation, seeds: string, first?: string): Promise<O
   const project = mkdtempSync(join(tmpdir(), 'gantry-mutation-'));
   const root = join(project, 'dist');
   try {
-    for (const part of ['src', 'test']) cpSync(join(compiled, part), join(root, part), { recursive: true });
+    for (const part of ['src', 'test', 'scripts']) cpSync(join(compiled, part), join(root, part), { recursive: true });
     writeFileSync(join(project, 'package.json'), '{"type":"module"}');
     const original = compiled.replace(/\/(dist|\.build\/[^/]+)$/, '');
     for (const part of ['node_modules', 'test']) symlinkSync(join(original, part), join(project, part));

@@ -53,7 +53,7 @@ export const DELAY_AND_TIMER = {
     min: 0,
     live: true,
     config: 'broker',
-    text: 'Longest delay of a timer message. Longer ones are refused.',
+    text: 'Longest delay of a timer message. Longer ones are refused. It also limits for how long a pop can stay invisible.',
   },
   timerPrecisionMs: {
     type: 'int',

@@ -46,8 +46,11 @@ export async function buildTimer(
   const savedMs = saved.lastReadTimeMs;
   const isSaved = savedMs > 0 && savedMs % precision === 0 && savedMs < Math.max(clock.now(), newestMs) + DAY_MS;
   const readMs = isSaved ? savedMs : Math.max(0, Math.floor((doneMs - MARGIN_MS) / precision) * precision);
+  // With an emptied timer log, the master's offset only says that the units are missing, not that messages are unread.
+  const isEmptied = saved.lastTimerLogFlushPos % settings.mappedFileSizeTimerLog === 0;
+  const masterOffset = isEmptied ? queueEnd : saved.masterTimerQueueOffset;
   // The broker itself enqueues the messages from this offset on.
-  const taken = isSaved ? Math.min(saved.lastTimerQueueOffset, saved.masterTimerQueueOffset, queueEnd) : queueEnd;
+  const taken = isSaved ? Math.min(saved.lastTimerQueueOffset, masterOffset, queueEnd) : queueEnd;
   const windowMs = rollWindow(settings.timerRollWindowSlot, precision);
   makeDirectoryDurably(fs, `${target}/timerlog`);
   const log = new TimerLog(fs, target, settings.mappedFileSizeTimerLog);

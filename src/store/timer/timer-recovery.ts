@@ -177,6 +177,8 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     // The log now ends before the position in the checkpoint. That position is lowered first, or a later start would
     // mistake new, unsynced units there for synced ones.
     checkpoint.lastTimerLogFlushPos = end;
+    // Without a unit, Java resumes at the lower of the two saved offsets. It must not skip the waiting messages.
+    if (newestPos < 0 && !isWhole) checkpoint.masterTimerQueueOffset = queueOffset;
     checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
   }
   const moves = movesOf(log, postponed, readMs);

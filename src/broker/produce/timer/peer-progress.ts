@@ -24,7 +24,7 @@ export function encodeProgress(state: TimerState): Uint8Array {
   // in memory. A slave that has acted as master may still hold unreadable messages that it has moved to a later slot,
   // which its returning master must not skip.
   writeI64(view, READ_TIME_AT, state.follows ? state.appendedMs() : state.deliveredMs());
-  if (state.follows) writeI64(view, MASTER_OFFSET_AT, state.queueOffset);
+  writeI64(view, MASTER_OFFSET_AT, state.follows ? state.queueOffset : state.checkpoint.lastTimerQueueOffset);
   return bytes;
 }
 

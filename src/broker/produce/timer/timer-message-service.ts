@@ -380,6 +380,8 @@ export class TimerMessageService implements RetentionFloor {
     const { state, queue } = this.#work;
     const progress = decodeProgress(checkpoint);
     state.hasForeignMaster = isForeign;
+    // The timer is about to be loaded again, and needs its present progress to remember what has been delivered.
+    if (what === 'all' && state.isClockBehind) return;
     const passedMs = state.tick(Math.min(progress.readMs, state.clock.now()));
     const readMs = what === 'all' ? (this.#rollCheck?.limit(passedMs) ?? passedMs) : passedMs;
     if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;

@@ -247,6 +247,7 @@ export class TimerQueue {
 
   /** Ends the recovery, once every message that was in the queue at startup has been read. */
   #caughtUp(): void {
+    if (this.#isRecovering && this.#isRebuilt) this.#state.logger.info('the timer has read its queue to the end');
     this.#state.catchUpTo = 0;
     this.#isRecovering = false;
     // This frees the results of the search for long-delayed messages that were stored again, once reading has passed

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { DAY_MS, HOUR_MS } from '../../../common/index.ts';
 import { writeWhole } from '../../../io/index.ts';
 import { verifyStore } from '../../../offline/verify/index.ts';
-import { defaultStoreConfig, recoverTimer } from '../../../store/index.ts';
+import { defaultStoreConfig, recoverTimer, TimerCheckpoint } from '../../../store/index.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 const EARLIER_PROGRESS = '/store/gantry/timer-progress.json';
@@ -179,4 +179,49 @@ test('a rebuild reads the whole queue if the last message that was done has expi
   });
   log.close();
   assert.equal(queueOffset, 1);
+});
+
+test('a stop during the rebuild leaves a checkpoint from which Java reads the waiting messages again', async () => {
+  const w = await new TimerWorld().start();
+  await w.at(w.clock.now() + 1000, 'done');
+  await w.at(w.clock.now() + 20_000, 'waits');
+  await w.pass(3000);
+  await w.stop();
+  const savedOffsets = (): number[] => {
+    const checkpoint = new TimerCheckpoint(w.fs, '/store');
+    checkpoint.load();
+    return [checkpoint.lastTimerQueueOffset, checkpoint.masterTimerQueueOffset];
+  };
+  Object.assign(w.config, { timerPrecisionMs: 100, timerStopEnqueue: true });
+  for (let i = 0; i < 2; i++) {
+    await w.start();
+    await w.stop();
+    assert.deepEqual(savedOffsets(), [2, 0]);
+  }
+  w.config.timerStopEnqueue = false;
+  await w.start();
+  await w.pass(20_000);
+  await w.stop();
+  assert.deepEqual(savedOffsets(), [2, 2]);
+  await w.start();
+  assert.deepEqual(await w.bodies(), ['done', 'waits']);
+  await w.stop();
+});
+
+test('a slave that copies its master just after the clock was set back repeats nothing as master', async () => {
+  const w = await new TimerWorld().start();
+  await w.at(w.clock.now() + 2000, 'delivered');
+  await w.pass(6000);
+  const { timer } = w.broker.context;
+  const progress = timer.checkpoint!;
+  await w.settle(timer.stop());
+  timer.follow();
+  w.clock.jump(-HOUR_MS);
+  timer.adopt(progress, undefined, 'all');
+  await w.pass(5000);
+  await restart(w);
+  w.clock.jump(HOUR_MS);
+  await w.pass(5000);
+  assert.deepEqual(await w.bodies(), ['delivered']);
+  await w.stop();
 });

@@ -11,6 +11,8 @@ import type { TimerState } from './timer-state.ts';
 interface Mark {
   readonly readMs: number;
   readonly queueOffset: number;
+  /** Where Java must resume in the queue. It is below `queueOffset` only while an emptied timer log is rebuilt. */
+  readonly resumeOffset: number;
   readonly end: number;
   /** The end of the timer log. */
   readonly logEnd: number;
@@ -48,9 +50,11 @@ export class TimerSaving implements TimerProgress {
     this.#saved = saved;
     this.#snapshotMs = state.clock.now();
     this.#checkpointWaits = recovered.checkpointWaits;
-    const { readMs, queueOffset, knownOffset, log } = recovered;
+    const { readMs, queueOffset, knownOffset, log, checkpoint } = recovered;
     this.#snapshotEnd = log.end;
-    this.#safe = { ...this.#mark(0), readMs, queueOffset: Math.max(queueOffset, knownOffset) };
+    const readOffset = Math.max(queueOffset, knownOffset);
+    const resumeOffset = log.end === log.first ? Math.min(checkpoint.masterTimerQueueOffset, readOffset) : readOffset;
+    this.#safe = { ...this.#mark(0), readMs, queueOffset: readOffset, resumeOffset };
   }
 
   /** The time before which all due messages are delivered, with their deliveries on disk. */
@@ -183,7 +187,14 @@ export class TimerSaving implements TimerProgress {
   /** Returns the timer's current positions, which may be saved once the CommitLog is synced up to `end`. */
   #mark(end: number): Mark {
     const { slotMs, readMs, queueOffset, log, timeline } = this.#state;
-    return { readMs: slotMs >= 0 ? slotMs : readMs, queueOffset, end, logEnd: log.end, rowsMs: timeline?.doneMs ?? 0 };
+    return {
+      readMs: slotMs >= 0 ? slotMs : readMs,
+      queueOffset,
+      resumeOffset: queueOffset,
+      end,
+      logEnd: log.end,
+      rowsMs: timeline?.doneMs ?? 0,
+    };
   }
 
   async #write(isLast = false): Promise<void> {
@@ -206,7 +217,7 @@ export class TimerSaving implements TimerProgress {
     checkpoint.lastReadTimeMs = safe.readMs;
     checkpoint.lastTimerLogFlushPos = safe.logEnd;
     checkpoint.lastTimerQueueOffset = safe.queueOffset;
-    checkpoint.masterTimerQueueOffset = safe.queueOffset;
+    checkpoint.masterTimerQueueOffset = safe.resumeOffset;
     await checkpoint.flush();
     // `rowsOffset` is the position in the timer's queue that is saved in RocksDB, and a start doesn't read the messages
     // before it again. Some of them went into the timer wheel, so this offset is saved only after the wheel.

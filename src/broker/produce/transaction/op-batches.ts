@@ -23,6 +23,7 @@ interface Gathered {
   readonly queueId: number;
   readonly offsets: number[];
   bytes: number;
+  /** By the monotonic clock. */
   lastWriteMs: number;
 }
 
@@ -65,13 +66,13 @@ export class OpBatches {
     const { clock, config } = this.#deps;
     let gathered = this.#queues.get(queueId);
     if (gathered === undefined) {
-      gathered = { queueId, offsets: [], bytes: 0, lastWriteMs: clock.now() };
+      gathered = { queueId, offsets: [], bytes: 0, lastWriteMs: clock.monotonic() };
       this.#queues.set(queueId, gathered);
     }
     gathered.offsets.push(offset);
     gathered.bytes += digitsOf(offset) + SEPARATOR.length;
     if (gathered.bytes >= config.transactionOpMsgMaxSize && !this.#complained) this.#write(gathered);
-    else this.#wakeIn(gathered.lastWriteMs + config.transactionOpBatchInterval - clock.now());
+    else this.#wakeIn(gathered.lastWriteMs + config.transactionOpBatchInterval - clock.monotonic());
   }
 
   /** Undoes `add`, unless that end is in the log already. */
@@ -145,7 +146,7 @@ export class OpBatches {
     this.ends.set(gathered.queueId, this.#result.queueOffset + 1);
     gathered.offsets.splice(0, count);
     gathered.bytes -= body.length;
-    gathered.lastWriteMs = clock.now();
+    gathered.lastWriteMs = clock.monotonic();
     return true;
   }
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { HOUR_MS } from '../../../common/index.ts';
 import { readWhole, writeWhole } from '../../../io/index.ts';
 import { createOffsetMessageId, MAX_PROPERTIES_BYTES, propertiesTextInJavaOrder } from '../../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
@@ -23,6 +24,22 @@ test('ends are gathered: one record for all of 3 s, or when a record is full', a
   );
   await w.pass(3000);
   assert.deepEqual((await w.ops()).at(-1), `${Array.from({ length: 88 }, (_, i) => 612 + i).join(',')},`);
+});
+
+test('after the clock is set back, postponed checks and records of ends do not wait for the old time', async () => {
+  const w = await new World().start();
+  await w.end(await w.half('ended'), COMMIT);
+  await w.half('open');
+  w.producer.close('the producer is away');
+  await w.pass(7000);
+  await w.round();
+  w.clock.jump(-5 * HOUR_MS);
+  await w.end(await w.half('later'), COMMIT);
+  await w.pass(3000);
+  assert.deepEqual(await w.ops(), ['0,', '2,']);
+  w.connect();
+  await w.round();
+  assert.deepEqual(w.asked, ['open']);
 });
 
 test('a half message whose check fails, or that nobody can end, stops nobody', async () => {

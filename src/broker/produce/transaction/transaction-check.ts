@@ -279,7 +279,7 @@ export class TransactionCheck {
     const hours = Math.max(fileReservedTime, config.gantryBucket ? store.config.gantryBucketReservedHours : 0);
     const endMs = half.bornTimestamp + hours * HOUR_MS + 1;
     if (checks > 0 && (this.#isEarly || this.#askedEarly.has(half.physicalOffset))) {
-      return { action: 'keep', group, immune: false, dueMs: now, endMs };
+      return { action: 'keep', group, immune: false, dueMs: 0, endMs };
     }
     if (checks >= config.transactionCheckMax) {
       return { action: 'park', why: `it was asked about ${config.transactionCheckMax} times` };
@@ -295,7 +295,7 @@ export class TransactionCheck {
       return { action: 'wait' };
     }
     if (!immune && this.#hasProducer(group, topic)) return { action: 'ask', group };
-    return { action: 'keep', group, immune, dueMs: immune ? since + immunity + 1 : now, endMs };
+    return { action: 'keep', group, immune, dueMs: immune ? since + immunity + 1 : 0, endMs };
   }
 
   /**
