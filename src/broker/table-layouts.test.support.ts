@@ -43,7 +43,8 @@ export class TableWorld {
   #create(enableLmq: boolean): ConfigManager[] {
     const { fs, clock, logger } = this;
     const deps = { fs, clock, ...onlyLogging(logger), tables: this.#tables, folder: `${ROOT}/config` };
-    const config = { ...defaultBrokerConfig(), brokerClusterName: 'GoldenCluster', brokerName: 'golden-a' };
+    const golden = { brokerClusterName: 'GoldenCluster', brokerName: 'golden-a', reviveQueueNum: 1 };
+    const config = { ...defaultBrokerConfig(), ...golden };
     this.topics = new TopicConfigManager(deps, config, () => {});
     this.groups = new SubscriptionGroupManager(deps, config);
     this.offsets = new ConsumerOffsetManager(deps, config, enableLmq);

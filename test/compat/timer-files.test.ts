@@ -71,7 +71,7 @@ async function open(
     fs,
     clock,
     store: storeConfig(manifest.brokerConf),
-    broker: { mappedFileSizeTimerLog: 1024 },
+    broker: { brokerClusterName: 'GoldenCluster', mappedFileSizeTimerLog: 1024 },
   });
   await broker.context.timer.load();
   broker.context.timer.start();
@@ -110,7 +110,8 @@ for (const name of [...NAMES, '514-plain-crash', '533-plain-crash', '550-plain-c
     );
     const wanted = new Map<string, number>();
     for (const { properties, uniqKey } of waiting) {
-      if (properties['TIMER_DEL_UNIQKEY'] !== undefined || deleted.has(uniqKey!)) continue;
+      const isCancelled = deleted.has(uniqKey!) || deleted.has(`${properties['REAL_TOPIC']}+${uniqKey}`);
+      if (properties['TIMER_DEL_UNIQKEY'] !== undefined || isCancelled) continue;
       const queue = `${properties['REAL_TOPIC']}/${properties['REAL_QID']}`;
       wanted.set(queue, (wanted.get(queue) ?? 0) + 1);
     }
