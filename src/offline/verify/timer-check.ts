@@ -351,7 +351,7 @@ export class TimerCheck {
     if (isClean && queueOffset > this.#max && this.#max > 0) {
       this.#fault(path, 16, `lastTimerQueueOffset is ${queueOffset}; the log has messages up to ${this.#max}`);
     }
-    // A Java broker goes back to masterTimerQueueOffset when it starts. It has to if the timer log was emptied.
+    // A Java broker goes back to masterTimerQueueOffset when it starts. That is intended if the timer log is empty.
     else if (this.#masterOffset < queueOffset && flushPos !== log.first) {
       this.#fault(
         path,

@@ -139,7 +139,8 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     if (hasOtherPrecision) logger.info(`timerPrecisionMs has changed to ${precisionMs}: ${REBUILT}`);
     if (isClockBehind) logger.warn(clockWarning(savedMs, truth.nowMs));
     usable = hasOtherPrecision ? log.first : firstUnitFrom(log, end, readMs);
-    // The units are about to go, and only they say that some messages before the saved time are not delivered.
+    // Only the units show that some messages before the saved time are undelivered. So the earlier time is saved before
+    // the units are truncated.
     if (doneMs < savedMs) await Object.assign(checkpoint, { lastReadTimeMs: doneMs }).flush();
   } else usable = repairWheel(wheel, log, { end, readMs, hasWheel }, logger);
   const losesUnits = usable < end;

@@ -85,7 +85,10 @@ export function buildPopRetry(
   return retry;
 }
 
-/** A dead letter that is replayed, or a message that an application sends on, can have the 1ST_POP_TIME of an earlier life. */
+/**
+ * The property 1ST_POP_TIME can't decide this, because a replayed dead letter or a forwarded message may still have it
+ * from earlier deliveries.
+ */
 function isFirstDelivery({ reconsumeTimes, topic }: StoredMessage): boolean {
   return reconsumeTimes === 0 || !isRetryTopic(topic);
 }

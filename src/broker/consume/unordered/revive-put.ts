@@ -95,7 +95,7 @@ export class RevivePut {
 
   /** Records a pop, or a change of its invisible time. Returns false if that fails; see `reason`. */
   checkPoint(ck: PopCheckPoint, reviveQueueId: number, _origin?: PopOrigin): boolean {
-    return this.checkPointInLog(ck, reviveQueueId, true);
+    return this.loggedCheckPoint(ck, reviveQueueId);
   }
 
   /** Works like `checkPoint`, but never uses kvStore. */

@@ -38,7 +38,10 @@ export class HalfQueue {
    * position was missing, or records of ended transactions have expired before they were read.
    */
   unknownBelow = 0;
-  /** It is 0 if the scan has begun at the queue's minimum for lack of a position, until the log has said so. */
+  /**
+   * The first offset to name in the warning about half messages whose end is unknown. It is 0 if the queue had no saved
+   * position, and undefined after the first scan.
+   */
   unknownFrom: number | undefined;
   /** Postponed half messages, by offset, in order. */
   readonly kept: Map<number, Kept> = new Map();

@@ -23,7 +23,7 @@ interface Gathered {
   readonly queueId: number;
   readonly offsets: number[];
   bytes: number;
-  /** By the monotonic clock. */
+  /** The monotonic time at which the last record of this queue was written. */
   lastWriteMs: number;
 }
 

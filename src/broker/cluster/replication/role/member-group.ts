@@ -104,7 +104,8 @@ export class MemberGroup {
     const isFirst = [...others.keys()].every((id) => id > config.brokerId);
     // Without its master's progress, a slave would deliver all delayed and timed messages of its log again.
     const isNeeded = isAway && isFirst && !state.lacksSnapshot;
-    // Otherwise it would serve without the master's last changes, and the returning master would reject its offsets.
+    // The slave first applies the operator's changes that only its log has. Otherwise it would serve without them, and
+    // the returning master would reject its offsets.
     if (isNeeded && role.isSlave && !role.isActing) await state.replay();
     await role.act(isNeeded && peerClock.monotonic() >= this.#expectedUntil);
   }

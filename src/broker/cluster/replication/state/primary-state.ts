@@ -163,7 +163,8 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   /**
    * Appends a topic that this master has created by itself, ahead of its first message. A message that waits in the timer,
    * at a delay level or for its commit leaves no queue, from which a new master could recover the topic.
-   * A master with a fixed role does not: after a crash, `takeProgress` would reject the offsets of a slave that lacks the record.
+   * A master with a fixed role does not: after a crash, `takeProgress` would reject the offsets of a slave that lacks
+   * the record.
    */
   journalTopic(topic: string): void {
     if (this.#isMaster && isConfirmedByOthers(this.#deps.store.config)) this.#journalEntry('topics', topic);
