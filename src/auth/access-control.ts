@@ -6,7 +6,7 @@ import type { Account, Accounts } from './account.ts';
 import { addressMatcher } from './address-ranges.ts';
 import { AuditLog, quoted } from './audit-log.ts';
 import type { AuthConfig } from './auth-config.ts';
-import { type Caller, namedCaller } from './caller.ts';
+import { type Caller, namedCaller, SECOND_IP_FIELD } from './caller.ts';
 import type { Action, Need } from './model.ts';
 import { SignatureCheck, type SigningKey, sameSecret } from './signature.ts';
 import { UserConnections } from './user-connections.ts';
@@ -24,6 +24,8 @@ export interface Attempt {
 }
 
 const CHANGES: readonly Action[] = ['Create', 'Update', 'Delete'];
+const OTHER_TOPICS_NOTE =
+  ' This topic holds messages of all topics, so a user who is denied any topic needs a rule that allows it by name.';
 
 /** Returns whether the need is a change, which the audit log records even if the request is allowed. */
 export function isChange(need: Need): boolean {
@@ -85,7 +87,8 @@ export class AccessControl {
     const named = this.accounts.get(username)?.isSuper ? namedCaller(header) : undefined;
     // A heartbeat registers a producer for the checks of transactions, which are for those who may end them.
     const isChecked = this.authorizes(String(code === RequestCode.HEART_BEAT ? RequestCode.END_TRANSACTION : code));
-    return named ?? { username, sourceIp: splitAddress(channel.remoteAddress).host, isChecked };
+    const secondIp = header.get(SECOND_IP_FIELD);
+    return named ?? { username, sourceIp: splitAddress(channel.remoteAddress).host, secondIp, isChecked };
   }
 
   /** Returns the name of `callerOf`, or the empty string. */
@@ -108,16 +111,20 @@ export class AccessControl {
   }
 
   /** Returns why the caller of an earlier request may not do this now, or undefined. Refusals go to the audit log. */
-  refusalOf({ isChecked, sourceIp, username }: Caller, needs: readonly Need[], request: string): string | undefined {
+  refusalOf(caller: Caller, needs: readonly Need[], request: string): string | undefined {
+    const { isChecked, secondIp, sourceIp, username } = caller;
     if (username === '' && !isChecked) return undefined;
-    return this.#refusal(username, isChecked ? needs : [], sourceIp, request);
+    const refusal = this.#refusal(username, isChecked ? needs : [], sourceIp, request);
+    if (refusal !== undefined || !isChecked || secondIp === undefined) return refusal;
+    return this.#refusal(username, needs, secondIp, request);
   }
 
-  /** Works like `refusalOf`, but without the audit log. It is used to choose among clients. */
-  permits({ isChecked, sourceIp, username }: Caller, needs: readonly Need[]): boolean {
+  /** Works like `refusalOf`, but without the audit log. It is used to choose among clients, and to filter answers. */
+  permits({ isChecked, secondIp, sourceIp, username }: Caller, needs: readonly Need[]): boolean {
     const account = this.#usable(username);
     if (typeof account === 'string') return username === '' && (!isChecked || needs.length === 0);
-    return !isChecked || needs.every((need) => account.decide(need, sourceIp) === 'Allow');
+    const allowsFrom = (ip: string): boolean => needs.every((need) => account.decide(need, ip) === 'Allow');
+    return !isChecked || (allowsFrom(sourceIp) && (secondIp === undefined || allowsFrom(secondIp)));
   }
 
   /** Checks a password that a person has typed. */
@@ -154,7 +161,9 @@ export class AccessControl {
       if (decision === 'Allow') continue;
       this.audit.decided('Deny', username, need, sourceIp, request);
       const why = decision === 'Deny' ? 'the decision is deny.' : 'no matched policies.';
-      return `User:${username} has no permission to access ${need.type}:${quoted(need.name)} from ${sourceIp}, ${why}`;
+      const note = decision === 'Deny' && need.showsOtherTopics ? OTHER_TOPICS_NOTE : '';
+      const resource = `${need.type}:${quoted(need.name)}`;
+      return `User:${username} has no permission to access ${resource} from ${quoted(sourceIp)}, ${why}${note}`;
     }
     for (const need of needs) if (isChange(need)) this.audit.decided('Allow', username, need, sourceIp, request);
     return undefined;

@@ -59,7 +59,16 @@ export class Account {
         if (matches(rule, need, sourceIp) && (best === undefined || outranks(rule, best))) best = rule;
       }
     }
-    return best;
+    const isByCatchAll = best?.decision === 'Allow' && exactness(best) <= 0;
+    return (need.showsOtherTopics && isByCatchAll && this.#anyDeniedTopic(need, sourceIp)) || best;
+  }
+
+  /** Returns an entry that denies one of the actions on some topic. `Topic:*` must not be a way around that entry. */
+  #anyDeniedTopic({ actions }: Need, sourceIp: string): Rule | undefined {
+    return [...this.#byName.values(), this.#wildcards]
+      .flat()
+      .filter(({ decision, resource }) => decision === 'Deny' && resource.type === 'Topic')
+      .find((rule) => matches(rule, { type: 'Topic', name: rule.resource.name, actions }, sourceIp));
   }
 }
 

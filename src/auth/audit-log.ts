@@ -40,7 +40,7 @@ export class AuditLog {
     if (decision === 'Deny' && !this.#hasRoom()) return;
     const line =
       `[AUTHORIZATION] Subject = User:${quoted(username)} is ${decision} Action = ${need.actions} ` +
-      `from sourceIp = ${sourceIp} on resource = ${need.type}:${quoted(need.name)} for request = ${request}.`;
+      `from sourceIp = ${quoted(sourceIp)} on resource = ${need.type}:${quoted(need.name)} for request = ${request}.`;
     if (decision === 'Deny') this.#logger.warn(line, { audit: 'refused' });
     else this.#logger.info(line, { audit: 'allowed' });
   }

@@ -1,10 +1,12 @@
 // Explains a decision of the access control to an administrator. It uses the same code that decides on real requests.
 
 import { type Clock, silentLogger } from '../common/index.ts';
+import { holdsOtherTopics } from '../protocol/index.ts';
 import { AccessControl } from './access-control.ts';
 import { Account } from './account.ts';
 import { authConfigOf } from './auth-config.ts';
 import type { Need, PolicyEntry, User } from './model.ts';
+import { topicNeed } from './request-needs.ts';
 
 export interface AccessQuestion {
   readonly username: string;
@@ -24,7 +26,9 @@ export interface AccessExplanation {
 
 /** Explains what a broker with authorization does with a request that is signed correctly. */
 export function explainAccess(question: AccessQuestion, clock: Clock): AccessExplanation {
-  const { entries, need, sourceIp, user, username } = question;
+  const { entries, sourceIp, user, username } = question;
+  const { actions, name, type } = question.need;
+  const need = type === 'Topic' && holdsOtherTopics(name) ? topicNeed(name, actions) : question.need;
   const account = user && new Account({ ...user, password: 'unused' }, entries);
   const config = { ...authConfigOf(undefined), authorization: { enabled: true, whitelist: new Set<string>() } };
   const access = new AccessControl(config, { get: () => account }, { clock, logger: silentLogger });

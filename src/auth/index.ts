@@ -5,11 +5,12 @@ export { AccountStore } from './account-store.ts';
 export { isAddressRange } from './address-ranges.ts';
 export { type AuthConfig, authConfigOf, credentialsIn, innerCredentials } from './auth-config.ts';
 export { openAccounts, protectBroker } from './broker-access.ts';
-export { type Caller, callerFields } from './caller.ts';
+export { type Caller, callerFields, SECOND_IP_FIELD } from './caller.ts';
 export { guardChanges } from './change-guard.ts';
 export { type AccessExplanation, explainAccess } from './explain-access.ts';
 export { exposureWarning, reportExposure } from './exposure.ts';
 export { GrpcGuard, grpcCallers } from './grpc-guard.ts';
+export { messageNeeds } from './message-needs.ts';
 export {
   type Action,
   type Need,
@@ -24,6 +25,6 @@ export { RemoteAccounts } from './remote-accounts.ts';
 export { RemotingGuard } from './remoting-guard.ts';
 export { ReplicaAccess } from './replica-access.ts';
 export { ReplicaLogin } from './replica-login.ts';
-export { consumingNeeds, groupNeed, topicNeed } from './request-needs.ts';
+export { CHANGE_JOBS, consumingNeeds, groupNeed, topicNeed } from './request-needs.ts';
 export { type SuperUser, type SuperUsersAnswer, sealUsers } from './super-users.ts';
 export { tlsOf } from './tls-settings.ts';

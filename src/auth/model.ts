@@ -43,6 +43,8 @@ export interface Need {
   readonly actions: readonly Action[];
   /** True for very frequent requests. The audit log names them only if they are refused. */
   readonly isRoutine?: boolean;
+  /** True for a read of one of the broker's own topics, which holds messages or errors of all other topics. */
+  readonly showsOtherTopics?: boolean;
 }
 
 /** Finds a name whatever its case. */

@@ -2,7 +2,14 @@
 // annotations of its headers. A request code without a rule doesn't compile. An unknown code needs Update on the
 // cluster; unlike us, RocketMQ lets every user send a request for which it has no rule.
 
-import { groupOfOwner, isRetryTopic, replyTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
+import {
+  groupOfOwner,
+  holdsOtherTopics,
+  isRetryTopic,
+  replyTopic,
+  retryTopic,
+  withoutRetryPrefix,
+} from '../protocol/index.ts';
 import { type RequestName, requestName } from '../remoting/index.ts';
 import { type Fields, objectsIn, textIn, textsIn } from './fields.ts';
 import type { Action, Need } from './model.ts';
@@ -24,6 +31,11 @@ const GET: Actions = ['Get'];
 const SUB_OR_GET: Actions = ['Sub', 'Get'];
 const CREATE: Actions = ['Create'];
 const UPDATE: Actions = ['Update'];
+/**
+ * A change of a group's jobs or messages needs this on their topic. The most specific rule that mentions any of these
+ * actions decides, so a user who may read the topic passes, unless Update on it is denied.
+ */
+export const CHANGE_JOBS: Actions = ['Sub', 'Get', 'Update'];
 
 export function groupNeed(name: string, actions: Actions): Need {
   return { type: 'Group', name: withoutRetryPrefix(name), actions };
@@ -31,7 +43,12 @@ export function groupNeed(name: string, actions: Actions): Need {
 
 /** A retry topic belongs to its group. `group` is the group that the request names, if any. */
 export function topicNeed(name: string, actions: Actions, group = ''): Need {
-  if (!isRetryTopic(name)) return { type: 'Topic', name, actions };
+  if (!isRetryTopic(name)) {
+    const isConsumed = actions.length === 1 && actions[0] === 'Sub';
+    return isConsumed && holdsOtherTopics(name)
+      ? { type: 'Topic', name, actions, showsOtherTopics: true }
+      : { type: 'Topic', name, actions };
+  }
   // Pop consumers have a retry topic for each topic: %RETRY%group_topic or %RETRY%group+topic.
   const end = retryTopic(group).length;
   const isPopRetry = group !== '' && name.startsWith(retryTopic(group)) && (name[end] === '_' || name[end] === '+');
@@ -193,7 +210,7 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   UPDATE_AND_GET_GROUP_FORBIDDEN: groupAndTopic(UPDATE, 'group'),
   CLONE_GROUP_OFFSET: groupAndTopic(UPDATE, 'destGroup'),
   TRIGGER_LITE_DISPATCH: group(UPDATE, 'group'),
-  GANTRY_UNSUBSCRIBE: group(UPDATE, 'group'),
+  GANTRY_UNSUBSCRIBE: all(group(UPDATE, 'group'), topic(CHANGE_JOBS)),
   GANTRY_SET_HANDLER_TIME: group(UPDATE, 'group'),
   GANTRY_SILENCE_GROUP: group(UPDATE, 'group'),
   GANTRY_DEAD_LETTER_MESSAGE: groupAndTopic(UPDATE, 'group'),

@@ -71,6 +71,7 @@ import { TopicQueueMappingManager } from './state/statictopic/topic-queue-mappin
 import { SubscriptionGroupManager } from './state/subscription/subscription-group-manager.ts';
 import { UnorderedReaders } from './state/subscription/unordered-readers.ts';
 import { DrainMark } from './state/topic/drain-mark.ts';
+import { liteParts } from './state/topic/lite-names.ts';
 import { TopicConfigManager, type TopicCreated, type TopicsChanged } from './state/topic/topic-config-manager.ts';
 import { TopicKeeping } from './state/topic/topic-keeping.ts';
 import { MovedQueues } from './state/unconsumed/moved-queues.ts';
@@ -271,7 +272,11 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     isGiven: (setting: string): boolean => settings.isGiven(setting),
   };
   const schedule = new ScheduleMessageService(deps, { ...shared, traffic });
-  const rights = new Rights(options.access, store);
+  const rights = new Rights(options.access, store, {
+    hasGroup: (group) => groups.has(group),
+    hasTopic: (topic) => topics.has(topic),
+    parentOfLiteQueue: (name) => liteParts(name)?.parent,
+  });
   const producers = new ProducerManager(config, peerClock, logger, rights);
   const brokerAddress = isIP(config.brokerIP1) === 0 ? `${config.brokerIP1}:${config.listenPort}` : hostText(storeHost);
   const transactions = new TransactionService(deps, { ...shared, producers, brokerAddress });

@@ -126,6 +126,11 @@ export function isWaitingTopic(topic: string): boolean {
   return isHalfTopic(topic) || [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC].includes(topic);
 }
 
+/** Returns whether the broker keeps messages of other topics in a topic, or the errors with which they have failed. */
+export function holdsOtherTopics(topic: string): boolean {
+  return isWaitingTopic(topic) || isReviveTopic(topic);
+}
+
 /** Returns whether a topic is read by the services of the broker, and not by consumers. */
 export function isInternalTopic(topic: string): boolean {
   return /^(rmq_sys_|RMQ_SYS_\w*HALF_TOPIC$|SCHEDULE_TOPIC_XXXX$)/.test(topic);

@@ -71,9 +71,9 @@ export class RawClient {
   }
 
   /** Sends settings on a stream of their own; the first answer. */
-  tell(settings: object): Promise<TelemetryCommand> {
+  tell(settings: object, headers: Record<string, string> = {}): Promise<TelemetryCommand> {
     const codec = codecOf<TelemetryCommand>('TelemetryCommand');
-    const stream = this.open('Telemetry');
+    const stream = this.open('Telemetry', headers);
     const reader = new MessageReader(MAX_BYTES, undefined);
     stream.write(framed(codec.encode({ settings } as TelemetryCommand)));
     return new Promise((resolve) => {

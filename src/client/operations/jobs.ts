@@ -18,7 +18,7 @@ import {
   MAX_SELECTED_NAMES,
   type PassingJobs,
 } from '../../protocol/index.ts';
-import { type ExtFields, ResponseCode } from '../../remoting/index.ts';
+import { BrokerError, type ExtFields, ResponseCode } from '../../remoting/index.ts';
 import { isNetworkError } from '../connection/client-errors.ts';
 import type { AdminRequests } from './admin-requests.ts';
 
@@ -208,18 +208,26 @@ async function partsOf(
   fieldsAt: (address: string) => ExtFields,
   note?: (part: BrokerJobs) => void,
 ): Promise<BrokerJobs[]> {
-  const { REQUEST_CODE_NOT_SUPPORTED, SUBSCRIPTION_GROUP_NOT_EXIST } = ResponseCode;
-  const allowed = [REQUEST_CODE_NOT_SUPPORTED, SUBSCRIPTION_GROUP_NOT_EXIST];
+  const { NO_PERMISSION, REQUEST_CODE_NOT_SUPPORTED, SUBSCRIPTION_GROUP_NOT_EXIST } = ResponseCode;
+  const allowed = [NO_PERMISSION, REQUEST_CODE_NOT_SUPPORTED, SUBSCRIPTION_GROUP_NOT_EXIST];
   const more = { what: `the jobs of ${group}`, allowed, ...(query.body !== undefined && { body: query.body }) };
   const parts: BrokerJobs[] = [];
+  let hidden: HiddenTopicsError | undefined;
   for (const address of masters) {
     let resume: string | undefined;
     do {
       const fields = { ...query.fields, ...fieldsAt(address), group, resume };
-      const { body, code } = await requests.ask(address, request, fields, more).catch((error: unknown) => {
+      const answer = await requests.ask(address, request, fields, more).catch((error: unknown) => {
         throw query.needsV2 && errorText(error).includes('action must be one of') ? new OldBrokerError(address) : error;
       });
+      const { body, code, ext } = answer;
       if (code === SUBSCRIPTION_GROUP_NOT_EXIST) break;
+      if (code === NO_PERMISSION) {
+        if (ext['areAllTopicsHidden'] === undefined) throw new BrokerError(more.what, address, answer);
+        // Another master may have a topic of the group that the user may see.
+        hidden ??= new HiddenTopicsError(more.what, address, answer);
+        break;
+      }
       if (code === REQUEST_CODE_NOT_SUPPORTED) {
         throw new GantryError(
           'RESPONSE',
@@ -233,9 +241,14 @@ async function partsOf(
       resume = part.resume;
     } while (resume !== undefined);
   }
+  if (hidden !== undefined && !parts.some(({ pops, pulled }) => pops || pulled.length > 0)) throw hidden;
   if (parts.length === 0) throw new GantryError('RESPONSE', `there is no group ${group}`);
+  if (hidden !== undefined) parts[0]!.hasHiddenTopics = true;
   return parts;
 }
+
+/** The user lacks the right to every topic of the group. */
+export class HiddenTopicsError extends BrokerError {}
 
 /** A broker runs version 0.9.0, which would misunderstand the request. */
 export class OldBrokerError extends GantryError {

@@ -317,10 +317,12 @@ export interface GroupDetail extends Listing<GroupQueue> {
   clients: Array<{ id: string; address: string; language: string; library?: Maybe<string> }>;
 }
 
-/** It has either a list, or the reason why the brokers can give none. */
+/** It has a list, or the reason why the brokers can give none. If only some topics are hidden, it has both. */
 export interface JobPage extends Joined {
   list?: ListedJobs;
   unlisted?: 'pulls' | 'unsupported' | 'uncounted' | 'hidden-topics';
+  /** Names a right that the user lacks, if all topics of the group are hidden. */
+  refusal?: string;
 }
 
 /** Where a message is stored. `broker` is absent for this broker. */

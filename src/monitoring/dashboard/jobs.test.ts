@@ -250,14 +250,15 @@ test('under ACL a user needs the rights on group and topics, and the event names
   const events = broker.internals.history.all().filter((event) => event.group === group);
   assert.deepEqual([...new Set(events.map(({ by }) => by))], ['root@127.0.0.1']);
   await api.logIn(PASSWORD, 'reader');
-  assert.deepEqual(await api.get('jobs', { name }), { unlisted: 'hidden-topics' });
+  const { list, unlisted } = await api.get('jobs', { name });
+  assert.deepEqual([list?.waiting, unlisted], [0, 'hidden-topics']);
   assert.equal((await api.get('jobs', { name, topic })).list?.waiting, 0);
-  await assert.rejects(api.get('jobs', { name, topic: 'secret' }), /403 .* Get on Topic:secret/);
+  await assert.rejects(api.get('jobs', { name, topic: 'secret' }), /403 .* Topic:secret/);
   await assert.rejects(api.get('jobs', { name: 'secret-group', topic }), /403 .* Get on Group/);
   await assert.rejects(api.post('changeJobs', { group, topic, action: 'drop' }), /403 .* Update on Group/);
   const entries = [{ resource: `Group:${group}`, actions: ['Get', 'Update'], decision: 'Allow' }];
   await admin(RequestCode.AUTH_UPDATE_ACL, { policies: [{ entries }] });
-  await assert.rejects(api.post('changeJobs', { group, action: 'drop' }), /403 You may not see all topics/);
+  assert.match((await api.post('changeJobs', { group, action: 'drop' })).notes.join(), /lacks the permission/);
   assert.equal((await api.post('changeJobs', { group, topic, action: 'drop', apply: true })).written, true);
 });
 

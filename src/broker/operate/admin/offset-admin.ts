@@ -1,12 +1,14 @@
 // These admin requests list, copy and compare consumer offsets. RocketMQ has them in AdminBrokerProcessor.
 
+import { CHANGE_JOBS } from '../../../auth/index.ts';
+import { retryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { bytesInTurns } from '../../base/in-turns.ts';
 import { answerJson, answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'offsets' | 'schedule' | 'store' | 'topics'>;
+type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'offsets' | 'rights' | 'schedule' | 'store' | 'topics'>;
 
 export function registerOffsetAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.CLONE_GROUP_OFFSET, (request) => cloneGroupOffset(context, request));
@@ -29,7 +31,13 @@ function cloneGroupOffset(context: Context, request: Request): void {
   const to = header.required('destGroup');
   const one = header.get('topic') ?? '';
   const offline = header.bool('offline', false);
-  for (const topic of one.trim() === '' ? context.offsets.topicsOf(from) : [one]) {
+  const topics = one.trim() === '' ? context.offsets.topicsOf(from) : [one];
+  // Without a topic in the request, the guard has checked only the group.
+  const caller = context.rights.callerOf(request);
+  for (const topic of topics.filter((name) => name !== retryTopic(from))) {
+    context.rights.expect(caller, request.code, topic, CHANGE_JOBS, from);
+  }
+  for (const topic of topics) {
     if (!context.topics.has(topic)) continue;
     if (!offline && context.consumers.hasLeft(from, topic)) continue;
     const targets = context.offsets.find(from, topic)?.committed;

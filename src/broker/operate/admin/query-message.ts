@@ -1,6 +1,8 @@
 // Finds messages by key, by unique id, by tag, and by physical offset. RocketMQ calls this QueryMessageProcessor.
 
 import { DAY_MS, RateLimitedWarning } from '../../../common/index.ts';
+import { decodeMessages } from '../../../message/index.ts';
+import { holdsOtherTopics, isRetryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { messageAt } from '../../base/store-reads.ts';
@@ -12,6 +14,7 @@ type Context = Pick<BrokerContext, 'clock' | 'logger' | 'rights' | 'store'>;
 const DEFAULT_LIMIT = 64;
 /** Clients take frames of 16 MiB. */
 const MAX_BODY_BYTES = 15 * 1024 * 1024;
+const READ = ['Sub', 'Get'] as const;
 
 export function registerQueryMessage(registry: HandlerRegistry, context: Context): void {
   const warnings = new RateLimitedWarning(context.clock, context.logger);
@@ -45,17 +48,22 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
         `a look-up by key in ${topic} may leave out older messages (${days}); name an earlier end time`,
       );
     }
-    if (found.records.length === 0) {
+    // The broker's own topics and the retry topics hold messages of other topics, which the user may be denied.
+    const isReadable = (record: Uint8Array): boolean =>
+      decodeMessages(record).every((message) => context.rights.permitsMessage(caller, message, READ));
+    const mayMix = caller !== undefined && (holdsOtherTopics(topic) || isRetryTopic(topic));
+    const readable = mayMix ? found.records.filter(isReadable) : found.records;
+    if (readable.length === 0) {
       // As in RocketMQ, the answer has these fields, and they are 0 whatever the index holds.
       const ext = { indexLastUpdateTimestamp: 0, indexLastUpdatePhyoffset: 0 };
       responder.respond(ResponseCode.QUERY_NOT_FOUND, 'can not find message, maybe time range not correct', ext);
       return;
     }
-    context.rights.expect(caller, RequestCode.QUERY_MESSAGE, topic, ['Sub', 'Get']);
+    if (!mayMix) context.rights.expect(caller, RequestCode.QUERY_MESSAGE, topic, READ);
     // Gantry's own field tells the limit of this broker, if the answer may have been truncated by it.
     const limit = unique ? Math.min(maxMessages, config.maxMsgsNumBatch) : config.maxMsgsNumBatch;
-    const records = newestThatFit(found.records);
-    const isCut = records.length < found.records.length;
+    const records = newestThatFit(readable);
+    const isCut = records.length < readable.length;
     if (isCut) warnings.warn('size', `a look-up by key in ${topic} leaves out older messages, which exceed one frame`);
     const ext = {
       ...(records.length >= Math.min(limit, DEFAULT_LIMIT) && { gantryLimit: limit }),

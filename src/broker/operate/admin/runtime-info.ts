@@ -1,7 +1,8 @@
 // Builds the runtime information for monitors, in the names and formats of RocketMQ's prepareRuntimeInfo. Gantry's own
 // keys start with `gantry`. All keys exist from startup.
 
-import { bytesText } from '../../../common/index.ts';
+import type { Caller } from '../../../auth/index.ts';
+import { bytesText, TimeSlice } from '../../../common/index.ts';
 import { MQ_VERSION, type Request, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import { asDouble } from '../../base/broker-stats.ts';
 import { bytesInTurns, listPieces } from '../../base/in-turns.ts';
@@ -14,14 +15,16 @@ import {
   busiest,
   type Durations,
   diagnoseInTurns,
+  type GroupSnapshot,
   type GroupSource,
   groupSnapshots,
   type SnapshotSource,
   type TopicLag,
+  withoutHiddenContents,
 } from '../diagnosis/index.ts';
 import { logGrowth } from './log-growth.ts';
 
-type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'producers' | 'settings' | 'unread'>;
+type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'producers' | 'rights' | 'settings' | 'unread'>;
 
 /** Tools show this as the broker's version. */
 const VERSION_DESCRIPTION = 'V5_5_0';
@@ -39,19 +42,25 @@ export function getRuntimeInfo(context: Context, request: Request): void {
   const wantsReport = request.header.bool('gantryReport', false);
   const wantsGrowth = request.header.bool('gantryGrowth', false);
   const group = request.header.get('consumerGroup');
+  const caller = context.rights.callerOf(request);
   answerLater(request, async (responder) => {
     const broker = await brokerSnapshot(context);
     let body: Uint8Array;
     if (wantsGrowth) body = Buffer.from(JSON.stringify(await logGrowth(context)));
-    else if (wantsReport) body = await report(context, broker, group);
+    else if (wantsReport) body = await report(context, broker, group, caller);
     else body = toJsonBytes({ table: runtimeTable(context, broker) });
     responder.respond(ResponseCode.SUCCESS, null, null, body);
   });
 }
 
 /** Returns the JSON of a BrokerReport. One of all groups has only the worst queue of each topic, to keep it short. */
-async function report(context: Context, broker: BrokerSnapshot, only: string | undefined): Promise<Buffer> {
-  const whole = await groupSnapshots(context, only);
+async function report(
+  context: Context,
+  broker: BrokerSnapshot,
+  only: string | undefined,
+  caller: Caller | undefined,
+): Promise<Buffer> {
+  const whole = await readableBy(context, caller, await groupSnapshots(context, only));
   const findings = await diagnoseInTurns(context.clock, broker, whole);
   const rest: Omit<BrokerReport, 'groups'> = { broker, findings, busiest: await busiest(context) };
   function* groups(): Generator<BrokerReport['groups'][number]> {
@@ -65,6 +74,21 @@ async function report(context: Context, broker: BrokerSnapshot, only: string | u
     yield '}';
   }
   return bytesInTurns(context.clock, pieces());
+}
+
+async function readableBy(
+  { clock, rights }: Context,
+  caller: Caller | undefined,
+  groups: readonly GroupSnapshot[],
+): Promise<readonly GroupSnapshot[]> {
+  if (caller === undefined) return groups;
+  const slice = new TimeSlice(clock);
+  const readable: GroupSnapshot[] = [];
+  for (const group of groups) {
+    if (slice.step()) await slice.next();
+    readable.push(withoutHiddenContents(group, (topic) => rights.permits(caller, topic, ['Sub', 'Get'], group.group)));
+  }
+  return readable;
 }
 
 function withWorstQueue(topic: TopicLag): TopicLag {

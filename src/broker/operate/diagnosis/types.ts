@@ -300,6 +300,8 @@ export interface TopicLag extends Lag {
   /** The rate is that of the last minute. */
   readonly rateOut: number;
   readonly queues: readonly QueueLag[];
+  /** True if the keys and errors of its messages are left out, because the user may not read the topic. */
+  readonly hasHiddenContents?: boolean;
   /** Names the quota that has held the group back in this topic in the last seconds. */
   readonly quota?: string | undefined;
   /** It is absent unless the group has failed a message of the topic in the last ten minutes. */

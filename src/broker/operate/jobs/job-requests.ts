@@ -178,6 +178,10 @@ function answer(
     if (isRepeat) await pause(peerClock, REPEAT_PAUSE_MS);
     await pop.pending.queries.rebuilt(peerClock, MAX_REBUILD_WAIT_MS);
     expectKnown();
+    // An answer with counts of 0 would tell a monitor that no job waits.
+    const refusal = selector.refusalOfAll(pop.pending.queries.queuesOf(group));
+    if (refusal !== undefined)
+      return responder.respond(ResponseCode.NO_PERMISSION, refusal, { areAllTopicsHidden: true });
     await selector.resolveIds();
     const scan = new JobScan(context, selector, resume);
     const modeOf = (topic: string) => subscriptions.find(group, topic)?.mode;

@@ -4,6 +4,7 @@
 // A job must be in a topic that the user may see, and match every field of the selection. Ids and keys are compared
 // with the message itself, and never with the shortened label that a list shows.
 
+import { CHANGE_JOBS } from '../../../auth/index.ts';
 import { attempt, innerList, isRecord } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { errorKindOf, isRetryTopic, type JobNames, MAX_SELECTED_NAMES } from '../../../protocol/index.ts';
@@ -44,6 +45,7 @@ export class JobSelector {
   readonly #keys: ReadonlySet<string>;
   readonly #keyBits: readonly number[];
   readonly #allows: (topic: string) => boolean;
+  readonly #refusalOf: (topic: string) => string | undefined;
   /**
    * The ids that the request asks for, keyed by the message id that the producer has assigned, normalized with
    * `comparable`.
@@ -77,12 +79,11 @@ export class JobSelector {
     this.#keys = new Set(keys);
     this.#keyBits = [...new Set(keys.map((key) => keyBitsOf([key])))];
 
-    // Access control applies the most specific rule that mentions any of these actions. Update is included for a
-    // change, so that a user who is denied Update on a topic can't retry, drop or dead-letter its messages.
-    const actions = isChange ? (['Sub', 'Get', 'Update'] as const) : (['Sub', 'Get'] as const);
+    const actions = isChange ? CHANGE_JOBS : (['Sub', 'Get'] as const);
     const caller = rights.callerOf(request);
     if (this.topic !== undefined) rights.expect(caller, code, this.topic, actions, this.group);
     this.#allows = (topic) => rights.permits(caller, topic, actions, this.group);
+    this.#refusalOf = (topic) => rights.refusalOf(caller, code, topic, actions, this.group);
   }
 
   /** Looks up the messages to which the request's offsetMsgIds refer. Must be called once before `select`. */
@@ -113,6 +114,13 @@ export class JobSelector {
   get unmatchedIds(): string[] {
     const open = [...this.#byId.values()].flat().filter(({ text }) => !this.#matchedIds.has(text));
     return [...new Set(open.map(({ record, text }) => record?.messageId ?? text))];
+  }
+
+  /** If the user may see none of the topics of these queues, returns the refusal that names the first missing right. */
+  refusalOfAll(queues: readonly GroupQueue[]): string | undefined {
+    const topics = [...new Set(queues.map(originOf))].filter((topic) => !isRetryTopic(topic)).sort();
+    const areAllHidden = this.topic === undefined && topics.length > 0 && !topics.some(this.#allows);
+    return areAllHidden ? this.#refusalOf(topics[0]!) : undefined;
   }
 
   includesQueue(queue: GroupQueue): boolean {

@@ -17,7 +17,7 @@ import { deleteKey } from '../../produce/timer/timer-put.ts';
 import { type Copy, isRecall, Search, type SearchContext } from '../trace/copies.ts';
 
 export type CancelContext = SearchContext &
-  Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'schedule' | 'storeHost' | 'timer' | 'recordEvent'>;
+  Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'rights' | 'schedule' | 'storeHost' | 'timer' | 'recordEvent'>;
 
 /** A message that is due within this time may already be on its way. */
 const MIN_LEFT_MS = 1000;
@@ -38,7 +38,8 @@ export function cancelDelayed(
   request: Request,
   deduplication: SendDeduplication | undefined,
 ): void {
-  const { header } = request;
+  const { code, header } = request;
+  const caller = context.rights.callerOf(request);
   const topic = header.required('topic');
   const id = header.required('msgId');
   const isPreview = !header.bool('apply', false);
@@ -50,7 +51,10 @@ export function cancelDelayed(
     // A key finds messages too, but may name several.
     const named = found.find((copy) => copy.messageId === id || copy.offsetMessageId === id.toUpperCase());
     if (named === undefined) refuse(ResponseCode.QUERY_NOT_FOUND, 'there is no such message');
-    const copies = copiesOf(context, named, id, found);
+    // The request may name the topic in which the message waits, and not the topic to which it was sent.
+    const withId = found.filter(({ messageId }) => messageId === named.messageId);
+    for (const copy of withId) context.rights.expectMessage(caller, code, copy, ['Update']);
+    const copies = copiesOf(context, named, id, withId);
     if (copies.some((copy) => !isWaitingTopic(copy.topic))) fail('the message is in its topic already');
     // A producer that has repeated its send may have stored the message twice, and the timer rolls one with a long delay.
     const waiting = copies.filter((copy) => [SCHEDULE_TOPIC, TIMER_TOPIC].includes(copy.topic) && !isRecall(copy));
@@ -76,8 +80,7 @@ export function cancelDelayed(
  * Returns the copies of one message, and the recalls of its id. A producer that fills one object several times gives
  * different messages the same id. Only an offset id tells those apart.
  */
-function copiesOf(context: CancelContext, named: Copy, id: string, found: readonly Copy[]): Copy[] {
-  const withId = found.filter(({ messageId }) => messageId === named.messageId);
+function copiesOf(context: CancelContext, named: Copy, id: string, withId: Copy[]): Copy[] {
   const messages = groupBy(
     withId.filter((copy) => isWaitingTopic(copy.topic) && !isRecall(copy)),
     contentOf,

@@ -5,6 +5,7 @@
 // A failure in between leaves a dead letter whose message is still to be delivered, and never the reverse. An offset
 // can't skip a single message, so one in the middle of a batch takes the unfinished ones before it along.
 
+import { CHANGE_JOBS } from '../../../auth/index.ts';
 import { countOf, listText, pause } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import type { MovedMessage } from '../../../protocol/index.ts';
@@ -30,6 +31,7 @@ export type MoveContext = Pick<
   | 'unconsumed'
   | 'peerClock'
   | 'pop'
+  | 'rights'
   | 'store'
   | 'storeHost'
   | 'topics'
@@ -44,7 +46,8 @@ const MAX_BATCH = 1024;
 const MAX_BATCH_BYTES = 64 * 1024 * 1024;
 
 export function deadLetterHead(context: MoveContext, request: Request): void {
-  const { header } = request;
+  const { code, header } = request;
+  const caller = context.rights.callerOf(request);
   const group = header.required('group');
   const id = header.required('msgId');
   const isPreview = !header.bool('apply', false);
@@ -60,6 +63,7 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
       (await findFromHead(context, group, id, 1)) ??
       (await findFromHead(context, group, id, MAX_BATCH)) ??
       refuse(ResponseCode.QUERY_NOT_FOUND, 'it blocks no queue');
+    for (const message of messages) context.rights.expectMessage(caller, code, message, CHANGE_JOBS, group);
     const { messageId: msgId, queueId, queueOffset, topic } = messages.at(-1)!;
     const earlier = messages.slice(0, -1).map(({ messageId }) => messageId);
     if (earlier.length > 0 && !withEarlier) {

@@ -22,13 +22,14 @@ import { isListedLater } from '../../produce/transaction/half-listing.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
 import { originOf, replayTarget, type TargetContext } from './replay-target.ts';
 
-export type ReplayContext = TargetContext & Pick<BrokerContext, 'config' | 'store' | 'storeHost'>;
+export type ReplayContext = TargetContext & Pick<BrokerContext, 'config' | 'rights' | 'store' | 'storeHost'>;
 
 /** Answers GANTRY_REPLAY_DEAD_LETTER. */
 export function replayDeadLetter(context: ReplayContext, request: Request): void {
   const group = request.header.required('group');
   const offset = request.header.long('offset');
   const id = request.header.get('msgId');
+  context.rights.expect(context.rights.callerOf(request), request.code, dlqTopic(group), ['Sub', 'Get']);
   answerLater(request, async (responder) => {
     const message = await messageAt(context.store, offset);
     // Bytes within a body can look like a record, but are in no queue.

@@ -1,7 +1,7 @@
 // Answers GANTRY_TRACE_MESSAGE: what this broker knows of the messages with a key or id (docs/design/delivery.md). The
 // answer is worked out from the store and the offsets when it is asked for. The client joins the answers of all brokers.
 
-import { groupNeed, type Need, topicNeed } from '../../../auth/index.ts';
+import { groupNeed, messageNeeds, type Need, topicNeed } from '../../../auth/index.ts';
 import { innerList } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import {
@@ -92,7 +92,9 @@ export async function traceOnBroker(
     const byMessage = new Map<string, Copy[]>();
     for (const copy of await search.copies(key, topic)) {
       const id = `${copy.sentTo} ${copy.properties.get(PropertyName.UNIQ_KEY) ?? `${copy.bornTimestamp} ${copy.bodyCrc}`}`;
-      if (allows(topicNeed(copy.sentTo, READ))) innerList(byMessage, id).push(copy);
+      // If the request names the topic in which a record lies, `sentTo` is that topic, whatever the record holds.
+      const needs = [topicNeed(copy.sentTo, READ), ...(copy.topic === topic ? messageNeeds(copy, READ) : [])];
+      if (needs.every(allows)) innerList(byMessage, id).push(copy);
     }
     const messages: MessageFinding[] = [];
     for (const copies of byMessage.values()) messages.push(await findingOf(context, search, copies, key, allows));

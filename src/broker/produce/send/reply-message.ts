@@ -28,6 +28,7 @@ type Context = Pick<
   | 'producers'
   | 'random'
   | 'rights'
+  | 'rights'
   | 'schedule'
   | 'stats'
   | 'store'
@@ -61,6 +62,8 @@ export class ReplyMessageProcessor {
     header.readProperties();
     const topic = this.#send.topicOf(request, header);
     if (topic === undefined) return;
+    const { rights } = this.#context;
+    if (topic.isRetry) rights.expect(rights.callerOf(request), request.code, topic.name, ['Pub']);
     let { queueId } = header;
     if (queueId < 0) queueId = this.#context.random.int(Math.max(1, topic.config!.writeQueueNums));
     const { regionId, traceOn } = this.#context.config;

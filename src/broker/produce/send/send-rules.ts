@@ -53,6 +53,7 @@ export type SendRulesContext = Pick<
   | 'locks'
   | 'offsets'
   | 'random'
+  | 'rights'
   | 'schedule'
   | 'settings'
   | 'stats'
@@ -240,11 +241,12 @@ export class SendRules {
     // The topic may be %RETRY%group_topic, the retry topic of pops. The message is then stored as it is. Unlike Gantry,
     // RocketMQ treats such a name as the retry topic of a new group `group_topic`.
     const popsIt = (reader: string): boolean => topic.startsWith(`${retryTopic(reader)}_`);
-    if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
+    const readers = groups.has(groupName) ? [] : this.#context.offsets.groupsOf(topic);
     // A slave that acts as master sends the retries of pops here. They must not become dead letters of another group
     // that shares the retry topic.
     const named = table.get(ORIGIN_GROUP);
-    if (named !== undefined && popsIt(named)) return true;
+    const popping = named !== undefined && popsIt(named) ? named : readers.find(popsIt);
+    if (popping !== undefined) return this.#mayAddJob(request, topic, popping);
     if (this.#context.definitions.holdsForGroup(request, groupName)) return false;
     const group = groups.findOrCreate(groupName);
     if (group === undefined) {
@@ -271,6 +273,17 @@ export class SendRules {
     this.#context.stats.events?.deadLettered(table.get(RETRY_TOPIC) ?? topic, groupName);
     table.put(DELAY, Buffer.from('-1'));
     return true;
+  }
+
+  /**
+   * A message in the retry topic of a group's pops is delivered as a message of the original topic, so its sender needs
+   * a right to that topic. Returns false if the send was refused.
+   */
+  #mayAddJob(request: Request, retry: string, group: string): boolean {
+    const { rights } = this.#context;
+    const refusal = rights.refusalOf(rights.callerOf(request), request.code, retry, ['Pub', 'Sub'], group);
+    if (refusal !== undefined) refuse(this.#context, request, ResponseCode.NO_PERMISSION, refusal);
+    return refusal === undefined;
   }
 
   /** As in RocketMQ, the priority chooses the queue whatever the topic's type is. */

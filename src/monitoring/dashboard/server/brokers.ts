@@ -1,11 +1,13 @@
 // Asks one broker of each group for its part of a page (see parts.ts), with the visitor's credentials. Groups that give
 // no answer are returned by name, so that the page can say what it lacks.
 
+import { SECOND_IP_FIELD } from '../../../auth/index.ts';
 import { AdminRequests, ANSWER_MS, TIMEOUT_MS } from '../../../client/index.ts';
 import { errorText, GantryError } from '../../../common/index.ts';
 import { type Invoke, RemotingClient, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerGroup, Copy, Missing } from '../api.ts';
 import type { SiteCall } from './call.ts';
+import { visitorFields } from './changes.ts';
 import { type Deployment, MAX_ANSWER_BYTES, withLoopback } from './deployment.ts';
 import { type Input, Refusal } from './input.ts';
 import { javaPart } from './java-parts.ts';
@@ -120,16 +122,16 @@ export class Brokers {
   }
 
   /**
-   * Sends requests in the visitor's name. Brokers in other processes decide for themselves what they allow, but for the
-   * one in this process the caller must check the permissions. `onAnswer` is called after each answer.
+   * Sends requests in the visitor's name, and with the visitor's address, so that each broker checks the rights on the
+   * messages and jobs that it finds. `onAnswer` is called after each answer.
    */
   requestsOf(visitor: Visitor, onAnswer?: () => void): AdminRequests {
     const { broker } = this.#deployment;
     const remote: Invoke = (...request) => this.#clientOf(visitor).invoke(...request);
     const invoke = broker === undefined ? remote : withLoopback(broker, remote, visitor);
     return new AdminRequests(async (address, code, ext, ...rest) => {
-      // A request inside this process is not signed, but the broker's events take the user from this field.
-      const fields = this.#isOwn(address) ? { ...ext, AccessKey: visitor.credentials?.accessKey } : ext;
+      const sender = this.#isOwn(address) ? visitorFields(visitor) : { [SECOND_IP_FIELD]: visitor.caller?.sourceIp };
+      const fields = { ...ext, ...sender };
       const response = await invoke(address, code, fields, ...rest);
       onAnswer?.();
       return response;

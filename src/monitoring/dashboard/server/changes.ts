@@ -1,6 +1,7 @@
 // Makes the changes that a visitor asks for. Each is a request to the broker like that of any client, so the same rules
 // hold.
 
+import { callerFields } from '../../../auth/index.ts';
 import { type Broker, topicNames } from '../../../broker/index.ts';
 import { AdminRequests, type EncodedMessage, encodeMessage, sendHeader } from '../../../client/index.ts';
 import { errorText, type Logger } from '../../../common/index.ts';
@@ -14,6 +15,7 @@ import {
   type RemotingResponse,
   RequestCode,
   ResponseCode,
+  requestRow,
 } from '../../../remoting/index.ts';
 import type { Sent } from '../api.ts';
 import type { Call } from './call.ts';
@@ -84,7 +86,7 @@ export async function sendEncoded(call: Call, message: EncodedMessage, queueId =
   };
 }
 
-/** The broker does not check permissions on this channel: callers do that first. */
+/** The broker checks the visitor's rights on the messages that it finds. The route has checked what the request names. */
 export async function ask(
   { broker, visitor }: Pick<Call, 'broker' | 'visitor'>,
   code: number,
@@ -92,9 +94,17 @@ export async function ask(
   body?: Uint8Array,
 ): Promise<RemotingResponse> {
   const channel = loopbackFrom(broker, visitor.ip, visitor.port);
-  const response = await channel.ask(code, header, body).finally(() => channel.close());
+  const response = await channel
+    .ask(code, { ...header, ...visitorFields(visitor) }, body)
+    .finally(() => channel.close());
   if (STORED.some((name) => ResponseCode[name] === response.code)) return response;
-  throw new Refusal(409, response.remark ?? `The broker refused with code ${response.code}.`);
+  const isDenied = response.code === ResponseCode.NO_PERMISSION && requestRow(code).kind !== 'send';
+  throw new Refusal(isDenied ? 403 : 409, response.remark ?? `The broker refused with code ${response.code}.`);
+}
+
+/** Names the visitor in a request inside this process, which is not signed. Events take the user from `AccessKey`. */
+export function visitorFields({ caller }: Visitor): ExtFields {
+  return { ...callerFields(caller), AccessKey: caller?.username };
 }
 
 /** Lets an operation work on the broker of this process, whatever address it names. Every failure is a Refusal. */

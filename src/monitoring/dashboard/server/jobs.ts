@@ -1,16 +1,15 @@
 // Lists and changes the jobs of a group on all masters, as `gantry jobs` does.
 
-import { changeJobs, type JobScope, listJobs } from '../../../client/index.ts';
+import { changeJobs, HIDDEN_TOPICS_NOTE, HiddenTopicsError, type JobScope, listJobs } from '../../../client/index.ts';
 import { errorText, GantryError } from '../../../common/index.ts';
 import { JOB_ACTIONS, type JobChange, type JobSelection } from '../../../protocol/index.ts';
-import { ResponseCode } from '../../../remoting/index.ts';
+import { BrokerError, ResponseCode } from '../../../remoting/index.ts';
 import type { JobPage, Missing } from '../api.ts';
 import { answering, named, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { logChange } from './changes.ts';
 import { type Input, Refusal } from './input.ts';
 import { type Roll, STOPPED } from './roster.ts';
-import { groupByBroker } from './views.ts';
 
 /** The list is short, because the group's queues follow below it. */
 const PAGE_JOBS = 20;
@@ -25,14 +24,18 @@ export async function jobs(call: SiteCall): Promise<JobPage> {
   // HTTP clients such as jQuery add `_` to a query to bypass caches.
   input.expectOnly(['name', 'after', '_', ...SELECTION_FIELDS]);
   const selection = selectionIn(input);
-  if (await selectsHiddenTopics(call, group, selection)) return { unlisted: 'hidden-topics' };
   const { masters, missing } = mastersOf(roll);
   if (masters.length === 0) throw new Refusal(503, 'No master answers, and only a master knows the jobs.');
   const scope = { requests: brokers.requestsOf(visitor), masters, group };
   try {
     const list = await listJobs(scope, { ...selection, count: PAGE_JOBS, after: input.text('after') }, true);
-    return { list, missing: named(missing) };
+    return {
+      list,
+      missing: named(missing),
+      ...(list.notes.includes(HIDDEN_TOPICS_NOTE) && { unlisted: 'hidden-topics' }),
+    };
   } catch (error) {
+    if (error instanceof HiddenTopicsError) return { unlisted: 'hidden-topics', refusal: error.remark };
     const unlisted = whyUnlisted(error);
     return unlisted === undefined ? refuse(error) : { unlisted };
   }
@@ -50,9 +53,6 @@ export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
   const limit =
     'limit' in input.toJSON() ? input.whole('limit') || refuseValue('limit must be at least 1.') : undefined;
   const options = { ...selectionIn(input), withHeld: input.flag('withHeld'), limit };
-  if (await selectsHiddenTopics(call, group, options)) {
-    throw new Refusal(403, 'You may not see all topics of this group. Choose one.');
-  }
   const { masters, missing } = mastersOf(roll);
   // As for a reset, a broker that was shut down gracefully is no obstacle, because it may have been retired.
   const away = missing.find(({ reason }) => reason !== STOPPED || masters.length === 0);
@@ -84,18 +84,6 @@ function refuseValue(text: string): never {
   throw new Refusal(400, text);
 }
 
-/**
- * A broker checks the rights of the user who signs a request. But a rule may depend on the visitor's address, which only the
- * dashboard knows, and a request to the broker in this process is not signed.
- */
-async function selectsHiddenTopics(call: SiteCall, group: string, { topic }: JobSelection): Promise<boolean> {
-  const { visitor } = call;
-  if (topic !== undefined) visitor.requireVisible('Topic', topic);
-  if (topic !== undefined || !visitor.isUnderAcl) return false;
-  const parts = (await groupByBroker(call, group)).flatMap(({ groups }) => groups[0]?.topics ?? []);
-  return parts.some((part) => !visitor.sees('Topic', part.retryOf ?? part.topic));
-}
-
 function mastersOf(roll: Roll): { masters: string[]; missing: Missing[] } {
   const masters: string[] = [];
   const missing = silentGroups(roll);
@@ -117,5 +105,7 @@ function whyUnlisted(error: unknown): JobPage['unlisted'] {
 
 function refuse(error: unknown): never {
   if (!(error instanceof GantryError)) throw error;
+  if (error instanceof BrokerError && error.responseCode === ResponseCode.NO_PERMISSION)
+    throw new Refusal(403, error.remark);
   throw new Refusal(error.code === 'CONFIG_VALUE' ? 400 : 409, `${errorText(error)}.`);
 }

@@ -79,7 +79,10 @@ export async function readBefore(shelf: Shelf, place: Place): Promise<Found | un
 export async function requested({ input, shelf, visitor }: ShelfCall): Promise<Found> {
   const place = input.place();
   const found = await shelf.readFrom(place);
-  if (found !== undefined && found.message.queueOffset <= place.offset && visitor.reads(found.message)) return found;
+  if (found !== undefined && found.message.queueOffset <= place.offset) {
+    visitor.requireReadable(found.message);
+    return found;
+  }
   visitor.requireMessages(place.topic);
   throw new Refusal(404, 'There is no such message. It may have expired.');
 }

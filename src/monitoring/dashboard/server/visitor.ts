@@ -1,22 +1,20 @@
 // Decides what one visitor may see and do. Under ACL each view needs the permission of the matching mqadmin command.
 
-import { type AccessControl, type Action, type Need, topicNeed } from '../../../auth/index.ts';
-import { topicNames } from '../../../broker/index.ts';
-import { PropertyName, type StoredMessage } from '../../../message/index.ts';
+import {
+  type AccessControl,
+  type Action,
+  type Caller,
+  messageNeeds,
+  type Need,
+  topicNeed,
+} from '../../../auth/index.ts';
+import type { StoredMessage } from '../../../message/index.ts';
 import type { Credentials } from '../../../remoting/index.ts';
 import { Refusal } from './input.ts';
 import type { Login } from './logins.ts';
 
-const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
 const SEE: Action[] = ['Get'];
 const READ: Action[] = ['Sub', 'Get'];
-const WAITING_TOPICS = new Set([
-  SCHEDULE_TOPIC,
-  TIMER_TOPIC,
-  TRANS_HALF_TOPIC,
-  topicNames.ROCKSDB_TRANS_HALF_TOPIC,
-  TRANS_CHECK_MAX_TIME_TOPIC,
-]);
 
 export class Visitor {
   /** Undefined before a login. */
@@ -57,14 +55,24 @@ export class Visitor {
     return this.has(needOf(type, name, SEE));
   }
 
-  /** Reading a delayed or half message needs the permission for the topic that it was sent to. */
-  reads({ topic, properties }: StoredMessage): boolean {
-    const name = (WAITING_TOPICS.has(topic) && properties.get(PropertyName.REAL_TOPIC)) || topic;
-    return this.has(topicNeed(name, READ, properties.get(PropertyName.ORIGIN_GROUP)));
+  /** A broker checks this caller's rights on each message or job that a request of the dashboard finds. */
+  get caller(): Caller | undefined {
+    const isChecked = this.#access.config.authorization.enabled;
+    return this.isUnderAcl
+      ? { username: this.user ?? '', sourceIp: this.ip, secondIp: this.#via, isChecked }
+      : undefined;
+  }
+
+  reads(message: StoredMessage): boolean {
+    return messageNeeds(message, READ).every((need) => this.has(need));
   }
 
   readsTopic(topic: string): boolean {
     return this.has(topicNeed(topic, READ));
+  }
+
+  requireReadable(message: StoredMessage): void {
+    for (const need of messageNeeds(message, READ)) if (!this.has(need)) throw this.#lacks(need);
   }
 
   requireVisible(type: Need['type'], name: string): void {

@@ -148,7 +148,7 @@ export const CHINESE = {
     '有 Broker 运行的是 RocketMQ 或旧版 Gantry，无法查找或更改单个任务。',
   'A broker is still counting its unfinished jobs. They appear here when it has finished.':
     '有 Broker 仍在统计未完成的任务，统计完成后会显示在这里。',
-  'You may not see all topics of this group. Choose one.': '你无权查看此消费组的全部主题，请选择一个主题。',
+  'The jobs of the topics that you may not see are left out.': '你无权查看的主题，其任务不在此列。',
   'No master answers, and only a master knows the jobs.': '没有主节点响应，而只有主节点掌握任务。',
   'Retries that are due and go to the next consumer are not included: {0}.':
     '另有 {0} 个重试已到期，将直接交给下一个消费者，不包含在内。',

@@ -13,7 +13,7 @@ import { ResetForm } from '../parts/reset.tsx';
 import { type Column, Filter, Pager, Table } from '../parts/table.tsx';
 import { Shared, useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
-import { count, duration, type Phrase, t } from '../text.ts';
+import { count, duration, type Phrase, t, visible } from '../text.ts';
 
 const deadLettersOf = (group: GroupRow) => link('dead-letters', { name: group.name });
 
@@ -114,7 +114,9 @@ export function GroupPage({ query }: { query: Query }) {
       <Progress of={loaded} />
       <GroupProblems problems={data.problems} counts={counts} />
       {jobs.data?.unlisted === 'hidden-topics' && (
-        <p class="notice">{t('The figures on this page leave out the topics that you may not see.')}</p>
+        <p class="notice">
+          {t('The figures on this page leave out the topics that you may not see.')} {visible(jobs.data.refusal ?? '')}
+        </p>
       )}
       <JobSummary counts={counts} detail={data} />
       {(topics.length > 0 || jobs.data?.unlisted !== 'hidden-topics') && (

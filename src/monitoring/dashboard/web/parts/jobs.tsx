@@ -18,7 +18,7 @@ const UNLISTED: Record<NonNullable<JobPage['unlisted']>, Phrase> = {
     'This group pulls, so the broker tracks only its offsets, and failed messages are retried as scheduled. To control individual jobs, consume with a Worker or another consumer that pops.',
   unsupported: 'A broker runs RocketMQ or an older Gantry, which can neither search nor change single jobs.',
   uncounted: 'A broker is still counting its unfinished jobs. They appear here when it has finished.',
-  'hidden-topics': 'You may not see all topics of this group. Choose one.',
+  'hidden-topics': 'The jobs of the topics that you may not see are left out.',
 };
 const NO_FILTER: Query = { topic: undefined, state: undefined, msgId: undefined, key: undefined, error: undefined };
 const TEXT_FIELDS = { msgId: 'Id', key: 'Key', error: 'Error contains' } as const;
@@ -71,7 +71,7 @@ export function Jobs({ all, detail, query }: { all: Loaded<JobPage>; detail: Gro
   return (
     <>
       <Card title={t('Jobs')} note={selected}>
-        {(list || isFiltered || unlisted === 'hidden-topics') && (
+        {(list || isFiltered) && (
           <div class="job-tools">
             <JobFilter topics={detail.topics} form={form} onChange={setForm} />
             <div class="row">

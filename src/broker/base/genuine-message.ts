@@ -1,22 +1,16 @@
-// Tells access control which topic a message belongs to, for requests that name a message only by its physical offset.
+// Reads the message that a request names only by its physical offset, so that access control can check its topic.
 
-import { decodeMessages, PHYSICAL_OFFSET_AT, PropertyName } from '../../message/index.ts';
-import { isWaitingTopic } from '../../protocol/index.ts';
+import { decodeMessages, PHYSICAL_OFFSET_AT, type StoredMessage } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 
 /** The first bytes of the magic number, in both versions of a record. */
 const MAGIC = Buffer.from('daa320', 'hex');
 const MAGIC_AT = 4;
 
-/** Returns the topic whose permissions protect the message at a physical offset. */
-export async function topicAt(store: MessageStore, offset: number): Promise<string | undefined> {
+/** Returns the message at a physical offset, or undefined if the bytes there are no record, or a forged one. */
+export async function genuineMessageAt(store: MessageStore, offset: number): Promise<StoredMessage | undefined> {
   const record = await store.recordAt(offset);
-  if (record === undefined || coversAnotherRecord(record, offset)) return undefined;
-  const [message] = decodeMessages(record);
-  // REAL_TOPIC is trusted only in the system topics in which messages wait. In any other topic a producer may have set
-  // it.
-  if (message === undefined || !isWaitingTopic(message.topic)) return message?.topic;
-  return message.properties.get(PropertyName.REAL_TOPIC) ?? message.topic;
+  return record === undefined || coversAnotherRecord(record, offset) ? undefined : decodeMessages(record)[0];
 }
 
 /**

@@ -1,0 +1,31 @@
+// Takes the keys and errors of a topic's messages out of a group's snapshot, for a user who may not read the topic. All
+// counts stay, because alerts rely on them. Findings must be derived from the result, since their texts quote keys.
+
+import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
+
+/** Stands where a key is required. */
+const HIDDEN_KEY = '(hidden)';
+
+/** `mayRead` gets the topic to which the messages were sent. */
+export function withoutHiddenContents(group: GroupSnapshot, mayRead: (topic: string) => boolean): GroupSnapshot {
+  const topics = group.topics.map((part) => (mayRead(part.retryOf ?? part.topic) ? part : withoutContents(part)));
+  return { ...group, topics };
+}
+
+function withoutContents({ limit, sampledKeys: _, ...part }: TopicLag): TopicLag {
+  return {
+    ...part,
+    hasHiddenContents: true,
+    queues: part.queues.map(queueWithoutContents),
+    ...(limit && { limit: limit.by === 'key' ? { ...limit, key: HIDDEN_KEY } : limit }),
+  };
+}
+
+function queueWithoutContents({ jobs, keys, ...queue }: QueueLag): QueueLag {
+  const named = keys?.named.map((blocked) => ({ ...blocked, key: HIDDEN_KEY, lastError: undefined })) ?? [];
+  return {
+    ...queue,
+    ...(keys && { keys: { ...keys, named } }),
+    ...(jobs && { jobs: jobs.map((job) => ({ ...job, key: undefined, lastError: undefined })) }),
+  };
+}
