@@ -16,7 +16,8 @@ await using broker = await startBroker();
 process.env['NAMESRV_ADDR'] = broker.namesrvAddress;
 async function shell(line) {
   const [command, expected] = line.split('# → ');
-  const { stdout } = await promisify(execFile)(process.execPath, ['dist/lib/gantry.js', ...command.trim().split(' ').slice(1)]);
+  const words = command.match(/'[^']*'|[^ ]+/g).map((word) => word.replaceAll("'", ''));
+  const { stdout } = await promisify(execFile)(process.execPath, ['dist/lib/gantry.js', ...words.slice(1)]);
   if (!stdout.includes(expected)) throw new Error(line + ' has printed ' + stdout);
 }
 async function untilFailed() {

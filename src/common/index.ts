@@ -113,6 +113,7 @@ export { nearestName } from './nearest.ts';
 export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { openFileLimit } from './open-file-limit.ts';
 export { setOwn } from './own-property.ts';
+export { ownText } from './own-text.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
 export { RateLimitedWarning } from './rate-limited-warning.ts';
 export {
@@ -129,6 +130,7 @@ export { Rounds } from './rounds.ts';
 export { withRunbook } from './runbooks.ts';
 export { SharedRun, WorkQueue } from './runs.ts';
 export { firstReached, firstReachedAsync } from './search.ts';
+export { shellWord } from './shell-word.ts';
 export { SlabPool } from './slab-pool.ts';
 export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';
 export { InTurns, TimeSlice } from './time-slice.ts';

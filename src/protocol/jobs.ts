@@ -6,17 +6,38 @@ export interface JobSelection {
   topic?: string | undefined;
   /** Whether a consumer has the job now, or it waits for its retry. */
   state?: 'running' | 'waiting' | undefined;
-  /** The id that its producer gave it, or the offset id of any record of its message. */
+  /** The id that its producer gave it, or the offset id of any record of its message. Spaces around it are ignored. */
   msgId?: string | undefined;
   /** Several ids, in addition to `msgId`. A job must have one of them. */
   msgIds?: readonly string[] | undefined;
-  /** Its whole sharding key, or one of its keys. */
+  /**
+   * Its whole sharding key, or one of its keys. An action is refused if this is the sharding key of some selected jobs,
+   * and a key of others that have another sharding key.
+   */
   key?: string | undefined;
   /** Several keys, in addition to `key`. A job must have one of them. */
   keys?: readonly string[] | undefined;
-  /** A part of the text of its last error, in either case, or a whole entry of `errors`. */
+  /** Its whole sharding key. */
+  shardingKey?: string | undefined;
+  /** Several sharding keys, in addition to `shardingKey`. A job must have one of them. */
+  shardingKeys?: readonly string[] | undefined;
+  /** A part of the text of its last error, in either case, or the whole text with `#` for some of its numbers. */
   error?: string | undefined;
+  /** Its whole last error, in which `#` stands for any number or id. An entry of `errors` selects exactly its jobs. */
+  kind?: string | undefined;
 }
+
+/** The fields of a selection that name its jobs, unlike the topic and the state. */
+export const NAMING_FIELDS: ReadonlyArray<keyof JobSelection> = [
+  'msgId',
+  'msgIds',
+  'key',
+  'keys',
+  'shardingKey',
+  'shardingKeys',
+  'error',
+  'kind',
+];
 
 /** Some ids and keys of a selection. */
 export interface JobNames {
@@ -24,6 +45,16 @@ export interface JobNames {
   msgIds: string[];
   /** The keys. */
   keys: string[];
+  /** The sharding keys. It is missing if there are none. */
+  shardingKeys?: string[] | undefined;
+}
+
+/** How the keys of a selection have matched. It is empty if ids or sharding keys say which jobs are meant. */
+export interface KeyUses {
+  /** The keys that are the sharding key of a selected job. */
+  asShardingKey: string[];
+  /** The keys that have selected a job with a sharding key that is not among the keys, each with one such sharding key. */
+  besideShardingKey: Array<[key: string, shardingKey: string]>;
 }
 
 /** One job that runs or waits. */
@@ -50,7 +81,7 @@ export interface JobInfo {
 
 /** How many jobs share a kind of error. */
 export interface JobErrorCount {
-  /** Where the errors of a kind differ, `#` stands for their numbers and ids. It is missing for jobs without an error. */
+  /** `#` stands for a number or id that has more than five different values. It is missing for jobs without an error. */
   error?: string | undefined;
   /** The number of waiting jobs that have last failed with it. */
   count: number;
@@ -128,7 +159,7 @@ export type JobAction = (typeof JOB_ACTIONS)[number];
 /** A page has at most this many jobs. */
 export const MAX_JOB_PAGE = 1000;
 export const MAX_JOB_ERRORS = 20;
-/** A selection has at most this many ids, and as many keys. */
+/** A selection has at most this many ids, as many keys, and as many sharding keys. */
 export const MAX_SELECTED_NAMES = 10_000;
 export const MAX_NAMED_JOBS = 10;
 
@@ -156,6 +187,8 @@ export interface BrokerJobs extends Omit<JobCounts, 'notes' | 'unmatched'> {
   isUnconfirmed?: boolean;
   /** This is sent for a reset, by versions after 0.10.0. */
   passing?: PassingJobs;
+  /** Every version after 0.10.0 sends this. An earlier one ignores `kind` and `shardingKeys`. */
+  keyUses?: KeyUses;
   /** The first jobs after the request's `after`, each with the text that orders it among those of all brokers. */
   jobs: Array<ListedJob & { rank: string }>;
   /** The selected topics that the group pulls, and whether it pops any. */

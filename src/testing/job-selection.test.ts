@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyName } from '../broker/consume/popped/key-names.ts';
 import { until } from '../common/until.test.support.ts';
-import { type JobSelection, Producer, type ReceivedMessage } from '../entry/client.ts';
+import { type JobSelection, Producer, type ReceivedMessage, SimpleConsumer } from '../entry/client.ts';
 import { RemotingClient, RequestCode } from '../entry/remoting.ts';
 import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobWorld, start, topic } from './jobs.test.support.ts';
 
@@ -66,6 +66,50 @@ for (const [where, retryDelayMs, order] of [
     );
   });
 
+  test(`an action refuses a key that is one job's sharding key and another's key, if jobs wait ${where}`, async (t) => {
+    const world = await start(t);
+    const { admin, mq, waiting, work } = world;
+    await work('G', 0, options);
+    await mq.publish(topic, { body: 'customer 42', shardingKey: '42', keys: ['1001', '42'] });
+    await mq.publish(topic, { body: 'order 42', shardingKey: '7', keys: '42' });
+    await mq.publish(topic, { body: 'no customer', keys: '7' });
+    await waiting('G', 3);
+    for (const dryRun of [true, false]) {
+      await assert.rejects(
+        admin.dropJobs('G', { key: '42', dryRun }),
+        /--sharding-key 42\b.*--key 42 --sharding-key 7/,
+      );
+    }
+    // A client of release 0.10.0 sends the action without a preview.
+    const client = new RemotingClient();
+    t.after(() => client.close());
+    const fields = { group: 'G', action: 'drop', key: '42' };
+    const { remark } = await client.invoke(mq.broker.address, RequestCode.GANTRY_CHANGE_JOBS, fields, null, 60_000);
+    assert.match(remark ?? '', /^nothing was changed/);
+
+    const counted = async (selection: JobSelection) =>
+      (await admin.dropJobs('G', { ...selection, dryRun: true })).changed;
+    assert.deepEqual(
+      {
+        listed: await selected(world, { key: '42' }),
+        both: await selected(world, { key: '42', shardingKey: '7' }),
+        withoutShardingKey: await counted({ key: '7' }),
+        allAsShardingKeys: await counted({ keys: ['42', '7'] }),
+        chosen: await counted({ key: '42', shardingKeys: ['42', '7'] }),
+      },
+      {
+        listed: ['customer 42', 'order 42'],
+        both: ['order 42'],
+        withoutShardingKey: 2,
+        allAsShardingKeys: 3,
+        chosen: 2,
+      },
+    );
+    const { unmatched } = await admin.dropJobs('G', { shardingKeys: ['42', '1001', ' 7'] });
+    assert.deepEqual(unmatched, { msgIds: [], keys: [], shardingKeys: ['1001', ' 7'] });
+    assert.deepEqual(await selected(world, {}), ['no customer', 'order 42']);
+  });
+
   test(`every form of id selects its job, also after a retry, if jobs wait ${where}`, async (t) => {
     const world = await start(t);
     const { admin, mq, waiting, work } = world;
@@ -83,11 +127,12 @@ for (const [where, retryDelayMs, order] of [
         {
           id: await selected(world, { msgId: a.msgId.toLowerCase() }),
           offsetId: await selected(world, { msgId: a.offsetMsgId }),
+          fromFile: await selected(world, { msgIds: [` ${a.msgId}\r`, `${b.offsetMsgId}\r`] }),
           delayed: await selected(world, { msgId: b.offsetMsgId }),
           several: await selected(world, { msgIds: [a.offsetMsgId, b.msgId] }),
           withKey: await selected(world, { msgIds: [a.msgId, b.msgId], key: 'b' }),
         },
-        { id: ['a'], offsetId: ['a'], delayed: ['b'], several: ['a', 'b'], withKey: ['b'] },
+        { id: ['a'], offsetId: ['a'], fromFile: ['a', 'b'], delayed: ['b'], several: ['a', 'b'], withKey: ['b'] },
       );
       if (attempt === 2) await admin.retryJobs('G');
     }
@@ -155,22 +200,45 @@ test('errors are counted by their kind, and the text of a kind selects exactly i
   const world = await start(t);
   const { admin, send, waiting, work } = world;
   await work('G', 0, { retryDelayMs: AS_CHECK_POINT, handler: failWithBody });
-  await send('late (request 7)', 'late (request a8f)', 'late (request 9) again', 'HTTP 503', 'HTTP 503', 'HTTP 404');
-  await send('SMTP 451', 'SMTP 550');
-  await waiting('G', 8);
+  const late = ['7', 'a8f', '9', '10', '11', '12'].map((id) => `late (request ${id})`);
+  await send(...late, 'late (request 9) again', 'exited with code 1', 'exited with code 137', 'exited with code 137');
+  await waiting('G', 10);
   const { errors } = await admin.listJobs('G');
-  assert.deepEqual(errors.map(({ count, error }) => `${count} ${error}`).sort(), [
-    '1 Error: HTTP 404',
-    '1 Error: SMTP 451',
-    '1 Error: SMTP 550',
-    '1 Error: late (request 9) again',
-    '2 Error: HTTP 503',
-    '2 Error: late (request #)',
+  assert.deepEqual(errors, [
+    { error: 'Error: late (request #)', count: 6 },
+    { error: 'Error: exited with code 137', count: 2 },
+    ...errors.slice(2),
   ]);
-  assert.deepEqual(await selected(world, { error: 'Error: late (request #)' }), [
-    'late (request 7)',
-    'late (request a8f)',
-  ]);
+  assert.equal(errors.length, 4);
+  for (const { count, error } of errors) assert.equal((await selected(world, { kind: error })).length, count, error);
+  assert.deepEqual(await selected(world, { error: 'error: late (request #)' }), late.toSorted());
+  assert.equal((await selected(world, { error: 'exited with code 1' })).length, 3);
+  assert.equal((await admin.dropJobs('G', { kind: 'Error: exited with code 1' })).changed, 1);
+});
+
+test('a retry that has reported no error of its own is selected by the error that the list shows', async (t) => {
+  const { admin, base, send, started, stopWork, waiting, work } = await start(t);
+  await work('G', AS_DELAYED_RETRY);
+  await send('a bad x', 'b bad y');
+  await waiting('G', 2);
+  await stopWork();
+  await admin.retryJobs('G');
+  const consumer = new SimpleConsumer({ ...base, group: 'G' });
+  consumer.subscribe(topic);
+  await started(consumer);
+  let held = 0;
+  while (held < 2) held += (await consumer.receive({ invisibleDurationMs: AS_CHECK_POINT })).length;
+
+  const kind = 'RetryLaterError: no x';
+  for (const selection of [{ error: 'no x' }, { kind }]) {
+    const { jobs } = await admin.listJobs('G', selection);
+    assert.deepEqual(
+      jobs.map(({ key, lastError, state }) => ({ key, lastError, state })),
+      [{ key: 'a', lastError: kind, state: 'running' }],
+    );
+  }
+  assert.equal((await admin.dropJobs('G', { kind, withHeld: true })).changed, 1);
+  assert.equal((await admin.listJobs('G')).jobs[0]!.key, 'b');
 });
 
 test('a trace shows the waiting retry of a message whose other retry was dropped', async (t) => {

@@ -9,10 +9,11 @@ import { warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, figure, loadOperations, onCluster } from './cluster-command.ts';
 import { command, wholeNumber, yesOption } from './frame.ts';
 
-type Selecting = Pick<JobSelection, 'error' | 'state' | 'topic'> & { id?: string[]; key?: string[] };
+type Selecting = Pick<JobSelection, 'error' | 'kind' | 'state' | 'topic'> &
+  Partial<Record<'id' | 'key' | 'shardingKey', string[]>>;
 
 /** These options select jobs, and take a single value. */
-const UNREPEATABLE = ['--topic', '--state', '--error', '--limit', '--broker', '--cluster'];
+const UNREPEATABLE = ['--topic', '--state', '--error', '--kind', '--limit', '--broker', '--cluster'];
 
 const ACTIONS: Readonly<Record<JobAction, { description: string; example: string; would: string; done: string }>> = {
   retry: {
@@ -29,7 +30,7 @@ const ACTIONS: Readonly<Record<JobAction, { description: string; example: string
   },
   'dead-letter': {
     description: 'Move waiting jobs to the dead-letter queue.',
-    example: '--topic mails --error "no such user"',
+    example: '--topic mails --kind "Error: no such user"',
     would: 'would go to the dead letters',
     done: 'moved to the dead letters',
   },
@@ -86,7 +87,9 @@ function withSelection(of: Command): Command {
     .addOption(new Option('--state <state>', 'only the jobs in this state').choices(['running', 'waiting']))
     .option('--id <msgId>', 'only the job with this message id or offset id; may be repeated', appended)
     .option('--key <key>', 'only the jobs with this sharding key or message key; may be repeated', appended)
-    .option('--error <text>', 'only the jobs whose last error contains this text');
+    .option('--sharding-key <key>', 'only the jobs with this sharding key; may be repeated', appended)
+    .option('--error <text>', 'only the jobs whose last error contains this text')
+    .option('--kind <error>', 'only the jobs with this whole last error, as the counts by error show it');
 }
 
 function appended(value: string, before: string[] = []): string[] {
@@ -105,8 +108,8 @@ function refuseRepeats(of: Command): void {
   }
 }
 
-function selectionOf({ error, id, key, state, topic }: Selecting): JobSelection {
-  return { topic, state, msgIds: id, keys: key, error };
+function selectionOf({ error, id, key, kind, shardingKey, state, topic }: Selecting): JobSelection {
+  return { topic, state, msgIds: id, keys: key, shardingKeys: shardingKey, error, kind };
 }
 
 async function scopeOf(cluster: Cluster, group: string, topic: string | undefined): Promise<JobScope> {
@@ -190,7 +193,8 @@ async function changeJobs(cluster: Cluster, action: JobAction, group: string, op
     const count = countOf(change.changed, 'job');
     const doubts = [operations.HIDDEN_TOPICS_NOTE, operations.UNCONFIRMED_NOTE];
     const isIncomplete = change.unmatched !== undefined || change.notes.some((note) => doubts.includes(note));
-    const hasMissed = isIncomplete || (options.key !== undefined && runningLeft(change, options) > 0);
+    const hasMissed =
+      isIncomplete || ((options.key ?? options.shardingKey) !== undefined && runningLeft(change, options) > 0);
     const isDone = failure === undefined && !hasMissed;
     print(
       change.written

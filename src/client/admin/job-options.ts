@@ -1,7 +1,7 @@
 // Checks what a program passes to select jobs.
 
 import { checkArgument, checkFields, GantryError, is, type Rules } from '../../common/index.ts';
-import type { JobSelection } from '../../protocol/index.ts';
+import { type JobSelection, NAMING_FIELDS } from '../../protocol/index.ts';
 import type { JobActionOptions, JobListOptions } from '../operations/jobs.ts';
 
 const SELECTION: Rules<JobSelection> = {
@@ -11,7 +11,10 @@ const SELECTION: Rules<JobSelection> = {
   msgIds: is.listOf(is.text),
   key: is.text,
   keys: is.listOf(is.text),
+  shardingKey: is.text,
+  shardingKeys: is.listOf(is.text),
   error: is.text,
+  kind: is.text,
 };
 const LIST_RULES: Rules<JobListOptions> = { ...SELECTION, count: is.whole(0), after: is.text };
 const ACTION_RULES: Rules<JobActionOptions> = {
@@ -42,7 +45,7 @@ function checked<T extends object>(group: string, given: T, rules: Rules<T>): T 
   };
   const fields = checkFields(given, rules, { what, warn });
   // A value that is missing by mistake, as in `{ msgId: job.id }`, must not select every job either.
-  const missing = ['msgId', 'msgIds', 'key', 'keys', 'error'].find((name) => name in given && !(name in fields));
+  const missing = NAMING_FIELDS.find((name) => name in given && !(name in fields));
   if (missing !== undefined) throw new GantryError('CONFIG_VALUE', `${missing} in ${what} has no value; leave it out`);
   return fields;
 }

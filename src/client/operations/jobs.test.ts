@@ -1,4 +1,4 @@
-// What the client says and sends when a broker is slow, or runs version 0.9.0.
+// What the client says and sends when a broker is slow, or runs an earlier version.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -20,6 +20,9 @@ const NOTHING = {
   pulled: [],
   pops: true,
 };
+
+const OF_0_10 = { matched: { msgIds: [], keys: [] } };
+const OF_TODAY = { ...OF_0_10, keyUses: { asShardingKey: [], besideShardingKey: [] } };
 
 function answerOf(code: number, part: object, remark?: string): RemotingResponse {
   return {
@@ -86,10 +89,55 @@ test('version 0.9.0 gets no action that it would take for one on more jobs', asy
   assert.deepEqual({ changed, unmatched }, { changed: 1, unmatched: undefined });
 });
 
-test('the errors of version 0.9.0 keep their texts, because it cannot select jobs by a kind of error', async () => {
-  const errors = [1, 2].map((order) => ({ error: `order ${order} failed`, count: 1 }));
+test('the errors of an earlier version keep their texts, because it selects jobs only by those', async () => {
+  const errors = [1, 2, 3, 4, 5, 6].map((status) => ({ error: `HTTP 50${status}`, count: 1 }));
   const listed = async (more: object) =>
-    (await listJobs(scopeOf(() => answerOf(ResponseCode.SUCCESS, { waiting: 2, errors, ...more })))).errors;
+    (await listJobs(scopeOf(() => answerOf(ResponseCode.SUCCESS, { waiting: 6, errors, ...more })))).errors;
   assert.deepEqual(await listed({}), errors);
-  assert.deepEqual(await listed({ matched: { msgIds: [], keys: [] } }), [{ error: 'order # failed', count: 2 }]);
+  assert.deepEqual(await listed(OF_0_10), errors);
+  assert.deepEqual(await listed(OF_TODAY), [{ error: 'HTTP #', count: 6 }]);
+});
+
+/** Two brokers that answer with these fields. Returns the actions that they have carried out. */
+function twoBrokers(parts: Record<'a' | 'b', object>): { scope: JobScope; actions: string[] } {
+  const actions: string[] = [];
+  const requests = new AdminRequests(async (address, code) => {
+    if (code === RequestCode.GANTRY_CHANGE_JOBS) actions.push(address);
+    return answerOf(ResponseCode.SUCCESS, { waiting: 1, ...parts[address as 'a' | 'b'] });
+  });
+  return { scope: { group: 'G', masters: ['a', 'b'], requests }, actions };
+}
+
+test('no broker gets an action by kind or by sharding key while any broker runs version 0.10.0', async () => {
+  const { actions, scope } = twoBrokers({ a: OF_TODAY, b: OF_0_10 });
+  for (const selection of [{ kind: 'timeout' }, { shardingKey: '42' }, { shardingKeys: ['7', '42'] }]) {
+    await assert.rejects(listJobs(scope, selection), /b runs Gantry 0\.10\.0 or earlier/);
+    await assert.rejects(changeJobs(scope, 'drop', selection), /b runs Gantry 0\.10\.0 or earlier/);
+  }
+  assert.deepEqual(actions, []);
+  await changeJobs(scope, 'drop', { key: '42', error: 'timeout' });
+  assert.deepEqual(actions, ['a', 'b']);
+});
+
+test('an action by kind lacks the fields in which version 0.10.0 looks for it, in case it has become master', async () => {
+  const scope = scopeOf((code, { action, actionV2 }) => {
+    if (code === RequestCode.GANTRY_LIST_JOBS) return answerOf(ResponseCode.SUCCESS, OF_TODAY);
+    assert.equal(action ?? actionV2, undefined);
+    return answerOf(ResponseCode.INVALID_PARAMETER, {}, 'action must be one of retry, drop, dead-letter');
+  });
+  await assert.rejects(changeJobs(scope, 'drop', { kind: 'timeout', limit: 1 }), /runs Gantry 0\.10\.0 or earlier/);
+});
+
+test('a key is ambiguous even if its two uses are on different brokers', async () => {
+  const using = (keyUses: object) => ({ ...OF_TODAY, keyUses: { ...OF_TODAY.keyUses, ...keyUses } });
+  const a = using({ asShardingKey: ['42'] });
+  const { actions, scope } = twoBrokers({ a, b: using({ besideShardingKey: [['42', 'Acme Europe']] }) });
+  await assert.rejects(changeJobs(scope, 'drop', { key: '42' }), {
+    code: 'CONFIG_VALUE',
+    message: /--key 42 --sharding-key 'Acme Europe'$/,
+  });
+  assert.deepEqual(actions, []);
+  const unrelated = twoBrokers({ a, b: using({ besideShardingKey: [['43', '7']] }) });
+  await changeJobs(unrelated.scope, 'drop', { keys: ['42', '43'] });
+  assert.deepEqual(unrelated.actions, ['a', 'b']);
 });

@@ -1,13 +1,14 @@
 // Lists and changes the jobs of a group on all its masters. A broker answers for a part of its jobs at a time, and this
 // adds the parts up.
 
-import { countOf, countText, errorText, GantryError, listText, parseJson, sumBy } from '../../common/index.ts';
+import { countOf, countText, errorText, GantryError, groupBy, listText, parseJson, sumBy } from '../../common/index.ts';
 import {
   type BrokerJobs,
   ErrorCounts,
   type JobAction,
   type JobChange,
   type JobCounts,
+  type JobErrorCount,
   type JobNames,
   type JobSelection,
   type JobsLeft,
@@ -21,6 +22,7 @@ import {
 import { type ExtFields, ResponseCode } from '../../remoting/index.ts';
 import { isNetworkError } from '../connection/client-errors.ts';
 import type { AdminRequests } from './admin-requests.ts';
+import { whyKeysAreAmbiguous } from './ambiguous-keys.ts';
 
 export const DEFAULT_JOB_PAGE = 50;
 export const HIDDEN_TOPICS_NOTE =
@@ -86,7 +88,11 @@ export async function changeJobs(
   action: JobAction,
   options: JobActionOptions = {},
 ): Promise<JobChange> {
-  return options.dryRun ? await previewAction(scope, options) : (await runAction(scope, action, options)).change;
+  if (options.dryRun) return await previewAction(scope, options);
+  // Whether a key is ambiguous, and whether every broker knows the fields, must be known before the first change.
+  const { names, needs } = queryOf(options);
+  if (names.keys.length > 0 || needs === 3) await previewAction(scope, options);
+  return (await runAction(scope, action, options)).change;
 }
 
 /** Counts what a reset that is made now would drop in a topic. */
@@ -122,8 +128,10 @@ export async function passOfReset(
 async function previewAction(scope: JobScope, options: JobActionOptions, resetMs?: 'now'): Promise<JobChange> {
   const { limit, withHeld = false } = options;
   const query = queryOf(options);
-  query.needsV2 ||= limit !== undefined || resetMs !== undefined;
+  if (limit !== undefined || resetMs !== undefined) query.needs = Math.max(query.needs, 2);
   const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', query, () => ({ isPreview: true, resetMs }));
+  const ambiguity = whyKeysAreAmbiguous(parts.flatMap(({ keyUses }) => keyUses ?? []));
+  if (ambiguity !== undefined) throw new GantryError('CONFIG_VALUE', ambiguity);
   const counts = countsOf(scope, query, parts);
   const changeable = counts.waiting - sumBy(counts.left, ({ count }) => count) + (withHeld ? counts.held : 0);
   return { written: false, changed: Math.min(changeable, limit ?? changeable), ...counts };
@@ -137,10 +145,11 @@ async function runAction(
 ): Promise<{ change: JobChange; parts: BrokerJobs[] }> {
   const { limit, onProgress, withHeld = false } = options;
   const query = queryOf(options);
-  query.needsV2 ||= limit !== undefined || reset !== undefined;
+  if (limit !== undefined || reset !== undefined) query.needs = Math.max(query.needs, 2);
   let changed = 0;
   const fieldsAt = (address: string): ExtFields => ({
-    [query.needsV2 ? 'actionV2' : 'action']: action,
+    [query.needs === 1 ? 'action' : `actionV${query.needs}`]: action,
+    hasCheckedKeys: query.names.keys.length > 0 || undefined,
     withHeld,
     limit: limit === undefined ? undefined : limit - changed,
     ...reset?.fieldsAt(address),
@@ -175,30 +184,47 @@ function progressText(changed: number, error: GantryError): string {
 interface Query {
   readonly fields: ExtFields;
   readonly body?: string;
-  readonly names: JobNames;
-  /** Whether version 0.9.0 would ignore a part of the request, and so take more jobs than it means. */
-  needsV2: boolean;
+  /** The names as they were given. */
+  readonly names: Record<keyof JobNames, string[]>;
+  /**
+   * It is 2 if version 0.9.0 would ignore a part of the request, and so take more jobs than it means. It is 3 if version
+   * 0.10.0 would too, and otherwise 1.
+   */
+  needs: number;
 }
 
 /** An empty text or list is most likely a variable that is not set, and must not select every job. */
-function queryOf({ error, key, keys, msgId, msgIds, state, topic }: JobSelection): Query {
-  for (const [name, value] of Object.entries({ topic, state, msgId, msgIds, key, keys, error })) {
+function queryOf(selection: JobSelection): Query {
+  const { error, key, keys, kind, msgId, msgIds, shardingKey, shardingKeys, state, topic } = selection;
+  const ids = { msgId: msgId?.trim(), msgIds: msgIds?.map((id) => id.trim()) };
+  const given = { topic, state, ...ids, key, keys, shardingKey, shardingKeys, error, kind };
+  for (const [name, value] of Object.entries(given)) {
     const isEmpty = value !== undefined && (value.length === 0 || (typeof value !== 'string' && value.includes('')));
     if (isEmpty) throw new GantryError('CONFIG_VALUE', `the ${name.replace(/s$/, '')} that selects jobs is empty`);
   }
   const names = {
     msgIds: [...new Set([msgId ?? [], msgIds ?? []].flat())],
     keys: [...new Set([key ?? [], keys ?? []].flat())],
+    shardingKeys: [...new Set([shardingKey ?? [], shardingKeys ?? []].flat())],
   };
-  const longest = Math.max(names.msgIds.length, names.keys.length);
+  const sent = asSent(names);
+  const longest = Math.max(...Object.values(sent).map((list) => list.length));
   if (longest > MAX_SELECTED_NAMES) {
     throw new GantryError(
       'CONFIG_VALUE',
       `a selection has at most ${countText(MAX_SELECTED_NAMES)} ids or keys, not ${countText(longest)}`,
     );
   }
-  if (longest > 1) return { fields: { topic, state, error }, body: JSON.stringify(names), names, needsV2: true };
-  return { fields: { topic, state, error, msgId: names.msgIds[0], key: names.keys[0] }, names, needsV2: false };
+  const fields = { topic, state, error, kind };
+  const needs = kind !== undefined || sent.shardingKeys.length > 0 ? 3 : longest > 1 ? 2 : 1;
+  if (longest > 1) return { fields, body: JSON.stringify(sent), names, needs };
+  const single = { msgId: sent.msgIds[0], key: sent.keys[0], shardingKey: sent.shardingKeys[0] };
+  return { fields: { ...fields, ...single }, names, needs };
+}
+
+/** Ids are trimmed, because they often come from a file. A key may really begin or end with a space. */
+function asSent(names: Query['names']): Query['names'] {
+  return { ...names, msgIds: [...new Set(names.msgIds.map((id) => id.trim()))] };
 }
 
 async function partsOf(
@@ -217,7 +243,7 @@ async function partsOf(
     do {
       const fields = { ...query.fields, ...fieldsAt(address), group, resume };
       const { body, code } = await requests.ask(address, request, fields, more).catch((error: unknown) => {
-        throw query.needsV2 && errorText(error).includes('action must be one of') ? new OldBrokerError(address) : error;
+        throw query.needs > 1 && errorText(error).includes('action must be one of') ? tooOld(address, query) : error;
       });
       if (code === SUBSCRIPTION_GROUP_NOT_EXIST) break;
       if (code === REQUEST_CODE_NOT_SUPPORTED) {
@@ -227,7 +253,7 @@ async function partsOf(
         );
       }
       const part = parseJson(body) as unknown as BrokerJobs;
-      if (query.needsV2 && part.matched === undefined) throw new OldBrokerError(address);
+      if (versionOf(part) < query.needs) throw tooOld(address, query);
       parts.push(part);
       note?.(part);
       resume = part.resume;
@@ -235,6 +261,20 @@ async function partsOf(
   }
   if (parts.length === 0) throw new GantryError('RESPONSE', `there is no group ${group}`);
   return parts;
+}
+
+/** Returns the highest `Query.needs` that the broker of an answer understands. */
+function versionOf({ keyUses, matched }: BrokerJobs): number {
+  return keyUses !== undefined ? 3 : matched !== undefined ? 2 : 1;
+}
+
+function tooOld(address: string, { needs }: Query): GantryError {
+  if (needs === 2) return new OldBrokerError(address);
+  return new GantryError(
+    'RESPONSE',
+    `${address} runs Gantry 0.10.0 or earlier, which cannot select jobs by their kind of error or only by their ` +
+      'sharding key; upgrade it first, or select by a part of the error or by key',
+  );
 }
 
 /** A broker runs version 0.9.0, which would misunderstand the request. */
@@ -273,9 +313,6 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
   if (parts.some((part) => part.isUnconfirmed)) notes.push(UNCONFIRMED_NOTE);
 
   const hasOldBroker = parts.some(({ matched }) => matched === undefined);
-  // Version 0.9.0 can't select jobs by a kind of error, so its errors are listed with their exact texts.
-  const errors = new ErrorCounts(hasOldBroker ? (error) => error : undefined);
-  for (const { count, error } of parts.flatMap((part) => part.errors)) errors.add(error, count);
   const left = new Map<string, JobsLeft>();
   for (const { count, isDue, msgIds, reason } of parts.flatMap((part) => part.left)) {
     const before = left.get(reason) ?? { count: 0, msgIds: [] };
@@ -287,25 +324,39 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
     });
   }
   const unmatched = unmatchedOf(names, parts);
-  const hasUnmatched = unmatched.msgIds.length + unmatched.keys.length > 0;
+  const hasUnmatched = Object.values(unmatched).some((list) => list.length > 0);
   if (hasUnmatched && hasOldBroker) {
     notes.push(
       'a broker runs Gantry 0.9.0, which cannot select jobs by offset id, and matches ' +
         'a key only against the one key that the list of jobs shows',
     );
   }
-  const rest = { errors: errors.list().slice(0, MAX_JOB_ERRORS), left: [...left.values()], notes };
+  const rest = { errors: errorsOf(parts).slice(0, MAX_JOB_ERRORS), left: [...left.values()], notes };
   return { ...counts, ...rest, ...(hasUnmatched && { unmatched }) };
 }
 
-function unmatchedOf(names: JobNames, parts: readonly BrokerJobs[]): JobNames {
+function errorsOf(parts: readonly BrokerJobs[]): JobErrorCount[] {
+  const all = parts.flatMap((part) => part.errors);
+  if (parts.every((part) => versionOf(part) >= 3)) {
+    const kinds = new ErrorCounts();
+    for (const { count, error } of all) kinds.add(error, count);
+    return kinds.list();
+  }
+  // An earlier version selects jobs only by the texts that it has listed itself, so no text is changed.
+  const byText = groupBy(all, ({ error }) => error);
+  const sums = Array.from(byText.values(), (same) => ({ ...same[0], count: sumBy(same, ({ count }) => count) }));
+  return sums.sort((a, b) => b.count - a.count);
+}
+
+function unmatchedOf(names: Query['names'], parts: readonly BrokerJobs[]): JobNames {
   // Version 0.9.0 gets at most one id and one key, and every job that it counts has both.
-  const matched = parts.map((part) => part.matched ?? (part.running + part.waiting > 0 ? names : undefined));
+  const matched = parts.map((part) => part.matched ?? (part.running + part.waiting > 0 ? asSent(names) : undefined));
   const rest = (kind: keyof JobNames): string[] => {
     const found = new Set(matched.flatMap((one) => one?.[kind] ?? []));
-    return names[kind].filter((name) => !found.has(name));
+    return names[kind].filter((name) => !found.has(kind === 'msgIds' ? name.trim() : name));
   };
-  return { msgIds: rest('msgIds'), keys: rest('keys') };
+  const shardingKeys = rest('shardingKeys');
+  return { msgIds: rest('msgIds'), keys: rest('keys'), ...(shardingKeys.length > 0 && { shardingKeys }) };
 }
 
 function whyNotForPulls(group: string, topics: readonly string[]): string {
@@ -346,10 +397,16 @@ export function jobRemarks(change: JobChange, heldOption: string | undefined): s
   return remarks;
 }
 
-export function unmatchedRemark({ keys, msgIds }: JobNames, ready: number): string {
-  const names = [...msgIds.map((id) => `the id ${id}`), ...keys.map((key) => `the key ${JSON.stringify(key)}`)];
+export function unmatchedRemark({ keys, msgIds, shardingKeys = [] }: JobNames, ready: number): string {
+  const names = [
+    ...msgIds.map((id) => `the id ${id.trim()}`),
+    ...keys.map((key) => `the key ${JSON.stringify(key)}`),
+    ...shardingKeys.map((key) => `the sharding key ${JSON.stringify(key)}`),
+  ];
   const mayBeDue =
-    ready > 0 && keys.length > 0 ? ', unless it is among the retries that are already in the retry topic' : '';
+    ready > 0 && names.length > msgIds.length
+      ? ', unless it is among the retries that are already in the retry topic'
+      : '';
   return (
     `No selected job has ${listText(names, MAX_NAMED_JOBS)}${mayBeDue}. "gantry trace" shows where a message is. ` +
     'A delayed message that was never delivered is not a job, and "gantry cancel" removes it.'

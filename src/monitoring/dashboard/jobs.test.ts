@@ -72,7 +72,10 @@ test('jobs are counted by error, filtered, and listed in pages', async (t) => {
   const keysOf = async (filter: object) =>
     (await api.get('jobs', { name, ...filter })).list!.jobs.map(({ key }) => key);
   assert.deepEqual(await keysOf({ error: 'ADDRESS', topic }), ['k0']);
+  assert.deepEqual(await keysOf({ kind: 'RetryLaterError: no address' }), ['k0']);
+  assert.deepEqual(await keysOf({ kind: 'RetryLaterError: no' }), []);
   assert.deepEqual(await keysOf({ key: 'k7' }), ['k7']);
+  assert.deepEqual(await keysOf({ shardingKey: 'nobody' }), []);
   assert.deepEqual(await keysOf({ msgId: second.jobs[0]!.msgId }), [second.jobs[0]!.key]);
   assert.deepEqual(await keysOf({ state: 'running' }), []);
   await assert.rejects(keysOf({ state: 'asleep' }), /400 state must be/);
@@ -144,7 +147,7 @@ test('an action needs a login, changes nothing without "apply", and reports its 
 test('a parameter that bypasses caches is accepted, and so is null beside a field that names the jobs', async (t) => {
   const { api } = await outage(t, 3);
   await api.logIn();
-  assert.equal((await api.get('jobs', { name, _: '17' })).list!.waiting, 3);
+  assert.equal((await api.get('jobs', { name, _: '17', t: '123' })).list!.waiting, 3);
   const drop = (fields: object) => api.post('changeJobs', { group, action: 'drop', apply: true, ...fields });
   await assert.rejects(drop({ topic, key: null }), /400 /);
   assert.equal((await drop({ key: 'k1', topic: null, state: null, msgId: null, error: null })).changed, 1);
@@ -158,7 +161,6 @@ test('an unknown, repeated or empty field is refused, and an action takes severa
   for (const fields of [{ key: null }, { keys: [] }, { keys: 'k1' }, { limit: 0 }, { limit: '' }, { limit: null }]) {
     await assert.rejects(drop(fields), /400 /, JSON.stringify(fields));
   }
-  await assert.rejects(api.get('jobs', { name, id: 'A' }), /400 There is no field "id"/);
   assert.throws(
     () => new Input(new URLSearchParams('error=a&error=b')).expectOnly(['error']),
     /error is given more than once/,

@@ -84,7 +84,7 @@ async function endIncident(visit: Visit, use: (control: Locator) => Promise<void
 
   await use(page.locator('.job-summary').getByRole('button', { name: 'no such user' }));
   await use(button(tools, 'Dead-letter'));
-  await confirm(/^1 job\s+where the last error matches “.*no such user”/, 'Dead-letter 1 job', 'Moved 1 job');
+  await confirm(/^1 job\s+where the last error is “.*no such user”/, 'Dead-letter 1 job', 'Moved 1 job');
 
   isDown = false;
   await use(button(page, 'Clear the filter'));

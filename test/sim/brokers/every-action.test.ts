@@ -161,15 +161,22 @@ class World {
       return message === undefined ? 'F'.repeat(32) : this.#pick([message.msgId, ...message.offsetIds]);
     };
     const someKey = (): string => this.#pick([...SHARDING_KEYS, ...KEYS, 'nobody']);
+    const someKind = (): string => {
+      const cause = this.#pick(CAUSES);
+      return this.#pick([`${cause} in request #`, cause, ...jobs.slice(-2).flatMap(({ error }) => error ?? [])]);
+    };
     return {
       ...(this.#oneIn(3) && { topic: this.#pick(TOPICS) }),
       ...(this.#oneIn(5) && { state: this.#pick(['waiting', 'waiting', 'running'] as const) }),
       ...(this.#oneIn(4) && { error: this.#pick([...CAUSES, 'USER']) }),
+      ...(this.#oneIn(6) && { kind: someKind() }),
       ...(this.#oneIn(4) && { limit: 1 + this.#random.int(3) }),
       ...(this.#oneIn(6) && { msgId: someId() }),
       ...(this.#oneIn(6) && { msgIds: [someId(), someId()] }),
       ...(this.#oneIn(4) && { key: someKey() }),
       ...(this.#oneIn(6) && { keys: [someKey(), someKey()] }),
+      ...(this.#oneIn(8) && { shardingKey: someKey() }),
+      ...(this.#oneIn(8) && { shardingKeys: [someKey(), this.#pick(SHARDING_KEYS)] }),
     };
   }
 

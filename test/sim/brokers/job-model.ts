@@ -24,11 +24,13 @@ export interface Job {
   state: 'unread' | 'running' | 'waiting' | 'ready';
   isDue: boolean;
   failures: number;
-  /** No two failures have the same text, so it identifies a waiting job. */
+  /** No two failures have the same text, so it identifies a waiting job. A running job keeps its last error. */
   error?: string | undefined;
   /** Its last delivery, unless it waits as a delayed retry. */
   popped?: Popped | undefined;
 }
+
+type Names = Record<'keys' | 'msgIds' | 'shardingKeys', string[]>;
 
 export class JobModel {
   readonly order: Order;
@@ -70,13 +72,25 @@ export class JobModel {
   }
 
   /** Returns the ids and keys of a selection that none of its jobs has. */
-  unmatched(selection: JobSelection): { msgIds: string[]; keys: string[] } {
+  unmatched(selection: JobSelection): Names {
     const jobs = [...this.select(selection), ...this.readyById(selection)];
-    const { keys, msgIds } = namesIn(selection);
+    const { keys, msgIds, shardingKeys } = namesIn(selection);
     return {
       msgIds: msgIds.filter((id) => !jobs.some((job) => hasId(job, id))),
       keys: keys.filter((key) => !jobs.some((job) => hasKey(job, key))),
+      shardingKeys: shardingKeys.filter((key) => !jobs.some(({ message }) => message.shardingKey === key)),
     };
+  }
+
+  /** Returns whether a key alone means one job by its sharding key, and another that has an unnamed sharding key. */
+  isAmbiguous(selection: JobSelection): boolean {
+    const { keys, msgIds, shardingKeys } = namesIn(selection);
+    if (msgIds.length + shardingKeys.length > 0) return false;
+    const jobs = this.select(selection);
+    const strangers = jobs.filter(({ message }) => message.shardingKey && !keys.includes(message.shardingKey));
+    return keys.some(
+      (key) => jobs.some(({ message }) => message.shardingKey === key) && strangers.some((job) => hasKey(job, key)),
+    );
   }
 
   send(message: Sent): void {
@@ -86,8 +100,6 @@ export class JobModel {
 
   deliver(job: Job, popped: Popped): void {
     Object.assign(job, { state: 'running', isDue: false, popped });
-    // A retry without order is a new record, which has not failed yet.
-    if (this.order === 'none') job.error = undefined;
   }
 
   fail(job: Job, error: string): void {
@@ -121,18 +133,20 @@ export class JobModel {
 }
 
 function matches(job: Job, selection: JobSelection): boolean {
-  const { error, state, topic } = selection;
-  const { keys, msgIds } = namesIn(selection);
+  const { error, kind, state, topic } = selection;
+  const { keys, msgIds, shardingKeys } = namesIn(selection);
   if (topic !== undefined && job.message.topic !== topic) return false;
   if (state !== undefined && state !== (job.state === 'running' ? 'running' : 'waiting')) return false;
   if (error !== undefined && !job.error?.toLowerCase().includes(error.toLowerCase())) return false;
+  if (kind !== undefined && kind !== job.error && kind !== job.error?.replace(/\d+$/, '#')) return false;
+  if (shardingKeys.length > 0 && !shardingKeys.includes(job.message.shardingKey ?? '')) return false;
   if (msgIds.length > 0 && !msgIds.some((id) => hasId(job, id))) return false;
   return keys.length === 0 || keys.some((key) => hasKey(job, key));
 }
 
-function namesIn({ key, keys = [], msgId, msgIds = [] }: JobSelection): { msgIds: string[]; keys: string[] } {
+function namesIn({ key, keys = [], msgId, msgIds = [], shardingKey, shardingKeys = [] }: JobSelection): Names {
   const all = (one: string | undefined, more: readonly string[]) => [...new Set([one ?? [], more].flat())];
-  return { msgIds: all(msgId, msgIds), keys: all(key, keys) };
+  return { msgIds: all(msgId, msgIds), keys: all(key, keys), shardingKeys: all(shardingKey, shardingKeys) };
 }
 
 function hasId({ message }: Job, id: string): boolean {

@@ -140,17 +140,23 @@ export class ModelledGroup {
     const { model } = this;
     const what = `${action} of ${this.name} with ${JSON.stringify(options)}`;
     this.#s.trace(what);
+    if (model.isAmbiguous(options)) {
+      await assert.rejects(this.#s.operator.admin[ACTION_METHODS[action]](this.name, options), /--sharding-key/, what);
+      return 0;
+    }
     const selected = model.select(options);
     const waiting = selected.filter(({ state }) => state === 'waiting');
     const changed = Math.min(waiting.length, options.limit ?? Infinity);
     const left = model.readyById(options).length;
+    const causes = countsByCause(waiting.map(({ error }) => ({ error, count: 1 })));
     const expected = {
       changed,
       running: selected.length - waiting.length,
       waiting: waiting.length + left,
       ready: model.in('ready', options.topic).length,
-      causes: countsByCause(waiting.map(({ error }) => ({ error, count: 1 }))),
-      groupsOfErrors: new Set(waiting.map(({ error }) => causeOf(error))).size,
+      causes,
+      // The number of the request is masked if it has more than five values.
+      groupsOfErrors: sumBy(Object.values(causes), (count) => (count > 5 ? 1 : count)),
       left,
       unmatched: model.unmatched(options),
     };
@@ -261,7 +267,7 @@ function isSameRecord(a: Job, b: Job): boolean {
 
 function summaryOf({ changed, errors, left, ready, running, unmatched, waiting }: JobChange) {
   const causes = countsByCause(errors);
-  const none = { msgIds: [], keys: [] };
+  const none = { msgIds: [], keys: [], shardingKeys: [] };
   return {
     changed,
     running,
@@ -270,7 +276,7 @@ function summaryOf({ changed, errors, left, ready, running, unmatched, waiting }
     causes,
     groupsOfErrors: errors.length,
     left: sumBy(left, ({ count }) => count),
-    unmatched: unmatched ?? none,
+    unmatched: { ...none, ...unmatched },
   };
 }
 

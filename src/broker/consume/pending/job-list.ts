@@ -42,6 +42,8 @@ export type PoppedJob = Found & {
   readonly popTime: number;
   readonly attempts: number;
   readonly holder: Unfinished['holder'];
+  /** Whether the message has the error of an earlier attempt. It is undefined until the message has been read. */
+  readonly hasEarlierError?: boolean;
 };
 /** A failed message whose retry waits in the timer or at a delay level. `id` identifies the retry in its JobTable. */
 export type DelayedJob = Found & { readonly kind: 'delayed'; readonly id: string; readonly retry: DelayedRetry };
@@ -67,6 +69,11 @@ export function poppedJobOf(
   const isRunning = pop.pending.queries.isRunning(job, clock.now());
   const state = !isRunning ? 'waiting' : reportsFailures ? 'running' : 'held';
   return { kind, queue, offset, state, dueMs, sinceMs, lastError, job, popTime, attempts, holder };
+}
+
+/** Returns a job whose delivery has reported no error with the error of the attempt before, which its message has. */
+export function withEarlierError(job: FoundJob, { properties }: StoredMessage): FoundJob {
+  return { ...job, lastError: properties.get(PropertyName.LAST_ERROR) };
 }
 
 export function delayedJobOf(queue: GroupQueue, id: string, retry: DelayedRetry): DelayedJob {

@@ -1,4 +1,4 @@
-// Turns the sharding keys of messages into the names that the broker tracks them by and shows to operators.
+// Turns the sharding keys, keys and ids of messages into the names that the broker tracks them by and shows to operators.
 
 import { javaStringHash } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
@@ -28,7 +28,7 @@ export function isShortened(name: string): boolean {
   return name.length > MAX_KEY_CHARS;
 }
 
-function wholeShardingKeyOf(properties: ReadonlyMap<string, string>): string {
+export function wholeShardingKeyOf(properties: ReadonlyMap<string, string>): string {
   return properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '';
 }
 
@@ -74,4 +74,13 @@ export function keyBitsOf(keys: readonly string[]): number {
     for (const shift of [0, 10, 20]) bits |= 1 << (((hash >>> shift) & 1023) % 30);
   }
   return bits;
+}
+
+/**
+ * Normalizes a message id for comparison. A generated id is hexadecimal, so its case is ignored. Spaces and line ends
+ * around an id are ignored too, because ids often come from a file.
+ */
+export function comparableId(id: string): string {
+  const trimmed = id.trim();
+  return /^[\da-f]{32,}$/i.test(trimmed) ? trimmed.toUpperCase() : trimmed;
 }

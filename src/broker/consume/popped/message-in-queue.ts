@@ -1,7 +1,7 @@
 import { readI64, viewOf } from '../../../common/index.ts';
 import { decodeMessages, MIN_RECORD_BYTES, QUEUE_OFFSET_AT, type StoredMessage } from '../../../message/index.ts';
 import { GetMessageStatus, isLightQueue, type MessageStore } from '../../../store/index.ts';
-import { membersIn } from '../../base/batch-members.ts';
+import { isBatchAt, membersIn } from '../../base/batch-members.ts';
 import { recordsOf, selectLater } from '../../base/store-reads.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 
@@ -37,6 +37,12 @@ export async function messagesInQueue(
   // A record holds the message's offset in its own topic, not its offset in a light queue (LMQ). So the offset is
   // checked against the result of the read instead.
   return result.nextBeginOffset - 1 === offset ? decodeMessages(record) : [];
+}
+
+/** Returns whether the message at a queue offset is stored in one record with the other members of its batch. */
+export async function isInBatch(store: MessageStore, { queueId, topic }: Queue, offset: number): Promise<boolean> {
+  const result = await selectLater(store, topic, queueId, offset, 1, 1);
+  return result.status === GetMessageStatus.FOUND && isBatchAt(await recordsOf(store, result), 0);
 }
 
 /**

@@ -6,11 +6,10 @@ import { type JobRecord, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/i
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { DelayedJob, FoundJob, PoppedJob } from '../../consume/pending/job-list.ts';
-import { messageInQueue, messagesInQueue } from '../../consume/popped/message-in-queue.ts';
+import { isInBatch, messageInQueue, messagesInQueue } from '../../consume/popped/message-in-queue.ts';
 import { delayedEntryOf, recordIdOf } from '../../consume/unordered/delayed-retries.ts';
 import { Job } from '../../consume/unordered/job.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import { messagesWithOffsetId } from '../trace/copies.ts';
 
 export type ReadContext = Pick<BrokerContext, 'schedule' | 'store' | 'timer'>;
 
@@ -49,8 +48,8 @@ export async function recordOf(context: ReadContext, job: FoundJob): Promise<Job
   const message = await (job.kind === 'delayed' ? recordOfRetry(context, job) : messageOf(context, job));
   if (message === undefined) return undefined;
   const { messageId, offsetMessageId, queueId, queueOffset, topic } = message;
-  const isAlone = (await messagesWithOffsetId(context.store, offsetMessageId)).length === 1;
-  return { topic, queueId, queueOffset, exactId: isAlone ? offsetMessageId : messageId };
+  const sharesRecord = job.kind !== 'delayed' && (await isInBatch(context.store, job.queue, job.offset));
+  return { topic, queueId, queueOffset, exactId: sharesRecord ? messageId : offsetMessageId };
 }
 
 async function recordOfRetry(context: ReadContext, { retry, id }: DelayedJob): Promise<StoredMessage | undefined> {

@@ -215,7 +215,7 @@ export class JobActionRun {
       const now = poppedJobOf(this.#context, queue, 'popped', offset, one);
       // A reset may have delivered the message again. That delivery is new, or the broker is unsure of it.
       const isOld = reset === undefined || isRetryTopic(queue.topic) || reset.ageOfPop(now.sinceMs) === 'old';
-      return isOld && this.#isMeant(now) && this.#scan.selector.matchesStatus(now) && one.dueMs > clock.now();
+      return isOld && this.#isMeant(now) && this.#scan.selector.matchesStatus(now, message) && one.dueMs > clock.now();
     });
     if (meant.length === 0)
       return this.#tally.leave(job.dueMs > clock.now() ? Left.TAKEN : Left.DUE, message?.messageId);

@@ -2,6 +2,7 @@
 // begins with the due time. A page starts after the rank of the previous page's last job, so jobs that finish between
 // two requests don't shift the pages.
 
+import { type Clock, TimeSlice } from '../../../common/index.ts';
 import type { BrokerJobs } from '../../../protocol/index.ts';
 import { detailsOf, type FoundJob } from '../../consume/pending/job-list.ts';
 import { isShortened, shownKeyOf } from '../../consume/popped/key-names.ts';
@@ -51,10 +52,12 @@ export class JobPage {
     this.#lastMs = Math.max(0, this.#first.at(-1)!.job.dueMs);
   }
 
-  async describe(context: ReadContext, withRecords: boolean): Promise<BrokerJobs['jobs']> {
+  async describe(context: ReadContext & { readonly clock: Clock }, withRecords: boolean): Promise<BrokerJobs['jobs']> {
     this.#shorten();
     const jobs: BrokerJobs['jobs'] = [];
+    const slice = new TimeSlice(context.clock);
     for (const { job, rank } of this.#first) {
+      if (slice.step()) await slice.next();
       const { dueMs, queue } = job;
       const state = job.state === 'waiting' ? 'waiting' : 'running';
       const readMessage = () => messageOf(context, job).catch(() => undefined);

@@ -1,7 +1,8 @@
 // Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS, which select jobs (popped, unfinished messages) in the same way.
 // They are separate requests because listing needs neither the Update permission nor a confirmation from replicas.
 
-import { countText, errorText, pause, sumBy } from '../../../common/index.ts';
+import { whyKeysAreAmbiguous } from '../../../client/index.ts';
+import { countText, errorText, pause, sumBy, TimeSlice } from '../../../common/index.ts';
 import { type BrokerJobs, isRetryTopic, JOB_ACTIONS, MAX_JOB_PAGE } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
@@ -75,16 +76,19 @@ function listJobs(context: Context, request: Request): void {
 /** Handles GANTRY_CHANGE_JOBS. `changing` holds the groups on which an action is currently running. */
 function changeJobs(context: Context, request: Request, changing: Set<string>): void {
   const { header } = request;
-  // If release 0.9.0 would misunderstand a request, the client sends `actionV2` instead of `action`. A broker of that
-  // release then finds no action, and refuses the request.
-  const action = JOB_ACTIONS.find((one) => one === (header.get('actionV2') ?? header.get('action')));
+  // If release 0.9.0 would misunderstand a request, the client sends `actionV2` instead of `action`, and `actionV3`
+  // if 0.10.0 would. A broker of that release then finds no action, and refuses the request.
+  const named = header.get('actionV3') ?? header.get('actionV2') ?? header.get('action');
+  const action = JOB_ACTIONS.find((one) => one === named);
   if (action === undefined) refuse(ResponseCode.INVALID_PARAMETER, `action must be one of ${JOB_ACTIONS.join(', ')}`);
   const limit = header.longOr('limit', Number.MAX_SAFE_INTEGER);
   if (limit < 0) refuse(ResponseCode.INVALID_PARAMETER, 'limit must not be negative');
   const asked = { action, by: senderOf(request), withHeld: header.bool('withHeld', false), limit };
   const selector = new JobSelector(context, request, true);
   const { group, reset, topic } = selector;
+  const checksKeys = selector.isOnlyByKey && !header.bool('hasCheckedKeys', false);
   answer(context, request, selector, async (scan, tally) => {
+    if (checksKeys && scan.isFirst) await expectUnambiguousKeys(context, selector);
     if (changing.has(scan.group)) {
       refuse(
         ResponseCode.SYSTEM_BUSY,
@@ -125,6 +129,17 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
 }
 
 /**
+ * Refuses an action whose key names unrelated jobs. A client checks that on all brokers before it changes anything, but
+ * a client of release 0.10.0 or earlier does not. For such a client, this checks as many jobs as one request covers.
+ */
+async function expectUnambiguousKeys(context: Context, selector: JobSelector): Promise<void> {
+  // The selector notes how each key has matched.
+  for await (const _ of new JobScan(context, selector).batches());
+  const ambiguity = whyKeysAreAmbiguous([selector.keyUses]);
+  if (ambiguity !== undefined) refuse(ResponseCode.INVALID_PARAMETER, ambiguity);
+}
+
+/**
  * Counts the selected queues' retries that are due and not yet popped. For the preview of a reset, it counts all
  * retries that the reset will skip in the retry topics.
  */
@@ -140,12 +155,15 @@ function readyIn(context: Context, scan: JobScan): number {
  */
 async function leaveReadyRetries(context: Context, scan: JobScan, tally: JobTally): Promise<void> {
   const { group, selector } = scan;
-  const topics = scan.resume === undefined ? scan.queues().filter((queue) => readyRetries(context, queue) > 0) : [];
+  if (scan.resume !== undefined || selector.state === 'running') return;
+  const topics = scan.queues().filter((queue) => readyRetries(context, queue) > 0);
+  const slice = new TimeSlice(context.clock);
   for (const topic of new Set(topics.map(originOf))) {
-    for (const msgId of selector.unmatchedIds) {
+    for await (const msgId of selector.unmatchedIds()) {
+      if (slice.step()) await slice.next();
       for (const retry of await readyRetriesWithId(context, { group, topic }, msgId)) {
         // A retry that was stored after the command began is ignored, because this command may have stored it.
-        if (retry.physicalOffset >= scan.logEnd || !selector.matchesReadyRetry(retry, topic)) continue;
+        if (retry.physicalOffset >= scan.logEnd || !(await selector.matchesRecord(retry, topic))) continue;
         tally.waiting++;
         tally.leave(Left.READY, msgId);
       }
@@ -189,6 +207,7 @@ function answer(
     const pops = pulled.length < topics.length;
     const { hasHiddenTopics, matched } = selector;
     const body: BrokerJobs = { ...tally.counts, jobs, pulled, pops, matched, hasHiddenTopics, resume: scan.resume };
+    body.keyUses = selector.keyUses;
     if (selector.reset !== undefined) body.passing = tally.passing;
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(body)));
   });

@@ -166,7 +166,7 @@ export class JobScan {
       (one) => (one < end ? one : -1),
       from,
     );
-    const isSelected = (job: FoundJob): boolean => this.selector.matchesStatus(job);
+    const isSelected = (job: FoundJob): boolean => this.selector.mayMatch(job);
     return offsets.flatMap((offset) => unorderedJobAt(this.#context, queue, offset, isSelected) ?? []);
   }
 

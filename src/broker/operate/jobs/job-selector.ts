@@ -4,31 +4,27 @@
 // A job must be in a topic that the user may see, and match every field of the selection. Ids and keys are compared
 // with the message itself, and never with the shortened label that a list shows.
 
-import { attempt, innerList, isRecord } from '../../../common/index.ts';
+import { attempt, isRecord, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
-import { errorKindOf, isRetryTopic, type JobNames, MAX_SELECTED_NAMES } from '../../../protocol/index.ts';
+import {
+  isRetryOrDeadLetterTopic,
+  type JobNames,
+  type KeyUses,
+  MAX_SELECTED_NAMES,
+  matcherOfKind,
+} from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { FoundJob } from '../../consume/pending/job-list.ts';
-import { keyBitsOf, selectableKeysOf } from '../../consume/popped/key-names.ts';
-import type { DelayedRetry } from '../../consume/unordered/job.ts';
+import { type FoundJob, withEarlierError } from '../../consume/pending/job-list.ts';
 import type { Reset } from '../../consume/unordered/recent-resets.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import { copyIn, messagesWithOffsetId } from '../trace/copies.ts';
 import { messageOf, originOf, type ReadContext } from './found-job.ts';
 import { ageOfJob, mayBeOld, resetIn } from './old-jobs.ts';
+import { SelectedIds } from './selected-ids.ts';
+import { SelectedKeys } from './selected-keys.ts';
 
 export type SelectorContext = ReadContext & Pick<BrokerContext, 'clock' | 'pop' | 'rights'>;
-
-/**
- * One message id that the request selects. If it is an offsetMsgId, which encodes a position in the log, `record` is a
- * message that is stored at that offset.
- */
-interface NamedId {
-  readonly text: string;
-  readonly record?: StoredMessage & { readonly sentTo: string };
-}
 
 export class JobSelector {
   readonly group: string;
@@ -36,23 +32,19 @@ export class JobSelector {
   readonly state: 'running' | 'waiting' | undefined;
   /** The offset reset, if the request drops retries as part of such a reset, or previews that drop. */
   readonly reset: Reset | undefined;
+  /** Whether the request has keys, and neither ids nor sharding keys that say which use of a key it means. */
+  readonly isOnlyByKey: boolean;
   /** Whether a topic of the group was left out, because the user lacks the right to it. */
   hasHiddenTopics = false;
   readonly #context: SelectorContext;
-  readonly #error: string | undefined;
-  readonly #msgIds: readonly string[];
-  readonly #keys: ReadonlySet<string>;
-  readonly #keyBits: readonly number[];
+  /** It is undefined if the request does not select by error. */
+  readonly #isSelectedError: ((error: string) => boolean) | undefined;
+  readonly #ids: SelectedIds;
+  readonly #keys: SelectedKeys;
+  readonly #slice: TimeSlice;
   readonly #allows: (topic: string) => boolean;
-  /**
-   * The ids that the request asks for, keyed by the message id that the producer has assigned, normalized with
-   * `comparable`.
-   */
-  readonly #byId = new Map<string, NamedId[]>();
   /** The selected jobs that may just as well have been popped after the reset. */
   readonly #unsure = new WeakSet<FoundJob>();
-  readonly #matchedIds = new Set<string>();
-  readonly #matchedKeys = new Set<string>();
 
   /**
    * Parses the criteria by which a request selects messages. `isChange` is true for an action (retry, drop or
@@ -65,17 +57,18 @@ export class JobSelector {
     if (state !== undefined && state !== 'running' && state !== 'waiting') {
       refuse(ResponseCode.INVALID_PARAMETER, 'state must be running or waiting');
     }
-    const { keys, msgIds } = namesIn(request);
+    const { keys, msgIds, shardingKeys } = namesIn(request);
     const reset = header.get('resetMs');
     this.#context = context;
     this.group = header.required('group');
     this.topic = reset === undefined ? header.get('topic') : header.required('topic');
     this.state = state;
     this.reset = reset === undefined ? undefined : resetIn(context, request);
-    this.#error = header.get('error')?.toLowerCase();
-    this.#msgIds = msgIds;
-    this.#keys = new Set(keys);
-    this.#keyBits = [...new Set(keys.map((key) => keyBitsOf([key])))];
+    this.isOnlyByKey = keys.length > 0 && msgIds.length + shardingKeys.length === 0;
+    this.#isSelectedError = errorMatcherOf(header.get('error'), header.get('kind'));
+    this.#ids = new SelectedIds(context.store, msgIds);
+    this.#keys = new SelectedKeys(keys, shardingKeys);
+    this.#slice = new TimeSlice(context.clock);
 
     // Access control applies the most specific rule that mentions any of these actions. Update is included for a
     // change, so that a user who is denied Update on a topic can't retry, drop or dead-letter its messages.
@@ -86,33 +79,26 @@ export class JobSelector {
   }
 
   /** Looks up the messages to which the request's offsetMsgIds refer. Must be called once before `select`. */
-  async resolveIds(): Promise<void> {
-    const add = (id: string, named: NamedId): void => void innerList(this.#byId, comparable(id)).push(named);
-    for (const text of this.#msgIds) {
-      add(text, { text });
-      for (const message of await messagesWithOffsetId(this.#context.store, text)) {
-        const record = copyIn(message);
-        add(record.messageId, { text, record });
-      }
-    }
+  resolveIds(): Promise<void> {
+    return this.#ids.resolve(this.#context.clock);
   }
 
   get isByName(): boolean {
-    return this.#msgIds.length + this.#keys.size > 0;
+    return !(this.#ids.isEmpty && this.#keys.isEmpty);
   }
 
-  /** The requested message ids and keys that have matched an unfinished message so far. */
+  /** The requested ids, keys and sharding keys that have matched a message so far. */
   get matched(): JobNames {
-    return { msgIds: [...this.#matchedIds], keys: [...this.#matchedKeys] };
+    return { msgIds: this.#ids.matched, ...this.#keys.matched };
   }
 
-  /**
-   * The requested ids that have matched no unfinished message so far. For an offsetMsgId, the list also has the id that
-   * the producer gave the message.
-   */
-  get unmatchedIds(): string[] {
-    const open = [...this.#byId.values()].flat().filter(({ text }) => !this.#matchedIds.has(text));
-    return [...new Set(open.map(({ record, text }) => record?.messageId ?? text))];
+  get keyUses(): KeyUses {
+    return this.isOnlyByKey ? this.#keys.uses : { asShardingKey: [], besideShardingKey: [] };
+  }
+
+  /** Yields the requested ids that have matched nothing so far, and the ids of the messages that offsetMsgIds name. */
+  unmatchedIds(): AsyncIterable<string> {
+    return this.#ids.unmatched();
   }
 
   includesQueue(queue: GroupQueue): boolean {
@@ -129,15 +115,42 @@ export class JobSelector {
    * @throws if a message can't be read now
    */
   async select(jobs: readonly FoundJob[]): Promise<FoundJob[]> {
-    const likely = jobs.filter((job) => this.matchesStatus(job));
-    if (!this.isByName && this.reset === undefined) return likely;
+    const likely = jobs.filter((job) => this.mayMatch(job));
+    const needsMore = (job: FoundJob): boolean => this.isByName || this.reset !== undefined || this.#needsError(job);
+    if (!likely.some(needsMore)) return likely;
     const selected: FoundJob[] = [];
-    for (const job of likely) {
-      const age = this.reset && (await ageOfJob(this.#context, this.reset, job));
-      if (age === 'unsure') this.#unsure.add(job);
-      if (age !== 'new' && (!this.isByName || (await this.#hasNames(job)))) selected.push(job);
+    for (const found of likely) {
+      if (this.#slice.step()) await this.#slice.next();
+      const job = needsMore(found) ? await this.#selectByMessage(found) : found;
+      if (job !== undefined) selected.push(job);
     }
     return selected;
+  }
+
+  /** Returns the job with the error that a list shows for it, or undefined if it does not match. */
+  async #selectByMessage(found: FoundJob): Promise<FoundJob | undefined> {
+    const age = this.reset && (await ageOfJob(this.#context, this.reset, found));
+    if (age === 'new') return undefined;
+    const needsError = this.#needsError(found);
+    const read = this.isByName || needsError ? messageOf(this.#context, found) : undefined;
+    // A mere count goes on without the error of a message that can't be read.
+    const message = await (this.isByName || this.#isSelectedError ? read : read?.catch(() => undefined));
+    const job = needsError && message !== undefined ? withEarlierError(found, message) : found;
+    if (!this.#matchesError(job.lastError)) return undefined;
+    if (this.isByName && !(message && (await this.#matchesNames(message, originOf(job.queue))))) return undefined;
+    if (age === 'unsure') this.#unsure.add(job);
+    return job;
+  }
+
+  /**
+   * Returns whether a job's message must be read for its error. A job whose delivery has reported no error is listed,
+   * counted and selected by the error of its previous attempt, which only its message has.
+   */
+  #needsError(job: FoundJob): boolean {
+    if (job.kind === 'delayed' || job.lastError !== undefined || job.hasEarlierError === false) return false;
+    return (
+      this.#isSelectedError !== undefined || (job.state === 'waiting' && isRetryOrDeadLetterTopic(job.queue.topic))
+    );
   }
 
   /** Returns whether the broker can't tell if a selected job is from before the reset. */
@@ -145,71 +158,71 @@ export class JobSelector {
     return this.#unsure.has(job);
   }
 
+  /** Returns false for a job that can't match, judging by what is in memory. */
+  mayMatch(job: FoundJob): boolean {
+    if (!this.#matchesDelivery(job) || !(this.#matchesError(job.lastError) || this.#needsError(job))) return false;
+    if (job.kind !== 'delayed' || !this.isByName) return true;
+    return this.#keys.mayName(job.retry.keyBits) && (this.#ids.isEmpty || this.#ids.mayName(job.retry));
+  }
+
   /**
    * Checks an unfinished message's state, last error and delivery time against the request's criteria. Unlike ids and
    * keys, these can change, so an action checks them again just before it acts on the message.
    */
-  matchesStatus(job: FoundJob): boolean {
+  matchesStatus(job: FoundJob, message: StoredMessage | undefined): boolean {
+    const lastError = job.lastError ?? message?.properties.get(PropertyName.LAST_ERROR);
+    return this.#matchesDelivery(job) && this.#matchesError(lastError);
+  }
+
+  #matchesDelivery(job: FoundJob): boolean {
     if (this.state !== undefined && (this.state === 'waiting') !== (job.state === 'waiting')) return false;
-    return this.#matchesError(job.lastError) && (this.reset === undefined || mayBeOld(this.reset, job));
+    return this.reset === undefined || mayBeOld(this.reset, job);
   }
 
-  /**
-   * Returns whether a message's last error contains the text that the request asks for. `gantry jobs` combines errors
-   * that differ only in their numbers into one pattern, with "#" for each number. Such a pattern matches all errors
-   * that it stands for.
-   */
   #matchesError(lastError: string | undefined): boolean {
-    const error = this.#error;
-    if (error === undefined || lastError === undefined) return error === undefined;
-    return (
-      lastError.toLowerCase().includes(error) || (error.includes('#') && errorKindOf(lastError).toLowerCase() === error)
-    );
-  }
-
-  async #hasNames(job: FoundJob): Promise<boolean> {
-    if (job.kind === 'delayed' && !this.#mayHaveNames(job.retry)) return false;
-    const message = await messageOf(this.#context, job);
-    return message !== undefined && this.#matchesMessage(message, originOf(job.queue));
+    return this.#isSelectedError === undefined || (lastError !== undefined && this.#isSelectedError(lastError));
   }
 
   /**
-   * Returns false if a waiting retry can't have the requested ids or keys, judging by its ids and the Bloom filter of
-   * its keys, which are in memory. That saves reading most messages.
+   * Returns whether a record that no table tracks, such as a retry that is due, has the selected error, ids and keys.
+   * The caller checks the state and the topic. `sentTo` is the topic to which the message was sent.
    */
-  #mayHaveNames({ keyBits, msgId = '', timerId = '' }: DelayedRetry): boolean {
-    const mayHaveId = this.#msgIds.length === 0 || this.#byId.has(comparable(msgId)) || this.#byId.has(timerId);
-    return mayHaveId && (this.#keys.size === 0 || this.#keyBits.some((bits) => (keyBits & bits) === bits));
+  async matchesRecord(record: StoredMessage, sentTo: string): Promise<boolean> {
+    if (!this.#matchesError(record.properties.get(PropertyName.LAST_ERROR))) return false;
+    return !this.isByName || (await this.#matchesNames(record, sentTo));
   }
 
-  /** Returns whether the request's criteria match a retry that is due and already in its retry topic. */
-  matchesReadyRetry(retry: StoredMessage, sentTo: string): boolean {
-    const lastError = retry.properties.get(PropertyName.LAST_ERROR);
-    return this.state !== 'running' && this.#matchesError(lastError) && this.#matchesMessage(retry, sentTo);
-  }
-
-  /**
-   * Returns whether a message matches the selected ids and keys, and records which of them it has matched. `sentTo` is
-   * the topic to which the message was sent.
-   */
-  #matchesMessage(message: StoredMessage, sentTo: string): boolean {
-    const candidates = [message.messageId, message.properties.get(PropertyName.TIMER_ID) ?? []].flat();
-    const ids = candidates
-      .flatMap((id) => this.#byId.get(comparable(id)) ?? [])
-      .filter(({ record }) => record === undefined || (record.sentTo === sentTo && isSameMessage(record, message)));
-    const keys = selectableKeysOf(message.properties).filter((key) => this.#keys.has(key));
-    if ((this.#msgIds.length > 0 && ids.length === 0) || (this.#keys.size > 0 && keys.length === 0)) return false;
-    for (const { text } of ids) this.#matchedIds.add(text);
-    for (const key of keys) this.#matchedKeys.add(key);
+  /** Returns whether a message has the selected ids and keys, and records which of them it has matched. */
+  async #matchesNames(message: StoredMessage, sentTo: string): Promise<boolean> {
+    if (!this.#keys.names(message.properties)) return false;
+    const ids = this.#ids.isEmpty ? undefined : await this.#ids.naming(message, sentTo);
+    if (ids?.length === 0) return false;
+    this.#ids.noteMatched(ids ?? []);
+    this.#keys.noteMatched(message.properties);
     return true;
   }
+}
+
+/**
+ * An error matches `part` if it contains that text in either case, or is of that kind in either case. Scripts pass the
+ * entries of the counts by error as `part`.
+ */
+function errorMatcherOf(part: string | undefined, kind: string | undefined): ((error: string) => boolean) | undefined {
+  const isOfKind = kind === undefined ? undefined : matcherOfKind(kind);
+  if (part === undefined) return isOfKind;
+  const lowerPart = part.toLowerCase();
+  const isOfPart = matcherOfKind(lowerPart);
+  return (error) => {
+    const lower = error.toLowerCase();
+    return (lower.includes(lowerPart) || isOfPart(lower)) && (isOfKind?.(error) ?? true);
+  };
 }
 
 /**
  * Reads the selected ids and keys from a request. A single id or key is in the header, where release 0.9.0 expects it.
  * Lists of ids or keys are in the body.
  */
-function namesIn(request: Request): JobNames {
+function namesIn(request: Request): Record<keyof JobNames, string[]> {
   const body = request.bodyCopy().toString() || '{}';
   const lists: unknown = attempt(() => JSON.parse(body));
   const listOf = (name: keyof JobNames, single: string): string[] => {
@@ -222,23 +235,9 @@ function namesIn(request: Request): JobNames {
     }
     return [...list, request.header.get(single) ?? []].flat();
   };
-  return { msgIds: listOf('msgIds', 'msgId'), keys: listOf('keys', 'key') };
-}
-
-/**
- * Normalizes an id for comparison. A generated id is hexadecimal, so its case is ignored. An id that the application
- * has chosen must match exactly.
- */
-function comparable(id: string): string {
-  return /^[\da-f]{32,}$/i.test(id) ? id.toUpperCase() : id;
-}
-
-/**
- * Returns whether two records with the same id are the same message, since a producer may give one id to several
- * messages. Two originals are compared by their position in the log. A retry has another position, so it is compared by
- * born time and body.
- */
-function isSameMessage(a: StoredMessage, b: StoredMessage): boolean {
-  if (a.topic === b.topic && !isRetryTopic(a.topic)) return a.physicalOffset === b.physicalOffset;
-  return a.bornTimestamp === b.bornTimestamp && Buffer.compare(a.body, b.body) === 0;
+  return {
+    msgIds: listOf('msgIds', 'msgId'),
+    keys: listOf('keys', 'key'),
+    shardingKeys: listOf('shardingKeys', 'shardingKey'),
+  };
 }

@@ -246,13 +246,18 @@ export class Search {
  * if the text is no such id, or names no record of this broker.
  */
 export async function messagesWithOffsetId(store: SearchContext['store'], id: string): Promise<StoredMessage[]> {
-  if (!OFFSET_ID.test(id)) return [];
+  const record = await recordWithOffsetId(store, id);
+  return record === undefined ? [] : membersIn(record, { offset: 0, maxMessages: Number.POSITIVE_INFINITY });
+}
+
+/** Returns the record that an offset id names, or undefined if the text is no such id, or names no record of this broker. */
+export async function recordWithOffsetId(store: SearchContext['store'], id: string): Promise<Uint8Array | undefined> {
+  if (!OFFSET_ID.test(id)) return undefined;
   const { offset } = decodeOffsetMessageId(id);
   const record = offset < store.replication.limit ? await store.recordAt(offset) : undefined;
-  const messages = record === undefined ? [] : membersIn(record, { offset: 0, maxMessages: Number.POSITIVE_INFINITY });
-  const [first] = messages;
-  if (first?.offsetMessageId !== id.toUpperCase()) return [];
+  const [first] = record === undefined ? [] : membersIn(record, { offset: 0, maxMessages: 1 });
+  if (first?.offsetMessageId !== id.toUpperCase()) return undefined;
   // The bytes at an offset may be a body that only looks like a record, so its queue must point to it.
   const listed = await selectLater(store, first.topic, first.queueId, first.queueOffset, 1, 1);
-  return listed.count > 0 && listed.positions[0] === offset ? messages : [];
+  return listed.count > 0 && listed.positions[0] === offset ? record : undefined;
 }

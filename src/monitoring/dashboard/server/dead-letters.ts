@@ -5,7 +5,7 @@ import { MAX_SINGLE_REPLAYS, replayTarget, replayToPops } from '../../../broker/
 import { applyReplay, deadLetterTopic, planReplay, ReceivedMessage } from '../../../client/index.ts';
 import { GantryError, groupBy, nextTurn } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
-import { errorKindOf, isRetryTopic } from '../../../protocol/index.ts';
+import { isRetryTopic, matcherOfKind } from '../../../protocol/index.ts';
 import type { DeadLetterRow, MessageDetail, Replayed, Sent } from '../api.ts';
 import type { Call } from './call.ts';
 import { logChange, sendEncoded } from './changes.ts';
@@ -47,7 +47,11 @@ export async function deadLetters(call: Call): Promise<{ now: number; waiting: n
 export function isChosen(input: Input, row: DeadLetterRow): boolean {
   const filter = input.text('filter')?.trim().toLowerCase() ?? '';
   const texts = [row.error, row.origin, row.id, row.tag, row.keys, row.preview];
-  return row.kind === (input.text('kind') ?? row.kind) && texts.some((text) => text?.toLowerCase().includes(filter));
+  const kind = input.text('kind');
+  return (
+    (kind === undefined || matcherOfKind(kind)(row.error || '–')) &&
+    texts.some((text) => text?.toLowerCase().includes(filter))
+  );
 }
 
 export async function resend(call: Call): Promise<Sent> {
@@ -133,7 +137,7 @@ function rowOf(message: StoredMessage): DeadLetterRow {
     ...messageRow(message),
     origin: deadLetterOrigin(message)?.topic ?? '',
     error,
-    kind: errorKindOf(error) || '–',
+    kind: error || '–',
   };
 }
 

@@ -37,7 +37,12 @@ export class Input {
         `There is no field ${JSON.stringify(unknown.slice(0, 100))}. The fields are: ${names.join(', ')}.`,
       );
     }
-    for (const name of this.#repeated) throw new Refusal(400, `${name} is given more than once.`);
+    this.expectOnce(names);
+  }
+
+  expectOnce(names: readonly string[]): void {
+    const repeated = names.find((name) => this.#repeated.has(name));
+    if (repeated !== undefined) throw new Refusal(400, `${repeated} is given more than once.`);
   }
 
   /** Returns a copy in which some values are replaced. */

@@ -2,7 +2,7 @@
 
 import { changeJobs, type JobScope, listJobs } from '../../../client/index.ts';
 import { errorText, GantryError } from '../../../common/index.ts';
-import { JOB_ACTIONS, type JobChange, type JobSelection } from '../../../protocol/index.ts';
+import { JOB_ACTIONS, type JobChange, type JobSelection, NAMING_FIELDS } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import type { JobPage, Missing } from '../api.ts';
 import { answering, named, silentGroups } from './brokers.ts';
@@ -14,16 +14,26 @@ import { groupByBroker } from './views.ts';
 
 /** The list is short, because the group's queues follow below it. */
 const PAGE_JOBS = 20;
-const SELECTION_FIELDS = ['topic', 'state', 'msgId', 'key', 'error'];
-/** Only a JSON body can hold the two lists. */
-const ACTION_FIELDS = ['group', 'action', 'apply', 'withHeld', 'limit', ...SELECTION_FIELDS, 'msgIds', 'keys'];
+const SELECTION_FIELDS = ['topic', 'state', 'msgId', 'key', 'shardingKey', 'error', 'kind'];
+/** Only a JSON body can hold the lists. */
+const ACTION_FIELDS = [
+  'group',
+  'action',
+  'apply',
+  'withHeld',
+  'limit',
+  ...SELECTION_FIELDS,
+  'msgIds',
+  'keys',
+  'shardingKeys',
+];
 
 export async function jobs(call: SiteCall): Promise<JobPage> {
   const { brokers, input, roll, visitor } = call;
   const group = input.required('name');
   visitor.requireVisible('Group', group);
-  // HTTP clients such as jQuery add `_` to a query to bypass caches.
-  input.expectOnly(['name', 'after', '_', ...SELECTION_FIELDS]);
+  // A list ignores an unknown field, since HTTP clients add such fields to bypass caches.
+  input.expectOnce(['name', 'after', ...SELECTION_FIELDS]);
   const selection = selectionIn(input);
   if (await selectsHiddenTopics(call, group, selection)) return { unlisted: 'hidden-topics' };
   const { masters, missing } = mastersOf(roll);
@@ -70,14 +80,15 @@ function selectionIn(input: Input): JobSelection {
   // Elsewhere an empty value counts as missing, but here that would select every job. The operations refuse it. Many
   // serializers write an unset field as null, so null does count as missing if the request names an id, key or error.
   const fields = input.toJSON();
-  const namesJobs = ['msgId', 'msgIds', 'key', 'keys', 'error'].some((name) => fields[name]);
+  const namesJobs = NAMING_FIELDS.some((name) => fields[name]);
   const text = (name: string): string | undefined =>
     fields[name] === '' || (fields[name] === null && !namesJobs) ? '' : input.text(name);
   const state = text('state');
   if (state !== undefined && state !== 'running' && state !== 'waiting')
     refuseValue('state must be running or waiting.');
   const names = { msgId: text('msgId'), msgIds: input.texts('msgIds'), key: text('key'), keys: input.texts('keys') };
-  return { topic: text('topic'), state, ...names, error: text('error') };
+  const shardingKeys = { shardingKey: text('shardingKey'), shardingKeys: input.texts('shardingKeys') };
+  return { topic: text('topic'), state, ...names, ...shardingKeys, error: text('error'), kind: text('kind') };
 }
 
 function refuseValue(text: string): never {

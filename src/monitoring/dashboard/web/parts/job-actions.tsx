@@ -14,8 +14,10 @@ const CONDITIONS: Record<string, Phrase> = {
   topic: 'the topic is “{0}”',
   state: 'the state is “{0}”',
   key: 'the key is “{0}”',
+  shardingKey: 'the sharding key is “{0}”',
   msgId: 'the id is “{0}”',
   error: 'the last error matches “{0}”',
+  kind: 'the last error is “{0}”',
 };
 
 /** In `confirm` and `done`, {0} is the number of jobs with its noun. */
@@ -178,7 +180,7 @@ function Summary({ job, selection, total }: JobRequest & { total: number }) {
   );
 }
 
-/** A filter matches a part of the text, so it may select more errors than the one that was clicked. */
+/** A filter may match a part of the text, and so select more errors than the visitor expects. */
 function Errors({ change: { errors } }: { change: JobChange }) {
   if (errors.length === 0) return null;
   return (
@@ -223,7 +225,7 @@ function Staying({ change, withHeld }: { change: JobChange; withHeld: boolean })
         <p class="notice warn">
           {t(
             'No selected job has this id or key: {0}. The page Messages shows where a message is.',
-            visible([...unmatched.msgIds, ...unmatched.keys].join(', ')),
+            visible([...unmatched.msgIds, ...unmatched.keys, ...(unmatched.shardingKeys ?? [])].join(', ')),
           )}
         </p>
       )}

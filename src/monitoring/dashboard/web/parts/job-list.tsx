@@ -28,7 +28,7 @@ export function JobList({ list, after, ...context }: ListContext & { list: Liste
           <div class="job-line muted extra" aria-hidden="true">
             <span>{t('Key')}</span>
             <span>{t('State')}</span>
-            <span>{t('Attempt')}</span>
+            <span>{t('Failed attempts')}</span>
             <span>{t('Next attempt')}</span>
             <span>{t('Last error')}</span>
           </div>
@@ -54,7 +54,7 @@ function JobRow({ job, ...context }: ListContext & { job: ListedJob }) {
       <summary class="job-line">
         <b class="line">{visible(job.key || job.msgId || '–')}</b>
         <span>{t(job.state)}</span>
-        <span class="extra">{count(job.attempt)}</span>
+        <span class="extra">{count(job.attempt && job.attempt - 1)}</span>
         <span class="extra">{job.state === 'waiting' ? dateTime(job.dueMs) : '–'}</span>
         <span class="line">{visible(job.lastError ?? '–')}</span>
       </summary>

@@ -54,7 +54,12 @@ function Errors({ counts: { errors, waiting } }: { counts: JobCounts }) {
         {shown.map(({ count: jobs, error }) => (
           <li key={JSON.stringify([error])}>
             {error ? (
-              <button type="button" class="link line" title={visible(error)} onClick={() => selectJobs({ error })}>
+              <button
+                type="button"
+                class="link line"
+                title={visible(error)}
+                onClick={() => selectJobs({ kind: error })}
+              >
                 {visible(error)}
               </button>
             ) : (

@@ -20,8 +20,22 @@ const UNLISTED: Record<NonNullable<JobPage['unlisted']>, Phrase> = {
   uncounted: 'A broker is still counting its unfinished jobs. They appear here when it has finished.',
   'hidden-topics': 'You may not see all topics of this group. Choose one.',
 };
-const NO_FILTER: Query = { topic: undefined, state: undefined, msgId: undefined, key: undefined, error: undefined };
-const TEXT_FIELDS = { msgId: 'Id', key: 'Key', error: 'Error contains' } as const;
+const NO_FILTER: Query = {
+  topic: undefined,
+  state: undefined,
+  msgId: undefined,
+  key: undefined,
+  shardingKey: undefined,
+  error: undefined,
+  kind: undefined,
+};
+const TEXT_FIELDS = {
+  msgId: 'Id',
+  key: 'Key',
+  shardingKey: 'Sharding key',
+  error: 'Error contains',
+  kind: 'Whole error',
+} as const;
 
 function selectionIn(values: Query): Query {
   return Object.fromEntries(Object.entries(values).filter(([name, value]) => Object.hasOwn(NO_FILTER, name) && value));
