@@ -43,7 +43,7 @@ export interface Need {
   readonly actions: readonly Action[];
   /** True for very frequent requests. The audit log names them only if they are refused. */
   readonly isRoutine?: boolean;
-  /** True for a read of one of the broker's own topics, which holds messages or errors of all other topics. */
+  /** True for a read of one of the broker's own topics, which holds messages or errors of all other topics. @internal */
   readonly showsOtherTopics?: boolean;
 }
 

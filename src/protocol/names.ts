@@ -126,7 +126,10 @@ export function isWaitingTopic(topic: string): boolean {
   return isHalfTopic(topic) || [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC].includes(topic);
 }
 
-/** Returns whether the broker keeps messages of other topics in a topic, or the errors with which they have failed. */
+/**
+ * Returns whether the broker keeps messages of other topics in a topic, or the errors with which they have failed.
+ * @internal
+ */
 export function holdsOtherTopics(topic: string): boolean {
   return isWaitingTopic(topic) || isReviveTopic(topic);
 }
