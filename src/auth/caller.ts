@@ -7,7 +7,7 @@ export interface Caller {
   /** Empty if a whitelist has admitted the request without a valid signature. */
   readonly username: string;
   readonly sourceIp: string;
-  /** A request that has come through a dashboard has two addresses, and the user's rules must allow both. @internal */
+  /** A request that has come through a dashboard has two addresses, and the user's rules must allow both. */
   readonly secondIp?: string | undefined;
   /** Whether the user's ACL decides. It doesn't without authorization, or for a request on its whitelist. */
   readonly isChecked: boolean;
