@@ -4,6 +4,7 @@
 // that of a parent, such as a systemd slice or a pod.
 
 import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
 import { controlGroupFolders, readOrEmpty } from './control-group.ts';
 
 /** Returns the machine's memory, or the limit of this process's control group if that is lower. */
@@ -17,6 +18,23 @@ export function hardMemoryLimit(): number {
     totalmem(),
     controlGroupLimit((path) => (path.endsWith('.high') ? '' : readOrEmpty(path))),
   );
+}
+
+/** Returns how many bytes of long-lived objects fit into this process's heap. */
+export function heapLimit(): number {
+  return oldSpaceLimit(
+    getHeapStatistics().heap_size_limit,
+    [process.env['NODE_OPTIONS'], ...process.execArgv].join(' '),
+  );
+}
+
+/**
+ * V8 reports only the limit of the whole heap, which includes up to 192 MiB for short-lived objects. That is a large
+ * part only if Node's `options` have lowered the limit for the long-lived objects.
+ */
+export function oldSpaceLimit(heapBytes: number, options: string): number {
+  const mebibytes = Number([...options.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]);
+  return mebibytes > 0 ? Math.min(heapBytes, mebibytes * 2 ** 20) : 0.9 * heapBytes;
 }
 
 /** Returns the lowest limit of the group and its ancestors, or Infinity. `read` returns '' for a missing file. */

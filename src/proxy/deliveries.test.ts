@@ -87,7 +87,7 @@ for (const enableBatchAck of [false, true]) {
       entries.push({ ...systemProperties, receiptHandle });
     }
     const retries = { group: GROUP, topic: `%RETRY%${GROUP}_${topic}`, queueId: 0 };
-    const countWaiting = (): number => world.broker.internals.pop.jobs.delayedRetries(retries).length;
+    const countWaiting = (): number => world.broker.internals.pop.pending.queries.outstanding(retries, 0).delayed.count;
     assert.equal(countWaiting(), 3);
     assert.equal((await client.ask('AckMessage', { ...names, entries: entries.slice(0, 2) })).status.code, Code.OK);
     assert.equal(countWaiting(), 1);

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { putInternal } from '../broker/base/internal-put.ts';
 import { messageInQueue } from '../broker/consume/popped/message-in-queue.ts';
 import { popRetryOf } from '../broker/consume/popped/retry-message.ts';
+import { Step } from '../broker/consume/unordered/job-table.ts';
 import { delayRetry } from '../broker/produce/send/retry-delay.ts';
 import { HOUR_MS, silentLogger, systemClock } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
@@ -169,7 +170,9 @@ test('a delayed retry is retried after retention has removed the record of its f
   const { queries } = mq.broker.internals.pop.pending;
   const [queue] = queries.queuesWithJobs('G');
   // Like an expired offset, this one does not yield the copy. It is that of the check point of the first pop.
-  for (const [, retry] of queries.delayedRetriesIn(queue!)) Object.assign(retry, { queueOffset: 0 });
+  const [retry] = queries.delayedRetriesIn(queue!);
+  const { jobs } = mq.broker.internals.pop.queues.of(queue!.topic, 'G', queue!.queueId);
+  jobs.changeRetry(Step.FIND, undefined, { ...retry!, recordId: retry!.recordId, queueOffset: 0 });
   assert.equal((await mq.retryJobs('G', { key: 'a' })).changed, 1);
   await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
   assert.deepEqual(runs, ['a bad', 'a bad#1']);

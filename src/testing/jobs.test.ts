@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { orderedReceipt } from '../broker/consume/pending/interventions.ts';
-import { JobTable } from '../broker/consume/unordered/job-table.ts';
+import { JobBudget } from '../broker/consume/unordered/job-budget.ts';
 import { PushConsumer, SimpleConsumer } from '../client/index.ts';
 import { HOUR_MS } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
@@ -190,10 +190,7 @@ test('a long failure becomes no delayed retry while the broker could not recogni
   await send('a bad');
   const queues = () => pop.pending.queries.queuesOf('G').map((queue) => pop.pending.queries.outstanding(queue, 1));
   await until(() => queues().some(({ retrying }) => retrying > 0));
-  assert.deepEqual(
-    queues().flatMap(({ delayedRetries }) => delayedRetries),
-    [],
-  );
+  assert.ok(queues().every(({ delayed }) => delayed.count === 0));
 });
 
 test("dropping a delayed retry leaves another group's delayed retry of the same message in the same slot", async (t) => {
@@ -372,34 +369,32 @@ for (const delayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
     assert.deepEqual({ changed, repeated, runs }, { changed: 1, repeated: 1, runs: ['a bad'] });
   });
 
-  test(`a full table of jobs that wait ${delayMs} ms blocks only its own group, until there is room again`, async (t) => {
+  test(`jobs that wait ${delayMs} ms beyond the budget block only the largest group, until there is room again`, async (t) => {
     const { admin, mq, send, waiting, work } = await start(t);
-    const { change } = JobTable.prototype;
-    // The tables have no room for a job with this error, which only the first group has.
-    const error = 'one too many';
-    const noRoom = t.mock.method(
-      JobTable.prototype,
-      'change',
-      function (this: JobTable, ...args: Parameters<typeof change>) {
-        const [, , from, to] = args;
-        return !(from === undefined && to?.lastError?.includes(error)) && change.apply(this, args);
-      },
-    );
-    await work('full', 0, { handler: () => Promise.reject(new RetryLaterError(delayMs, error)) });
-    await work('other', delayMs);
+    // Each group fits alone. The errors of the first make it the larger, and the second exceeds the budget.
+    const noRoom = t.mock.getter(JobBudget.prototype, 'limitBytes', () => 1800);
+    const runs: string[] = [];
+    const handler = (message: ReceivedMessage): void => {
+      runs.push(message.text());
+      if (message.reconsumeTimes === 0) throw new RetryLaterError(delayMs, message.text().repeat(90));
+    };
+    await work('full', 0, { handler });
     await send('a bad', 'b bad');
+    await waiting('full', 2);
+    await work('other', delayMs);
     await waiting('other', 2);
-    await until(async () => (await admin.listJobs('full').catch(() => undefined))?.running !== 2);
     const lagOf = async (group: string) => (await admin.consumerProgress(group, topic)).lag;
     const findings = () =>
       mq.broker.internals.findings.list().flatMap(({ group, id }) => (id === 'too-many-jobs' ? group : []));
+
+    assert.deepEqual(findings(), ['full']);
 
     // A rebuild meets the limit too, and so does each recount.
     await mq.advance('20s');
     await mq.restart();
     await waiting('other', 2);
     await mq.advance('2m');
-    await assert.rejects(admin.dropJobs('full'), /more than 1,000,000 unfinished jobs in one queue/);
+    await assert.rejects(admin.dropJobs('full'), /more unfinished jobs than the broker can keep track of/);
     assert.deepEqual(
       { findings: findings(), full: await lagOf('full'), other: await lagOf('other') },
       { findings: ['full'], full: undefined, other: 2 },
@@ -410,6 +405,16 @@ for (const delayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
     await mq.advance('2m');
     await waiting('full', 2);
     assert.deepEqual({ findings: findings(), other: await lagOf('other') }, { findings: [], other: 1 });
+
+    // The jobs are retried even while they are not counted.
+    t.mock.getter(JobBudget.prototype, 'limitBytes', () => 1);
+    await send('c bad');
+    await until(() => findings().includes('full') && runs.length === 3);
+    await until(async () => {
+      await mq.advance('1h');
+      return runs.length >= 6;
+    });
+    assert.deepEqual(runs.sort(), ['a bad', 'a bad', 'b bad', 'b bad', 'c bad', 'c bad']);
   });
 }
 

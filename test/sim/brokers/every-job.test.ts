@@ -251,7 +251,10 @@ class World {
     const actual = [...pop.queues.all()]
       .filter(({ group }) => group === GROUP)
       .flatMap((queue) => [
-        ...pop.jobs.delayedRetries(queue).map(({ dueMs, lastError }) => ({ dueMs, text: `copy ${lastError}` })),
+        ...Array.from(pop.pending.queries.delayedRetriesIn(queue), ({ dueMs, lastError }) => ({
+          dueMs,
+          text: `copy ${lastError}`,
+        })),
         ...[...queue.jobs.offsets()].flatMap((offset) =>
           queue.jobs.all(offset).map(({ dueMs, lastError, popTime, state }) => {
             return {

@@ -36,7 +36,8 @@ async function killMaster(s: Scenario): Promise<void> {
 
 async function countCopies(s: Scenario): Promise<number> {
   const { pop } = await internalsOfMaster(s);
-  return pop.jobs.delayedRetries({ group: GROUP, topic: popRetryTopicV1(TOPIC, GROUP), queueId: 0 }).length;
+  return pop.pending.queries.outstanding({ group: GROUP, topic: popRetryTopicV1(TOPIC, GROUP), queueId: 0 }, 0).delayed
+    .count;
 }
 
 /** Returns the bodies of the retries that are due after an hour. */

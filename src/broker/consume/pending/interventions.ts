@@ -4,7 +4,7 @@
 import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { Receipt, Unfinished } from '../popped/tracker.ts';
-import type { Job } from '../unordered/job.ts';
+import type { DelayedRetry, Job } from '../unordered/job.ts';
 import { Step } from '../unordered/job-table.ts';
 import type { Durability, JobTracker } from '../unordered/job-tracker.ts';
 import type { Reset } from '../unordered/recent-resets.ts';
@@ -43,10 +43,8 @@ export class Interventions {
   }
 
   /** Stops tracking a retry that was waiting in the timer and has been cancelled. */
-  endDelayedRetry(queue: GroupQueue, id: string): void {
-    const jobs = this.#deps.queues.find(queue.topic, queue.group, queue.queueId)?.jobs;
-    const retry = jobs?.delayedRetries().get(id);
-    if (retry !== undefined) jobs!.change(Step.RECALL, id, retry, undefined);
+  endDelayedRetry({ group, queueId, topic }: GroupQueue, retry: DelayedRetry): void {
+    this.#deps.queues.find(topic, group, queueId)?.jobs.changeRetry(Step.RECALL, retry, undefined);
   }
 
   /**

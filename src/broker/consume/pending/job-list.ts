@@ -6,7 +6,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { shownKeyOf } from '../popped/key-names.ts';
 import { keylessName, type Unfinished } from '../popped/tracker.ts';
-import type { DelayedRetry } from '../unordered/job.ts';
+import { type DelayedRetry, Job } from '../unordered/job.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'pop'>;
 
@@ -42,11 +42,9 @@ export type PoppedJob = Found & {
   readonly popTime: number;
   readonly attempts: number;
   readonly holder: Unfinished['holder'];
-  /** Whether the message has the error of an earlier attempt. It is undefined until the message has been read. */
-  readonly hasEarlierError?: boolean;
 };
-/** A failed message whose retry waits in the timer or at a delay level. `id` identifies the retry in its JobTable. */
-export type DelayedJob = Found & { readonly kind: 'delayed'; readonly id: string; readonly retry: DelayedRetry };
+/** A failed message whose retry waits in the timer or at a delay level. */
+export type DelayedJob = Found & { readonly kind: 'delayed'; readonly retry: DelayedRetry };
 export type FoundJob = PoppedJob | DelayedJob;
 
 /**
@@ -73,12 +71,20 @@ export function poppedJobOf(
 
 /** Returns a job whose delivery has reported no error with the error of the attempt before, which its message has. */
 export function withEarlierError(job: FoundJob, { properties }: StoredMessage): FoundJob {
-  return { ...job, lastError: properties.get(PropertyName.LAST_ERROR) };
+  const lastError = properties.get(PropertyName.LAST_ERROR);
+  if (lastError === undefined && job.kind !== 'delayed' && job.job instanceof Job) job.job.noteNoEarlierError();
+  return { ...job, lastError };
 }
 
-export function delayedJobOf(queue: GroupQueue, id: string, retry: DelayedRetry): DelayedJob {
+/** Returns whether a job has no error of its own, and its message may have the error of an earlier attempt. */
+export function mayHaveEarlierError(job: FoundJob): boolean {
+  if (job.kind === 'delayed' || job.lastError !== undefined) return false;
+  return !(job.job instanceof Job && job.job.lacksEarlierError);
+}
+
+export function delayedJobOf(queue: GroupQueue, retry: DelayedRetry): DelayedJob {
   const { dueMs, lastError, queueOffset: offset, sinceMs } = retry;
-  return { kind: 'delayed', queue, offset, state: 'waiting', dueMs, sinceMs, lastError, id, retry };
+  return { kind: 'delayed', queue, offset, state: 'waiting', dueMs, sinceMs, lastError, retry };
 }
 
 /** Returns the unfinished messages of an ordered queue that have had at least one attempt. */
@@ -91,7 +97,7 @@ export function orderedJobsIn(context: Context, queue: GroupQueue): PoppedJob[] 
 /**
  * Returns what a list of jobs shows for an unfinished message of an unordered pop. After a reset or a crash, a message
  * can be running while an earlier delivery still waits for its retry. The message is then listed once, as waiting,
- * because an operator can act on a waiting message.
+ * because an operator can act on a waiting message. A delivery that `isSelected` is preferred to all others.
  */
 export function unorderedJobAt(
   context: Context,
@@ -99,11 +105,11 @@ export function unorderedJobAt(
   offset: number,
   isSelected: (job: PoppedJob) => boolean = () => true,
 ): PoppedJob | undefined {
-  const deliveries = context.pop.pending.queries
+  const all = context.pop.pending.queries
     .jobsAt(queue, offset)
-    .map((job) => poppedJobOf(context, queue, 'popped', offset, job))
-    .filter(isSelected);
-  return deliveries.find(({ state }) => state === 'waiting') ?? deliveries[0];
+    .map((job) => poppedJobOf(context, queue, 'popped', offset, job));
+  const deliveries = all.length > 1 ? all.filter(isSelected) : all;
+  return deliveries.find(({ state }) => state === 'waiting') ?? deliveries[0] ?? all[0];
 }
 
 export interface JobDetails {
@@ -123,16 +129,18 @@ export interface JobDetails {
 export async function detailsOf(
   found: FoundJob,
   readMessage: () => Promise<StoredMessage | undefined>,
+  maxKeyChars?: number,
 ): Promise<JobDetails> {
+  const message = await readMessage();
+  const key = message && shownKeyOf(message.properties, maxKeyChars);
   if (found.kind === 'delayed') {
-    const { failures, key, lastError, msgId } = found.retry;
-    return { msgId, key, attempt: failures + 1, lastError, consumer: undefined };
+    const { failures, lastError } = found.retry;
+    return { msgId: message?.messageId, key, attempt: failures + 1, lastError, consumer: undefined };
   }
   const isWaiting = found.state === 'waiting';
-  const message = await readMessage();
   return {
     msgId: message?.messageId,
-    key: message === undefined ? trackedKeyOf(found.job) : shownKeyOf(message.properties),
+    key: message === undefined ? trackedKeyOf(found.job) : key,
     attempt: message && message.reconsumeTimes + found.attempts + (isWaiting ? 1 : 0),
     lastError: found.lastError ?? message?.properties.get(PropertyName.LAST_ERROR),
     consumer: isWaiting ? undefined : found.holder?.remoteAddress,

@@ -1,20 +1,23 @@
 // Tells diagnosis, retention and tools which popped messages are unfinished. No query delivers, changes or finishes a
 // message.
 
-import { type Clock, isSlaveRole, sumBy, Waiter } from '../../../common/index.ts';
+import { type Clock, isSlaveRole, Waiter } from '../../../common/index.ts';
 import { normalTopicOf, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { KeyQueue } from '../by-key/key-queue.ts';
 import type { SampledKey } from '../by-key/key-sample.ts';
 import type { KeyHead } from '../by-key/key-tracker.ts';
+import { idHashOf } from '../popped/key-names.ts';
 import { MessageState } from '../popped/open-message.ts';
 import { keylessName, type Unfinished } from '../popped/tracker.ts';
 import { type DelayServices, deliveredRetries } from '../unordered/delayed-retries.ts';
 import type { DelayedRetry, Job } from '../unordered/job.ts';
 import type { JobRebuild } from '../unordered/job-rebuild.ts';
+import { EMPTY_TABLE, type PoppedSummary } from '../unordered/job-table.ts';
 import type { JobTracker } from '../unordered/job-tracker.ts';
 import type { Reset } from '../unordered/recent-resets.ts';
+import type { RetrySummary } from '../unordered/retry-rows.ts';
 import type { AdoptionDependencies } from './adoption.ts';
 
 export interface QueryDependencies extends AdoptionDependencies, DelayServices {
@@ -46,12 +49,12 @@ export interface PendingInQueue {
  */
 export interface Outstanding {
   /** The unfinished messages that were popped from this queue. */
-  readonly popped: readonly Unfinished[];
+  readonly popped: Readonly<PoppedSummary>;
   /**
    * For a queue of a retry topic: the retries that still wait in the timer or at a delay level, and will arrive in this
    * queue.
    */
-  readonly delayedRetries: readonly DelayedRetry[];
+  readonly delayed: RetrySummary;
   /**
    * `count` is the total number of unfinished messages. `retrying` is how many of them have failed and wait for a
    * retry.
@@ -87,7 +90,7 @@ export class PendingQueries {
 
   /**
    * Returns whether this broker knows all messages that a group has popped and not finished. That requires that their
-   * tables have been rebuilt (`isKnown`), and that the group has not exceeded the size limit of such a table.
+   * tables have been rebuilt (`isKnown`), and that the group's jobs have not been forgotten for lack of memory.
    */
   knows(group: string): boolean {
     return this.#deps.rebuild.knows(group);
@@ -193,18 +196,23 @@ export class PendingQueries {
    * a check point.
    */
   outstanding(queue: GroupQueue, unreadFrom: number): Outstanding {
-    const { jobs, store } = this.#deps;
+    const { store } = this.#deps;
     const { group, queueId, topic } = queue;
-    const popped = jobs.list(queue).filter(({ offset }) => offset < unreadFrom);
-    const delayedRetries = jobs.delayedRetries(queue);
+    const table = this.#tableOf(queue);
+    const popped = table.summary(unreadFrom);
+    const delayed = table.retries.summary(deliveredRetries(this.#deps));
     // A retry that has just been stored is not dispatched to its queue yet, but must be counted too.
     const isRetry = isRetryTopic(topic) && normalTopicOf(topic, group) !== topic;
     const arriving = isRetry
       ? store.maxOffsetInQueue(topic, queueId, false) - store.maxOffsetInQueue(topic, queueId)
       : 0;
-    const coming = delayedRetries.length + Math.max(0, arriving);
-    const failed = sumBy(popped, ({ state }) => Number(state === MessageState.FAILED));
-    return { popped, delayedRetries, count: popped.length + coming, retrying: failed + coming };
+    const coming = delayed.count + Math.max(0, arriving);
+    return { popped, delayed, count: popped.count + coming, retrying: popped.failed + coming };
+  }
+
+  /** Lists the popped messages that `outstanding` counts. */
+  poppedBefore(queue: GroupQueue, unreadFrom: number): Unfinished[] {
+    return this.#deps.jobs.list(queue).filter(({ offset }) => offset < unreadFrom);
   }
 
   /** Whether any popped message of the queue is unfinished. */
@@ -223,20 +231,31 @@ export class PendingQueries {
   }
 
   /**
-   * Iterates over the offsets of a queue's unfinished messages from unordered pops. Unlike `outstanding`, this builds
-   * no array.
+   * Yields the offsets of a queue's unfinished messages from unordered pops, in ascending order. The caller may pause
+   * between two of them.
    */
-  offsetsIn(queue: GroupQueue): Iterable<number> {
-    return this.#tableOf(queue)?.offsets() ?? [];
+  offsetsIn(queue: GroupQueue, from = 0): Iterable<number> {
+    return this.#tableOf(queue).offsets(from);
   }
 
   /**
    * Yields the retries that still wait in the timer or at a delay level, and will arrive in this queue of a retry
-   * topic. Each comes with its id.
+   * topic. They come in the order of their offsets there, and the caller may pause between two of them.
    */
-  *delayedRetriesIn(queue: GroupQueue): Generator<[string, DelayedRetry]> {
+  delayedRetriesIn(queue: GroupQueue, from = 0): Iterable<DelayedRetry> {
+    return this.#tableOf(queue).retries.from(from, deliveredRetries(this.#deps));
+  }
+
+  /** Returns those of `delayedRetriesIn` whose messages probably have one of these ids. */
+  delayedRetriesOf(queue: GroupQueue, msgIds: Iterable<string>): DelayedRetry[] {
     const isDelivered = deliveredRetries(this.#deps);
-    for (const entry of this.#tableOf(queue)?.delayedRetries() ?? []) if (!isDelivered(entry[1])) yield entry;
+    const retries = this.#tableOf(queue).retries.withIdHashes(new Set(Array.from(msgIds, idHashOf)));
+    return retries.filter(({ dueMs, level, queueOffset }) => !isDelivered(level, queueOffset, dueMs));
+  }
+
+  /** Returns the delayed retries of a queue that have this timer id. */
+  delayedRetriesWithTimerId(queue: GroupQueue, timerId: string): DelayedRetry[] {
+    return this.#tableOf(queue).retries.withTimerId(timerId);
   }
 
   // --- Single messages
@@ -266,7 +285,7 @@ export class PendingQueries {
    * reset or a crash.
    */
   jobsAt(queue: GroupQueue, offset: number): Job[] {
-    return this.#tableOf(queue)?.all(offset) ?? [];
+    return this.#tableOf(queue).all(offset);
   }
 
   /**
@@ -278,12 +297,12 @@ export class PendingQueries {
     return job.isHeld(nowMs) || (job.isLeased && this.#deps.leases.protects(job.popTime));
   }
 
-  hasDelayedRetry(queue: GroupQueue, id: string): boolean {
-    return this.#tableOf(queue)?.delayedRetries().has(id) ?? false;
+  hasDelayedRetry(queue: GroupQueue, retry: DelayedRetry): boolean {
+    return this.#tableOf(queue).retries.has(retry);
   }
 
   #tableOf({ group, queueId, topic }: GroupQueue) {
-    return this.#deps.queues.find(topic, group, queueId)?.jobs;
+    return this.#deps.queues.find(topic, group, queueId)?.jobs ?? EMPTY_TABLE;
   }
 }
 

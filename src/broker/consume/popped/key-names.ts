@@ -1,6 +1,6 @@
 // Turns the sharding keys, keys and ids of messages into the names that the broker tracks them by and shows to operators.
 
-import { javaStringHash } from '../../../common/index.ts';
+import { javaStringHash, textHash } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 
 const MAX_KEY_CHARS = 100;
@@ -21,11 +21,6 @@ export function keyName(key: string): string {
   // The detour through a Buffer creates an independent string, so the long key can be freed. It also replaces half of a
   // surrogate pair, as saving does, so the name is the same after a restart.
   return Buffer.from(`${key.slice(0, MAX_KEY_CHARS)}…${javaStringHash(key) >>> 0}`).toString();
-}
-
-/** Returns whether `keyName` has shortened a key to this name. */
-export function isShortened(name: string): boolean {
-  return name.length > MAX_KEY_CHARS;
 }
 
 export function wholeShardingKeyOf(properties: ReadonlyMap<string, string>): string {
@@ -83,4 +78,9 @@ export function keyBitsOf(keys: readonly string[]): number {
 export function comparableId(id: string): string {
   const trimmed = id.trim();
   return /^[\da-f]{32,}$/i.test(trimmed) ? trimmed.toUpperCase() : trimmed;
+}
+
+/** Returns the hash that a table of jobs keeps in place of a message id. */
+export function idHashOf(id: string): number {
+  return textHash(comparableId(id));
 }

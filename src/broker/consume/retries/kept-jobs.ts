@@ -91,7 +91,7 @@ export class KeptJobs implements RetentionFloor {
   }
 
   #unorderedBefore(move: QueueMove): Unfinished[] {
-    return this.#queuesOf(move).flatMap((queue) => this.#deps.pending.queries.outstanding(queue, move.to).popped);
+    return this.#queuesOf(move).flatMap((queue) => this.#deps.pending.queries.poppedBefore(queue, move.to));
   }
 
   #orderedIn(move: QueueMove): Unfinished[] {

@@ -8,8 +8,9 @@ import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { ScheduleMessageService } from '../../produce/schedule/schedule-message-service.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import { keyBitsOf, selectableKeysOf, shownKeyOf } from '../popped/key-names.ts';
+import { idHashOf, keyBitsOf, selectableKeysOf } from '../popped/key-names.ts';
 import { type DelayedRetry, Place } from './job.ts';
+import type { IsDelivered, RetryRows } from './retry-rows.ts';
 
 export interface DelayServices {
   readonly schedule: ScheduleMessageService;
@@ -23,7 +24,6 @@ type DelayedRecord = Pick<
 
 export interface DelayedEntry {
   readonly queue: GroupQueue;
-  readonly id: string;
   readonly retry: DelayedRetry;
 }
 
@@ -62,21 +62,17 @@ export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecor
   const uniqueKey = properties.get(PropertyName.UNIQ_KEY);
   const msgId = properties.get(PropertyName.REAL_UNIQ_KEY) ?? uniqueKey;
   const failedPop = level === 0 ? failedPopOf(properties) : undefined;
-  const timerId = failedPop === undefined ? undefined : uniqueKey;
+  const hasTimerId = failedPop !== undefined && Boolean(uniqueKey);
   const sinceMs = failedPop?.sinceMs ?? record.storeTimestamp;
-  const key = shownKeyOf(properties);
   const keyBits = keyBitsOf(selectableKeysOf(properties));
   const lastError = properties.get(PropertyName.LAST_ERROR);
   return {
     queue: { group, topic, queueId: Number(properties.get(PropertyName.REAL_QID)) },
-    // During a long wait the timer stores the record again, at a new queue offset. So a retry in the timer is
-    // identified by its offset only if it has no id. A producer can give one id to messages of different born times.
-    id: level === 0 && uniqueKey ? tableIdOf(timerId ?? `${msgId} ${bornMs}`, dueMs) : `${level} ${queueOffset}`,
     retry: {
       place: Place.DELAYED,
-      msgId,
-      timerId,
-      key,
+      recordId: level === 0 && uniqueKey ? (hasTimerId ? uniqueKey : msgId) : undefined,
+      hasTimerId,
+      idHash: msgId ? idHashOf(msgId) : 0,
       keyBits,
       failures,
       lastError,
@@ -91,44 +87,25 @@ export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecor
 }
 
 /**
- * Returns the id under which a JobTable tracks a retry in the timer. Its name alone is not enough: when RocketMQ or
- * release 0.9.0 stores the next retry of a message, that record inherits the timer id of the previous retry.
- */
-export function tableIdOf(name: string, dueMs: number): string {
-  return `${name} ${dueMs}`;
-}
-
-/**
- * Returns the id under which a delayed retry is stored in the timer. Cancellations and the index refer to the record by
- * this id.
- */
-export function recordIdOf({ msgId, timerId }: Pick<DelayedRetry, 'msgId' | 'timerId'>): string | undefined {
-  return timerId ?? msgId;
-}
-
-/**
  * Returns the delayed retry in `waiting` that is for the same attempt of the same message, or the last one if there are
  * several. A message without an id can't be recognized, so the result is undefined for it.
  */
 export function sameAttemptIn(
-  waiting: Iterable<DelayedRetry>,
+  waiting: Pick<RetryRows, 'withIdHashes'>,
   { bornTimestamp, properties, reconsumeTimes }: Pick<DelayedRecord, 'bornTimestamp' | 'properties' | 'reconsumeTimes'>,
 ): DelayedRetry | undefined {
   const id = properties.get(PropertyName.UNIQ_KEY);
   if (!id) return undefined;
-  let last: DelayedRetry | undefined;
-  for (const retry of waiting) {
-    if (retry.bornMs === bornTimestamp && retry.failures === reconsumeTimes && retry.msgId === id) last = retry;
-  }
-  return last;
+  const ofMessage = waiting.withIdHashes(new Set([idHashOf(id)]));
+  return ofMessage.findLast(({ bornMs, failures }) => bornMs === bornTimestamp && failures === reconsumeTimes);
 }
 
 /**
  * Returns a function that tells whether a delayed retry has already been delivered to its retry topic, judging by the
  * progress of the timer or of the delay level.
  */
-export function deliveredRetries({ schedule, timer }: DelayServices): (retry: DelayedRetry) => boolean {
+export function deliveredRetries({ schedule, timer }: DelayServices): IsDelivered {
   const { queueOffset: readTo = 0, readMs = 0 } = timer.position ?? {};
-  return ({ dueMs, level, queueOffset }) =>
+  return (level, queueOffset, dueMs) =>
     level > 0 ? queueOffset < schedule.nextOffset(level) : queueOffset < readTo && dueMs <= readMs;
 }

@@ -4,18 +4,15 @@
 import { normalTopicOf, type PopCheckPoint } from '../../../message/index.ts';
 import type { ConsumptionTables, PutDependencies } from '../../state/dependencies.ts';
 
+type Pop = Pick<PopCheckPoint, 'brokerName' | 'group' | 'popTime' | 'queueId' | 'topic'>;
+
 export type PopTables = ConsumptionTables & Pick<PutDependencies, 'config' | 'store'>;
 
 /**
  * Returns why a check point is no longer valid, or undefined. `physicalOffset` is the check point's position in the
  * log, and `startMs` is when this broker became master.
  */
-export function whyDropped(
-  deps: PopTables,
-  ck: PopCheckPoint,
-  physicalOffset: number,
-  startMs: number,
-): string | undefined {
+export function whyDropped(deps: PopTables, ck: Pop, physicalOffset: number, startMs: number): string | undefined {
   if (isForeign(deps, ck)) return undefined;
   const normal = normalTopicOf(ck.topic, ck.group);
   if (!deps.topics.has(normal)) return `topic ${normal} is deleted`;
@@ -29,7 +26,7 @@ const GROUP_DELETED = 'the group is deleted';
  * Returns a reason if the topic or the group of a check point was deleted after the pop. Unlike `whyDropped`, this
  * ignores a topic or group that is merely missing, since that may still be created.
  */
-export function deletionAfter(deps: PopTables, ck: PopCheckPoint, physicalOffset: number): string | undefined {
+export function deletionAfter(deps: PopTables, ck: Pop, physicalOffset: number): string | undefined {
   const { config, offsets, store } = deps;
   if (config.popReviveSkipIfGroupAbsent && ck.popTime < offsets.starts.deletedMs(ck.group)) return GROUP_DELETED;
   return physicalOffset < store.deletedBelow(ck.topic) ? 'its topic was deleted and made again since' : undefined;
@@ -39,7 +36,7 @@ export function deletionAfter(deps: PopTables, ck: PopCheckPoint, physicalOffset
  * Returns whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client
  * has created. So for a pop from before this start, an offset of the group is taken as proof too.
  */
-function hasGroup({ config, groups, offsets }: PopTables, ck: PopCheckPoint, startMs: number): boolean {
+function hasGroup({ config, groups, offsets }: PopTables, ck: Pop, startMs: number): boolean {
   const { group, popTime, queueId, topic } = ck;
   if (groups.has(group)) return true;
   return config.configManagerVersion === 'v2' && popTime < startMs && offsets.query(group, topic, queueId) >= 0;

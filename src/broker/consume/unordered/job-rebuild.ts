@@ -1,11 +1,11 @@
 // Rebuilds the tables of jobs (popped, unfinished messages) from the stored records when a broker becomes master. Pops
 // are served meanwhile, but the jobs count as unknown. This class repeats a RebuildAttempt until an attempt succeeds.
 //
-// A job table has a size limit. If a group exceeds it, only that group's jobs count as unknown, and only they are
-// counted again later.
+// All job tables share one budget of memory. If they exceed it, the largest group's jobs are forgotten. Only that
+// group's jobs then count as unknown, and only they are counted again later.
 
 import {
-  countText,
+  bytesText,
   errorText,
   type Findings,
   RateLimitedWarning,
@@ -14,14 +14,16 @@ import {
 } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import type { JobHandle } from './job.ts';
-import { MAX_TRACKED } from './job-table.ts';
+import type { Job, JobHandle } from './job.ts';
+import { isStored, Step } from './job-table.ts';
 import { RebuildAttempt, type RebuildDependencies } from './rebuild-attempt.ts';
 import { reviveTopicsOf } from './revive-topics.ts';
 
 const MAX_RETRY_MS = 60_000;
-/** If a group had more unfinished messages than a JobTable can track, its tables are rebuilt after this time. */
+/** If a group's jobs have been forgotten for lack of memory, its tables are rebuilt after this time. */
 const RECOUNT_MS = 60_000;
+/** Jobs are forgotten until the tables take at most this share of the budget, so that it is not exceeded again at once. */
+const RELIEVED_SHARE = 0.95;
 const FINDING = 'too-many-jobs';
 
 type Dependencies = RebuildDependencies & { readonly findings: Findings };
@@ -35,7 +37,7 @@ export class JobRebuild {
   #retry: Timer | undefined;
   #retryMs = RETRY_MS;
   #wasDone = false;
-  /** The groups that have had more popped, unfinished messages in a queue than a JobTable can track. */
+  /** The groups whose jobs have been forgotten for lack of memory. */
   readonly #full = new Set<string>();
   #recount: Timer | undefined;
 
@@ -45,6 +47,7 @@ export class JobRebuild {
     // A truncation after a failed write may have removed acknowledgements, so the tables of unfinished messages must be
     // rebuilt.
     deps.store.watchLog({ cut: () => this.repeat() });
+    deps.queues.budget.whenExceeded(() => this.#relieve());
   }
 
   /**
@@ -90,13 +93,32 @@ export class JobRebuild {
   }
 
   /**
-   * Must be called when a popped message of the group could not be tracked because its JobTable is full. Raises a
-   * finding, and schedules a rebuild of the group's tables.
+   * Forgets the jobs of groups until the tables fit into their budget again. It begins with the groups whose jobs are
+   * unknown anyway, and goes on with the largest.
    */
-  overflowed(group: string): void {
-    if (this.#state === 'stopped') return;
-    if (this.#attempt?.covers(group)) this.#attempt.full.add(group);
-    if (this.#full.has(group)) return;
+  #relieve(): void {
+    const { queues } = this.#deps;
+    const bytes = new Map(this.#attempt?.bytesByGroup());
+    for (const { group, jobs } of queues.all()) bytes.set(group, (bytes.get(group) ?? 0) + jobs.bytes);
+    const rankOf = (group: string): number => Number(this.#full.has(group));
+    const groups = [...bytes].sort(([a, ofA], [b, ofB]) => rankOf(b) - rankOf(a) || ofB - ofA);
+    for (const [group, ofGroup] of groups) {
+      if (queues.budget.usedBytes <= RELIEVED_SHARE * queues.budget.limitBytes) return;
+      if (ofGroup > 0) this.#forget(group);
+    }
+  }
+
+  #forget(group: string): void {
+    const { queues, topics } = this.#deps;
+    this.#attempt?.giveUp(group);
+    for (const { jobs, topic } of queues.ofGroup(group)) {
+      // Only the table knows that a check point stands for a whole batch, and a change of its invisible time must too.
+      const isBatchQueue = topics.select(topic)?.isBatchQueue === true;
+      const isNeeded = (job: Job): boolean => isBatchQueue && !job.namesMembers && job.isOut;
+      jobs.forgetRetries();
+      jobs.endIf(Step.FORGET, (job) => isStored(job) && !isNeeded(job));
+    }
+    if (this.#state === 'stopped' || this.#full.has(group)) return;
     this.#full.add(group);
     this.#deps.findings.raise({
       id: FINDING,
@@ -104,11 +126,13 @@ export class JobRebuild {
       group,
       severity: 'warning',
       text:
-        `Group ${group} has more than ${countText(MAX_TRACKED)} unfinished jobs (popped messages ` +
-        'that are not acknowledged) in one queue, which is more than the broker keeps track of. ' +
-        `They are still retried. But the group's lag is unknown, "gantry jobs" is refused for it, ` +
-        'and expired messages of its topics are not deleted.',
-      advice: `Repair what makes the jobs fail, or stop the group's consumers so that no more jobs fail. The broker counts the jobs again every minute.`,
+        `The unfinished jobs (popped messages that are not acknowledged) of all groups need more than the ` +
+        `${bytesText(queues.budget.limitBytes)} that the broker has for keeping track of them. Group ${group} has the ` +
+        `largest share, so its jobs are no longer counted. They are still retried. But the group's lag is unknown, ` +
+        '"gantry jobs" is refused for it, and expired messages of its topics are not deleted.',
+      advice:
+        "Repair what makes the jobs fail, or stop the group's consumers so that no more jobs fail. The broker counts " +
+        'the jobs again every minute. It can count more if you raise --max-old-space-size in NODE_OPTIONS.',
     });
     this.#recountLater();
   }
@@ -184,9 +208,8 @@ export class JobRebuild {
     }
     this.#state = 'done';
     this.#retryMs = RETRY_MS;
-    for (const group of attempt.full) this.overflowed(group);
     for (const group of this.#full) {
-      if (!attempt.covers(group) || attempt.full.has(group)) continue;
+      if (!attempt.covers(group)) continue;
       this.#full.delete(group);
       this.#deps.findings.clear(FINDING, group);
     }

@@ -1,19 +1,24 @@
-// The jobs (popped, unfinished messages) of one group in one queue. `change` is the only function that adds, replaces
-// or removes an entry, and `Step` lists what it allows. docs/design/delivery.md has the diagram.
+// The jobs (popped, unfinished messages) of one group in one queue. `change` and `changeRetry` add, replace or remove
+// an entry, and `Step` lists what they allow. docs/design/delivery.md has the diagram.
 //
 // The stored records are authoritative: a job is redelivered because its check point has no acknowledgement, whatever
-// this table says. So a full table does not stop deliveries, and job-rebuild.ts can rebuild the table when a broker
-// becomes master.
+// this table says. So a table may forget its jobs when memory is short, and job-rebuild.ts can rebuild the table when a
+// broker becomes master.
 
 import { assert, type FailStop } from '../../../common/index.ts';
-import type { UnfinishedMessage } from '../popped/open-message.ts';
+import { MessageState, type UnfinishedMessage } from '../popped/open-message.ts';
 import { type DelayedRetry, type Job, type JobHandle, Place } from './job.ts';
+import type { JobBudget } from './job-budget.ts';
+import { RetryRows } from './retry-rows.ts';
+import { SharedTexts } from './shared-texts.ts';
+import { SortedRows } from './sorted-rows.ts';
 
 /**
- * A table tracks at most this many popped messages, and as many delayed retries. Beyond that, the broker reports the
- * group's unfinished messages as unknown.
+ * The memory of an entry without its error: of a popped message that has a Job of its own, and of a delayed retry with
+ * its entry in the index. Pops without a stored record are not counted, because they have limits of their own.
  */
-export const MAX_TRACKED = 1_000_000;
+export const JOB_BYTES = 164;
+export const RETRY_BYTES = 130;
 
 const { BUFFER, CHECK_POINT, DELAYED, NONE, QUEUE, ROW } = Place;
 const RECORD = CHECK_POINT | ROW;
@@ -52,27 +57,43 @@ export const Step = {
   EXPIRE: { from: RECORD | DELAYED, to: NONE } as Step,
   /**
    * The popped message is no longer tracked here: its record was truncated or is on another broker, its topic or group
-   * was deleted, or another broker now serves the group.
+   * was deleted, another broker now serves the group, or memory is short.
    */
   FORGET: { from: BUFFER | QUEUE | RECORD | DELAYED, to: NONE } as Step,
 } as const;
 
+/** The popped messages before some offset. An offset is undefined if there is no such message. */
+export interface PoppedSummary {
+  count: number;
+  failed: number;
+  firstFailed: number | undefined;
+  firstNotFailed: number | undefined;
+}
+
 export class JobTable {
+  #budget: JobBudget | undefined;
   readonly #failStop: FailStop | undefined;
   /** The newest delivery of each popped, unfinished message, by queue offset. */
-  readonly #newest = new Map<number, Job>();
+  readonly #newest = new SortedRows<Job>();
   /**
    * The earlier, still unfinished deliveries of messages that were popped again after a crash or a reset, by queue
    * offset. Empty lists are removed.
    */
   #older: Map<number, Job[]> | undefined;
-  #delayedRetries: Map<string, DelayedRetry> | undefined;
+  #retries: RetryRows | undefined;
+  /** The retries have texts of their own, so that all can be forgotten at once. */
+  #retryTexts: SharedTexts | undefined;
+  #errors: SharedTexts | undefined;
+  /** The number of entries with a check point or a row of kvStore. */
+  #stored = 0;
+  #bytes = 0;
   #list: UnfinishedMessage[] | undefined;
   #epoch = 1;
   #inFlight = 0;
   #unstored = 0;
 
-  constructor(failStop?: FailStop) {
+  constructor(budget?: JobBudget, failStop?: FailStop) {
+    this.#budget = budget;
     this.#failStop = failStop;
   }
 
@@ -82,7 +103,12 @@ export class JobTable {
   }
 
   get isEmpty(): boolean {
-    return this.#newest.size === 0 && !this.#delayedRetries?.size;
+    return this.#newest.size === 0 && !this.#retries?.size;
+  }
+
+  /** The memory that the table counts towards the budget. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   /**
@@ -101,8 +127,10 @@ export class JobTable {
     return this.#unstored;
   }
 
-  hasRoomFor(count: number): boolean {
-    return this.size + count <= MAX_TRACKED;
+  /** Must be called when the table is discarded. A request that still refers to it may go on changing it. */
+  leaveBudget(): void {
+    this.#budget?.charge(-this.#bytes);
+    this.#budget = undefined;
   }
 
   /**
@@ -116,32 +144,42 @@ export class JobTable {
 
   /**
    * Changes the tracked state of a message from `from` to `to`. An undefined `from` adds the message to the table, and
-   * an undefined `to` removes it. `key` is the queue offset of a popped message, or the id of a delayed retry. Returns
-   * false if the table is full.
+   * an undefined `to` removes it. If the table grows beyond the budget, it or another table may forget its jobs before
+   * this returns.
    */
-  change(step: Step, key: number, from: Job | undefined, to: Job | undefined): boolean;
-  change(step: Step, key: string, from: DelayedRetry | undefined, to: DelayedRetry | undefined): boolean;
-  change(step: Step, key: number | string, from?: Job | DelayedRetry, to?: Job | DelayedRetry): boolean {
+  change(step: Step, offset: number, from: Job | undefined, to: Job | undefined): void {
+    this.#expectAllowed(step, from, to);
+    this.#setJob(step, offset, from, to);
+    this.#charge();
+  }
+
+  /** Works like `change`, for a delayed retry. */
+  changeRetry(step: Step, from: DelayedRetry | undefined, to: DelayedRetry | undefined): void {
+    this.#expectAllowed(step, from, to);
+    this.#retryTexts ??= new SharedTexts();
+    this.#retries ??= new RetryRows(this.#retryTexts);
+    if (from !== undefined) this.#retries.delete(from);
+    if (to !== undefined) this.#retries.add(to);
+    this.#charge();
+  }
+
+  #expectAllowed(step: Step, from: Job | DelayedRetry | undefined, to: Job | DelayedRetry | undefined): void {
     const isAllowed = (step.from & (from?.place ?? NONE)) !== 0 && (step.to & (to?.place ?? NONE)) !== 0;
     assert(isAllowed, 'a job moves only as its step allows', this.#failStop);
-    if (typeof key === 'string') return this.#setDelayedRetry(key, to as DelayedRetry | undefined);
-    return this.#setJob(step, key, from as Job | undefined, to as Job | undefined);
   }
 
-  #setDelayedRetry(id: string, retry: DelayedRetry | undefined): boolean {
-    this.#delayedRetries ??= new Map();
-    if (retry === undefined) this.#delayedRetries.delete(id);
-    else if (this.#delayedRetries.size < MAX_TRACKED || this.#delayedRetries.has(id))
-      this.#delayedRetries.set(id, retry);
-    else return false;
-    return true;
+  #charge(): void {
+    const before = this.#bytes;
+    const textBytes = (this.#errors?.bytes ?? 0) + (this.#retryTexts?.bytes ?? 0);
+    this.#bytes = this.#stored * JOB_BYTES + (this.#retries?.size ?? 0) * RETRY_BYTES + textBytes;
+    this.#budget?.charge(this.#bytes - before);
   }
 
-  #setJob(step: Step, offset: number, from: Job | undefined, to: Job | undefined): boolean {
+  #setJob(step: Step, offset: number, from: Job | undefined, to: Job | undefined): void {
     const newest = this.#newest.get(offset);
-    if (newest === undefined && from === undefined && !this.hasRoomFor(1)) return false;
     if (to !== undefined && (newest !== from || this.#older?.has(offset)) && this.#joinsTwin(offset, from, to)) {
-      return from === undefined || this.#setJob(step, offset, from, undefined);
+      if (from !== undefined) this.#setJob(step, offset, from, undefined);
+      return;
     }
     if (newest !== from || this.#older?.has(offset)) this.#setAmongSeveral(offset, from, to);
     else if (to === undefined) this.#newest.delete(offset);
@@ -149,8 +187,13 @@ export class JobTable {
     if (to !== undefined) to.epoch = step === Step.POP ? this.#epoch : (from?.epoch ?? 0);
     this.#inFlight += Number(to?.epoch === this.#epoch) - Number(from?.epoch === this.#epoch);
     this.#unstored += Number(to?.place === QUEUE) - Number(from?.place === QUEUE);
+    this.#stored += Number(isStored(to)) - Number(isStored(from));
+    if (isStored(to) && to.lastError !== undefined) {
+      this.#errors ??= new SharedTexts();
+      to.lastError = this.#errors.hold(to.lastError);
+    }
+    if (isStored(from) && from.lastError !== undefined) this.#errors!.release(from.lastError);
     this.#list = undefined;
-    return true;
   }
 
   /**
@@ -185,11 +228,15 @@ export class JobTable {
     for (const [offset, jobs] of this.#older ?? []) {
       for (const job of jobs.filter(isEnded)) this.change(step, offset, job, undefined);
     }
-    for (const [offset, job] of this.#newest) if (isEnded(job)) this.change(step, offset, job, undefined);
+    const ended = this.#newest.map(0, (keys, at, job) => (isEnded(job) ? { offset: keys[at]!, job } : undefined));
+    for (const { job, offset } of ended) this.change(step, offset, job, undefined);
   }
 
-  endDelayedRetriesIf(step: Step, isEnded: (retry: DelayedRetry) => boolean): void {
-    for (const [id, retry] of this.delayedRetries()) if (isEnded(retry)) this.change(step, id, retry, undefined);
+  /** Forgets all delayed retries. */
+  forgetRetries(): void {
+    this.#retries = undefined;
+    this.#retryTexts = undefined;
+    this.#charge();
   }
 
   find(offset: number, handle: JobHandle): Job | undefined {
@@ -204,23 +251,44 @@ export class JobTable {
     return newest === undefined ? [] : [newest, ...(this.#older?.get(offset)?.toReversed() ?? [])];
   }
 
-  offsets(): Iterable<number> {
-    return this.#newest.keys();
+  /** Yields the offsets of the popped messages from `from` on, in ascending order. The table may change meanwhile. */
+  offsets(from = 0): Iterable<number> {
+    return this.#newest.map(from, (keys, at) => keys[at]);
   }
 
   /** Lists each popped message once, with the state of its newest delivery. */
   list(): readonly UnfinishedMessage[] {
-    this.#list ??= Array.from(this.#newest, ([offset, job]) => job.at(offset));
-    return this.#list;
+    if (this.#list !== undefined) return this.#list;
+    const list: UnfinishedMessage[] = [];
+    this.#newest.scan(0, (keys, at, job) => list.push(job.at(keys[at]!)) > 0);
+    this.#list = list;
+    return list;
   }
 
-  /**
-   * Returns the delayed retries by id. Retries that have already reached their retry topic stay in this map until the
-   * next periodic cleanup, and `deliveredRetries` recognizes them.
-   */
-  delayedRetries(): ReadonlyMap<string, DelayedRetry> {
-    return this.#delayedRetries ?? NO_DELAYED_RETRIES;
+  /** Counts the popped messages before the offset `end`, by the state of their newest deliveries. */
+  summary(end: number): PoppedSummary {
+    const summary: PoppedSummary = { count: 0, failed: 0, firstFailed: undefined, firstNotFailed: undefined };
+    this.#newest.scan(0, (keys, at, { state }) => {
+      if (keys[at]! >= end) return false;
+      summary.count++;
+      if (state === MessageState.FAILED) {
+        summary.failed++;
+        summary.firstFailed ??= keys[at];
+      } else summary.firstNotFailed ??= keys[at];
+      return true;
+    });
+    return summary;
+  }
+
+  /** Retries that have already reached their retry topic stay in these rows until the next periodic cleanup. */
+  get retries(): Omit<RetryRows, 'add' | 'delete'> {
+    return this.#retries ?? NO_RETRIES;
   }
 }
 
-const NO_DELAYED_RETRIES: ReadonlyMap<string, DelayedRetry> = new Map();
+export function isStored(job: Job | undefined): job is Job {
+  return job !== undefined && (job.place & RECORD) !== 0;
+}
+
+const NO_RETRIES = new RetryRows(new SharedTexts());
+export const EMPTY_TABLE: Pick<JobTable, 'all' | 'offsets' | 'retries' | 'summary'> = new JobTable();

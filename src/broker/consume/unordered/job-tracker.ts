@@ -30,7 +30,7 @@ import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { Leases } from '../popped/leases.ts';
 import { type Handout, MessageState } from '../popped/open-message.ts';
 import type { Change, Changed, Receipt, Tracker, Unfinished } from '../popped/tracker.ts';
-import { deliveredRetries, sameAttemptIn } from './delayed-retries.ts';
+import { sameAttemptIn } from './delayed-retries.ts';
 import {
   appendDelayed,
   type FailureDependencies,
@@ -38,7 +38,7 @@ import {
   minDelayedMs,
   retryOfFailure,
 } from './delayed-retry-put.ts';
-import { type DelayedRetry, Job, type JobHandle, Place } from './job.ts';
+import { Job, type JobHandle, Place } from './job.ts';
 import type { JobRebuild } from './job-rebuild.ts';
 import { Step } from './job-table.ts';
 import type { LateResults } from './late-results.ts';
@@ -141,7 +141,7 @@ export class JobTracker implements Tracker<Taken> {
       job = this.#storedJob(ck, pop.reviveQueueId);
     }
     job.holder = holder;
-    for (let i = 0; i < ck.num; i++) this.#enter(Step.POP, queue, offsetByIndex(ck, i), undefined, job);
+    for (let i = 0; i < ck.num; i++) queue.jobs.change(Step.POP, offsetByIndex(ck, i), undefined, job);
     return undefined;
   }
 
@@ -401,7 +401,7 @@ export class JobTracker implements Tracker<Taken> {
     const entry = appendDelayed(this.#deps, retry, change, { popTime, sinceMs });
     if (entry === undefined) return undefined;
     const { jobs } = queues.of(entry.queue.topic, group, entry.queue.queueId);
-    if (!jobs.change(Step.DELAY, entry.id, undefined, entry.retry)) rebuild.overflowed(group);
+    jobs.changeRetry(Step.DELAY, undefined, entry.retry);
     failing.popFailed(topic, group, handle.popTime, 'reported');
     const durability = this.endByRecord({ group, topic, queueId, handle }, offset);
     return { outcome: 'changed', popTime, invisibleTimeMs, ...durability };
@@ -419,8 +419,8 @@ export class JobTracker implements Tracker<Taken> {
       return undefined;
     }
     const isInTime = clock.now() < handle.popTime + handle.invisibleTimeMs;
-    const waiting = this.#find({ group, topic: retry.topic, queueId: retry.queueId })?.jobs.delayedRetries();
-    const stored = isInTime ? sameAttemptIn(waiting?.values() ?? [], retry) : undefined;
+    const waiting = this.#find({ group, topic: retry.topic, queueId: retry.queueId })?.jobs.retries;
+    const stored = isInTime && waiting ? sameAttemptIn(waiting, retry) : undefined;
     // A former master may have recorded the pop where this master can't see it, such as in the RocksDB database
     // (kvStore) of a Java broker. Such a delivery counts as ended only if a delayed retry for it already exists.
     if (isInTime && stored === undefined && leases.isInherited(handle.popTime)) return undefined;
@@ -466,7 +466,7 @@ export class JobTracker implements Tracker<Taken> {
     const synced = isInMemory ? undefined : revive.replace(handle, acknowledge, job === undefined);
     const old = this.#end(job === undefined ? Step.DELAY : Step.CHANGE, receipt, queue, handle, [offset], logEnd, job);
     if (old === undefined && job !== undefined && queue !== undefined) {
-      this.#enter(Step.CHANGE, queue, offset, undefined, job);
+      queue.jobs.change(Step.CHANGE, offset, undefined, job);
     }
     return synced ? { synced } : { logEnd: isInMemory ? logEnd : Math.max(logEnd, revive.logEnd) };
   }
@@ -526,20 +526,8 @@ export class JobTracker implements Tracker<Taken> {
     return this.#find(queue)?.jobs.list() ?? [];
   }
 
-  /** Lists the delayed retries that have yet to arrive in this queue of a retry topic. */
-  delayedRetries(queue: GroupQueue): DelayedRetry[] {
-    const delayedRetries = this.#find(queue)?.jobs.delayedRetries();
-    if (!delayedRetries?.size) return [];
-    const isDelivered = deliveredRetries(this.#deps);
-    return [...delayedRetries.values()].filter((retry) => !isDelivered(retry));
-  }
-
   #find({ group, queueId, topic }: GroupQueue): PopQueue | undefined {
     return this.#deps.queues.find(topic, group, queueId);
-  }
-
-  #enter(step: Step, queue: PopQueue, offset: number, old: Job | undefined, job: Job): void {
-    if (!queue.jobs.change(step, offset, old, job)) this.#deps.rebuild.overflowed(queue.group);
   }
 
   /**

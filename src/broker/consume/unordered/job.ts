@@ -39,6 +39,19 @@ export type JobHandle = Pick<ReceiptHandle, 'popTime' | 'startOffset'> & { reado
 const MAX_SPAN_MS = 2 ** 31 - 1;
 
 /**
+ * The small fields of a Job, from the lowest bit on. The highest bits count the check point's messages that have no
+ * stored acknowledgement yet.
+ */
+const Bits = {
+  PLACE: 63,
+  STATE_SHIFT: 6,
+  STATE: 7,
+  NAMES_MEMBERS: 512,
+  LACKS_EARLIER_ERROR: 1024,
+  LEFT_SHIFT: 11,
+} as const;
+
+/**
  * The in-memory state of the unfinished messages of one check point. All these messages share the object, so a message
  * whose state changes gets a new object. Times are stored relative to `popTime`, because V8 allocates 16 extra bytes
  * for each number that is not a small integer.
@@ -49,14 +62,13 @@ export class Job extends UnfinishedMessage {
   readonly popTime: number;
   readonly invisibleTimeMs: number;
   readonly reviveQueueId: number;
-  readonly place: Place;
-  /** False if the first offset of a batch stands for all its messages, as in check points of RocketMQ and of 0.9.0. */
-  readonly namesMembers: boolean;
   /** Where the check point's record ends in the log. If the log is truncated before this offset, the record is lost. */
   readonly logEnd: number;
-  /** `state` and `lastError` are derived from the check point alone, so that they are the same after a restart. */
-  readonly state: MessageState;
-  readonly lastError: string | undefined;
+  /**
+   * `state` and `lastError` are derived from the check point alone, so that they are the same after a restart. A JobTable
+   * replaces the error by its shared copy.
+   */
+  lastError: string | undefined;
   holder: Holder | undefined = undefined;
   /**
    * The JobTable's epoch at the time of the pop. The table raises its epoch at an offset reset or a truncation, and
@@ -65,12 +77,9 @@ export class Job extends UnfinishedMessage {
   epoch = 0;
   #heldMs = 0;
   #replacedMs = 0;
-  /**
-   * These two fields detect when the check point is fully acknowledged (see `watchAcks`). `#left` counts the check
-   * point's messages that have no stored acknowledgement yet. `#ackEnds` has the log offsets at which the stored
-   * acknowledgements end.
-   */
-  #left = 0;
+  /** The fields that `Bits` lists. As properties, they would add a quarter to the memory of a waiting job. */
+  #bits: number;
+  /** The log offsets at which the stored acknowledgements of the check point end. See `watchAcks`. */
   #ackEnds: number[] | undefined = undefined;
 
   constructor(ck: PopCheckPoint, reviveQueueId: number, place: Place, logEnd: number) {
@@ -79,11 +88,32 @@ export class Job extends UnfinishedMessage {
     this.popTime = ck.popTime;
     this.invisibleTimeMs = ck.invisibleTimeMs;
     this.reviveQueueId = reviveQueueId;
-    this.place = place;
-    this.namesMembers = ck.namesMembers === true;
     this.logEnd = logEnd;
-    this.state = stateOf(ck);
     this.lastError = ck.lastError || undefined;
+    this.#bits = place | (stateOf(ck) << Bits.STATE_SHIFT) | (ck.namesMembers ? Bits.NAMES_MEMBERS : 0);
+  }
+
+  get place(): Place {
+    return (this.#bits & Bits.PLACE) as Place;
+  }
+
+  get state(): MessageState {
+    return ((this.#bits >> Bits.STATE_SHIFT) & Bits.STATE) as MessageState;
+  }
+
+  /** False if the first offset of a batch stands for all its messages, as in check points of RocketMQ and of 0.9.0. */
+  get namesMembers(): boolean {
+    return (this.#bits & Bits.NAMES_MEMBERS) !== 0;
+  }
+
+  /** Whether the failed message is known to have no error of an earlier attempt, so that a count need not read it. */
+  get lacksEarlierError(): boolean {
+    return (this.#bits & Bits.LACKS_EARLIER_ERROR) !== 0;
+  }
+
+  /** Only a failed Job is certain to describe a single message. */
+  noteNoEarlierError(): void {
+    if (this.state === MessageState.FAILED) this.#bits |= Bits.LACKS_EARLIER_ERROR;
   }
 
   get count(): number {
@@ -149,7 +179,7 @@ export class Job extends UnfinishedMessage {
    * point is in this master's own log, and that all its acknowledgements will pass through this master.
    */
   watchAcks(count: number): void {
-    this.#left = count;
+    this.#bits = (this.#bits & ((1 << Bits.LEFT_SHIFT) - 1)) | (count << Bits.LEFT_SHIFT);
   }
 
   /**
@@ -157,11 +187,12 @@ export class Job extends UnfinishedMessage {
    * check point are acknowledged, returns the end offsets of all acknowledgements.
    */
   acknowledgedBy(recordEnd: number, count: number): number[] | undefined {
-    if (this.#left === 0) return undefined;
+    const left = this.#bits >> Bits.LEFT_SHIFT;
+    if (left === 0) return undefined;
     if (this.#ackEnds === undefined) this.#ackEnds = [recordEnd];
     else this.#ackEnds.push(recordEnd);
-    this.#left -= count;
-    return this.#left === 0 ? this.#ackEnds : undefined;
+    this.watchAcks(left - count);
+    return left === count ? this.#ackEnds : undefined;
   }
 
   /** Returns the state of the single message at `offset`, which must belong to this check point. */
@@ -192,21 +223,19 @@ export class JobMessage extends OpenMessage {
 
 /**
  * A retry of a failed message that waits in the timer or at a delay level. It is tracked in the table of the retry
- * queue in which it will arrive.
+ * queue in which it will arrive. The id and the keys of its message stay in the log, and only their hashes are here.
  */
 export interface DelayedRetry {
   readonly place: typeof Place.DELAYED;
-  readonly msgId: string | undefined;
   /**
-   * The unique id of this retry in the timer. Undefined for a retry that release 0.9.0 or earlier has stored, which has
-   * only the id of its message.
+   * The id under which the retry is stored in the timer. Cancellations and the index refer to the record by this id. It
+   * is undefined at a delay level, and for a record without an id.
    */
-  readonly timerId: string | undefined;
-  /**
-   * The message's sharding key or KEYS, as `gantry jobs` shows it. It may be shortened, so it must not be used to
-   * select messages.
-   */
-  readonly key: string | undefined;
+  readonly recordId: string | undefined;
+  /** Whether `recordId` is unique. Releases up to 0.9.0 stored a retry under the id of its message. */
+  readonly hasTimerId: boolean;
+  /** The `idHashOf` the message's id, or 0 if the message has no id. */
+  readonly idHash: number;
   /** A Bloom filter of the message's keys. See `keyBitsOf`. */
   readonly keyBits: number;
   readonly failures: number;

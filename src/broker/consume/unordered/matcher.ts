@@ -1,7 +1,6 @@
 // Matches the check points of one revive queue with their acknowledgements, record by record. A check point adds its
 // messages, and an acknowledgement removes them. The revive service redelivers the messages that remain when the
-// invisible time is over, and a rebuild adds them to the tables of unfinished messages. An acknowledgement that is read
-// before its check point can wait here for that check point.
+// invisible time is over. An acknowledgement that is read before its check point can wait here for that check point.
 //
 //   revive queue   . . ck1 . ack2 . . ack1 . ck2 . . scanned
 //                      ^ position + 1: the first record that is still needed

@@ -91,9 +91,6 @@ export class PopBufferMerge {
     if (!config.enablePopBufferMerge || this.#stopped) return undefined;
     if (reviveTimeOf(ck) - clock.now() < config.popCkStayBufferTimeOut + MARGIN_MS) return undefined;
     if (this.size > config.popCkMaxBufferSize || queue.uncommitted >= config.popCkOffsetMaxQueueSize) return undefined;
-    // A pop is buffered only if the queue's JobTable can track all its messages, because a message that is missing from
-    // the table would count as acknowledged.
-    if (!queue.jobs.hasRoomFor(ck.num)) return undefined;
     if (messagesOf(ck).some((offset) => queue.jobs.find(offset, ck) !== undefined)) return undefined;
     const job = new BufferedJob(ck, reviveQueueId, queue, queues.add(queue, ck.startOffset, next, -1));
     this.size++;

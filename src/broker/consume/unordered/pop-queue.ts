@@ -11,11 +11,10 @@
 //
 // RocketMQ has this in PopBufferMergeService and QueueLockManager, which save offsets without checking what is synced.
 
-import type { FailStop } from '../../../common/index.ts';
 import type { ConsumerOffsetManager, GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
 import { ReadLock } from '../popped/read-lock.ts';
 import { Place } from './job.ts';
-import { JobTable, Step } from './job-table.ts';
+import { type JobTable, Step } from './job-table.ts';
 
 /**
  * Each time this many more pops of a queue are waiting for their offsets to be committed, the finished pops among them
@@ -95,13 +94,13 @@ export class PopQueue extends ReadLock {
   #ranges: PoppedRange[] = [];
   #committed = 0;
 
-  constructor(topic: string, group: string, queueId: number, positions: ConsumerOffsetManager, failStop: FailStop) {
+  constructor(topic: string, group: string, queueId: number, positions: ConsumerOffsetManager, jobs: JobTable) {
     super();
     this.topic = topic;
     this.group = group;
     this.queueId = queueId;
     this.#positions = positions;
-    this.jobs = new JobTable(failStop);
+    this.jobs = jobs;
   }
 
   /**

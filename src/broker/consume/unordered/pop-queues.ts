@@ -6,6 +6,7 @@ import {
   type BaseDependencies,
   type Clock,
   type FailStop,
+  heapLimit,
   InTurns,
   innerList,
   innerMap,
@@ -18,7 +19,8 @@ import type { FailingGroups } from '../../state/progress/failing-groups.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { type DelayServices, deliveredRetries } from './delayed-retries.ts';
 import { Place } from './job.ts';
-import { Step } from './job-table.ts';
+import { JobBudget, jobBytesFor } from './job-budget.ts';
+import { isStored, JobTable, Step } from './job-table.ts';
 import { type PoppedRange, PopQueue } from './pop-queue.ts';
 
 /** As in RocketMQ, the state of a queue is removed when no pop has used it for this long. */
@@ -49,6 +51,7 @@ export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables, D
 export class PopQueues {
   /** The wall-clock time up to which the revive service has handled all pops whose invisible time has ended. */
   revivedToMs = 0;
+  readonly budget: JobBudget = new JobBudget(jobBytesFor(heapLimit()));
   readonly #clock: Clock;
   readonly #log: OwnLog;
   readonly #options: PopQueuesOptions;
@@ -94,7 +97,13 @@ export class PopQueues {
     const queues = innerList(groups, group);
     let queue = queues[queueId];
     if (queue === undefined) {
-      queue = new PopQueue(topic, group, queueId, this.#options.offsets, this.#options.failStop);
+      queue = new PopQueue(
+        topic,
+        group,
+        queueId,
+        this.#options.offsets,
+        new JobTable(this.budget, this.#options.failStop),
+      );
       queues[queueId] = queue;
     }
     return queue;
@@ -216,15 +225,19 @@ export class PopQueues {
       // PopBufferMerge still refers to this JobTable. The messages of its buffered pops are removed, so that it stores
       // no check points for them.
       queue.jobs.endIf(Step.FORGET, ({ place }) => place === Place.BUFFER);
+      queue.jobs.leaveBudget();
       this.#pending.delete(queue);
     }
   }
 
-  #endOverdue({ jobs }: PopQueue): void {
+  *#endOverdue({ jobs }: PopQueue): Generator<undefined, void> {
     if (jobs.isEmpty) return;
-    const isStored = (place: Place): boolean => place === Place.CHECK_POINT || place === Place.ROW;
-    jobs.endIf(Step.FORGET, ({ dueMs, place }) => isStored(place) && dueMs + STALE_MS < this.revivedToMs);
-    jobs.endDelayedRetriesIf(Step.EXPIRE, deliveredRetries(this.#options));
+    jobs.endIf(Step.FORGET, (job) => isStored(job) && job.dueMs + STALE_MS < this.revivedToMs);
+    for (const retry of jobs.retries.from(0, deliveredRetries(this.#options), true)) {
+      jobs.changeRetry(Step.EXPIRE, retry, undefined);
+      yield;
+    }
+    yield;
   }
 
   /** Removes queues that are no longer popped. */
@@ -235,9 +248,9 @@ export class PopQueues {
     for (const [topic, groups] of this.#topics) {
       for (const [group, queues] of groups) {
         yield;
+        for (const queue of queues) if (queue !== undefined) yield* this.#endOverdue(queue);
         // While this generator was paused, the queues may have been removed, and perhaps created again.
         if (groups.get(group) !== queues) continue;
-        for (const queue of queues) if (queue !== undefined) this.#endOverdue(queue);
         if (this.#options.topics.has(topic) && this.#options.groups.has(group)) {
           const isUsed = (queue: PopQueue): boolean =>
             queue !== undefined &&

@@ -15,7 +15,15 @@
 // memory for each finished pop. Instead, a second pass applies the acknowledgements again to the check points that
 // remain after the first pass.
 
-import { type BaseDependencies, bufferOf, getOrCreate, innerMap, TimeSlice } from '../../../common/index.ts';
+import {
+  type BaseDependencies,
+  bufferOf,
+  type FailStop,
+  getOrCreate,
+  innerMap,
+  sumBy,
+  TimeSlice,
+} from '../../../common/index.ts';
 import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic, isReviveTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import { isDeletedRetry } from '../../base/deleted-retries.ts';
@@ -23,45 +31,34 @@ import { batchesFrom } from '../../base/queue-batches.ts';
 import { deleteKeys } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deliveryKey } from '../popped/tracker.ts';
-import { type DelayServices, delayedEntryOf, recordIdOf } from './delayed-retries.ts';
+import { type DelayServices, delayedEntryOf } from './delayed-retries.ts';
 import { deletionAfter, isForeign, type PopTables, whyDropped } from './dropped-pops.ts';
+import { acknowledgeFound, type FoundPops, type PopPlace } from './found-pops.ts';
 import { Job, type JobHandle, Place } from './job.ts';
-import { MAX_TRACKED, Step } from './job-table.ts';
+import { JobTable, Step } from './job-table.ts';
 import { checkPointOf, decodeRow } from './kv/pop-row.ts';
 import type { PopRows } from './kv/pop-rows.ts';
-import { decodePopRecord, Matcher, makesSense, type OpenPoint } from './matcher.ts';
+import { decodePopRecord, makesSense, messagesOf } from './matcher.ts';
 import type { PopQueues } from './pop-queues.ts';
 import type { RevivePut } from './revive-put.ts';
 import { reviveTopicsOf } from './revive-topics.ts';
 
 export interface RebuildDependencies extends BaseDependencies, PopTables, DelayServices {
+  readonly failStop: FailStop;
   readonly queues: PopQueues;
   readonly revive: RevivePut;
   readonly rows: PopRows | undefined;
 }
 
-/**
- * A rebuild holds at most this many unfinished pops of one group from one revive queue. That is more than MAX_TRACKED,
- * the limit for one queue of a topic, because these pops may come from several queues.
- */
-const MAX_MATCHED = 4 * MAX_TRACKED;
-/**
- * The pops that are recorded in RocksDB (kvStore) have no revive queue, so they are collected under this made-up queue
- * id.
- */
-const ROWS = -1;
-
 export class RebuildAttempt {
   isCancelled = false;
-  /** The groups that have more popped, unfinished messages than the tables can hold. */
-  readonly full: Set<string> = new Set();
+  /** The groups whose jobs have not fitted into memory during this attempt. */
+  readonly #givenUp = new Set<string>();
   readonly #groups: ReadonlySet<string> | undefined;
   readonly #deps: RebuildDependencies;
   readonly #slice: TimeSlice;
-  /**
-   * The objects that match check points with their acknowledgements, by group and then by the id of the revive queue.
-   */
-  readonly #matchers = new Map<string, Map<number, Matcher>>();
+  /** The pops that have been read and are not acknowledged, by group and then by `#keyOf`. */
+  readonly #found = new Map<string, Map<string, FoundPops>>();
   /**
    * The deliveries that have ended during this rebuild, by `deliveryKey`. Their check points may still be read, and
    * their messages must not be tracked as unfinished again.
@@ -79,18 +76,27 @@ export class RebuildAttempt {
   }
 
   covers(group: string): boolean {
-    return this.#groups?.has(group) ?? true;
+    return (this.#groups?.has(group) ?? true) && !this.#givenUp.has(group);
+  }
+
+  /** Forgets what has been found of a group's jobs, and skips the rest of them. */
+  giveUp(group: string): void {
+    this.#givenUp.add(group);
+    for (const { jobs } of this.#found.get(group)?.values() ?? []) jobs.leaveBudget();
+    this.#found.delete(group);
+  }
+
+  /** Yields the memory that each group's pops take while they are not in the tables of their queues yet. */
+  *bytesByGroup(): Generator<[group: string, bytes: number]> {
+    for (const [group, found] of this.#found) yield [group, sumBy(found.values(), ({ jobs }) => jobs.bytes)];
   }
 
   ended(queue: GroupQueue, handle: JobHandle, offsets: readonly number[], isAcknowledged: boolean): void {
     const { group, queueId, topic } = queue;
     if (!this.covers(group)) return;
-    const { popTime, reviveQueueId, startOffset } = handle;
-    const pop = { group, topic, queueId, popTime, startOffset, brokerName: undefined };
-    for (const [id, matcher] of this.#matchers.get(group) ?? []) {
-      if (id === ROWS) for (const offset of offsets) matcher.acknowledge({ ...pop, startOffset: offset }, [offset]);
-      else if (id === (reviveQueueId ?? id)) matcher.acknowledge(pop, offsets);
-    }
+    const { popTime } = handle;
+    const place = { group, topic, queueId, brokerName: undefined };
+    for (const areRows of [false, true]) acknowledgeFound(this.#foundAt(place, areRows), handle, offsets);
     if (this.#phase === 'second pass') return;
     // An acknowledged pop that was made during the rebuild is not remembered, since there can be any number of such
     // pops. That is safe: if its check point is in this log, its acknowledgements are too, and the rebuild will read
@@ -105,6 +111,16 @@ export class RebuildAttempt {
    * @throws if a record can't be read now, or if this attempt is cancelled
    */
   async run(): Promise<void> {
+    try {
+      await this.#readAll();
+      await this.#enterAll();
+    } finally {
+      for (const { jobs } of this.#allFound()) jobs.leaveBudget();
+      this.#found.clear();
+    }
+  }
+
+  async #readAll(): Promise<void> {
     const { config, offsets, queues, rows, schedule, store, topics } = this.#deps;
     // The positions of the revive service are copied at the start. Otherwise the service could move past an
     // acknowledgement whose check point has already been read here, and the rebuild would miss that acknowledgement.
@@ -114,12 +130,11 @@ export class RebuildAttempt {
     const { wrote } = store.watermarks;
     // All delayed retries are forgotten and read again. A truncation may have removed some of them, and the JobTable
     // has no log position by which to tell which.
-    for (const { group, jobs } of queues.all())
-      if (this.covers(group)) jobs.endDelayedRetriesIf(Step.FORGET, () => true);
+    for (const { group, jobs } of queues.all()) if (this.covers(group)) jobs.forgetRetries();
     await rows?.scanAll((_, value) => {
       const row = decodeRow(Buffer.from(value));
       const ck = row && checkPointOf(row, config.brokerName);
-      if (ck !== undefined && makesSense(ck)) this.#addPoint(ROWS, ck, wrote);
+      if (ck !== undefined && makesSense(ck)) this.#addPoint(ck, new Job(ck, 0, Place.ROW, wrote));
     });
     this.#phase = 'first pass';
     await this.#pass(positions, (topic) => isReviveTopic(topic) || isPopRetryTopic(topic));
@@ -129,13 +144,21 @@ export class RebuildAttempt {
     for (const queueId of hasRetries ? store.queueIdsOf(SCHEDULE_TOPIC) : []) {
       await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
     }
-    if (this.#allMatchers().some(([id, { size }]) => id !== ROWS && size > 0))
+    if (this.#allFound().some(({ areRows, jobs }) => !areRows && !jobs.isEmpty))
       await this.#pass(positions, isReviveTopic);
-    await this.#enterAll();
   }
 
-  #allMatchers(): Array<[reviveQueueId: number, matcher: Matcher]> {
-    return [...this.#matchers.values()].flatMap((ofGroup) => [...ofGroup]);
+  #allFound(): FoundPops[] {
+    return [...this.#found.values()].flatMap((ofGroup) => [...ofGroup.values()]);
+  }
+
+  #foundAt(place: PopPlace, areRows: boolean): FoundPops | undefined {
+    return this.#found.get(place.group)?.get(this.#keyOf(place, areRows));
+  }
+
+  /** As in RocketMQ, a record without a broker name refers to this broker. */
+  #keyOf({ brokerName, queueId, topic }: PopPlace, areRows: boolean): string {
+    return `${topic} ${queueId} ${areRows} ${brokerName || this.#deps.config.brokerName}`;
   }
 
   /**
@@ -145,10 +168,10 @@ export class RebuildAttempt {
   async #endCancelledRetries(): Promise<void> {
     const { queues, timer } = this.#deps;
     for (const { jobs, topic } of queues.all()) {
-      for (const [id, retry] of jobs.delayedRetries()) {
-        const keys = deleteKeys(topic, recordIdOf(retry) ?? '');
+      for (const retry of jobs.retries.from(0, () => false)) {
+        const keys = deleteKeys(topic, retry.recordId ?? '');
         const isRecalled = retry.level === 0 && keys.some((key) => timer.isRecalled(retry.slotMs, key));
-        if (isRecalled) jobs.change(Step.RECALL, id, retry, undefined);
+        if (isRecalled) jobs.changeRetry(Step.RECALL, retry, undefined);
         if (this.#slice.step()) await this.#slice.next();
       }
     }
@@ -196,66 +219,67 @@ export class RebuildAttempt {
     const entry = delayedEntryOf(this.#deps, record);
     if (entry === undefined || !this.covers(entry.queue.group)) return;
     const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);
-    if (!jobs.change(Step.FIND, entry.id, undefined, entry.retry)) this.full.add(entry.queue.group);
+    jobs.changeRetry(Step.FIND, undefined, entry.retry);
   }
 
   /**
-   * Passes a check point or an acknowledgement to its matcher. Invalid records are ignored here, because the revive
+   * Applies a check point or an acknowledgement to the pops that are found. Invalid records are ignored here, because the revive
    * service reports them.
    */
   #match(reviveQueueId: number, { body, physicalOffset, properties }: StoredMessage): void {
     const tag = properties.get(PropertyName.TAGS);
     if (!(reviveQueueId >= 0) || (tag === CK_TAG && this.#phase === 'second pass')) return;
     const read = decodePopRecord(tag, bufferOf(body), 0, body.length);
-    if ('ck' in read) this.#addPoint(reviveQueueId, read.ck, physicalOffset);
-    else if ('ack' in read) this.#matchers.get(read.ack.group)?.get(reviveQueueId)?.acknowledge(read.ack, read.offsets);
+    if ('ck' in read) this.#addPoint(read.ck, new Job(read.ck, reviveQueueId, Place.CHECK_POINT, physicalOffset));
+    if (!('ack' in read)) return;
+    const { popTime, startOffset } = read.ack;
+    acknowledgeFound(this.#foundAt(read.ack, false), { popTime, startOffset, reviveQueueId }, read.offsets);
   }
 
-  #addPoint(reviveQueueId: number, ck: PopCheckPoint, physicalOffset: number): void {
-    if (
-      !this.covers(ck.group) ||
-      isForeign(this.#deps, ck) ||
-      deletionAfter(this.#deps, ck, physicalOffset) !== undefined
-    )
+  #addPoint(ck: PopCheckPoint, job: Job): void {
+    const { failStop, queues } = this.#deps;
+    const { brokerName, group, queueId, topic } = ck;
+    if (!this.covers(group) || isForeign(this.#deps, ck) || deletionAfter(this.#deps, ck, job.logEnd) !== undefined)
       return;
-    const { brokerName } = this.#deps.config;
-    const matcher = getOrCreate(
-      innerMap(this.#matchers, ck.group),
-      reviveQueueId,
-      () => new Matcher(brokerName, MAX_MATCHED),
-    );
-    matcher.add(ck, 0, physicalOffset);
-    if (matcher.resumeAt !== undefined) this.full.add(ck.group);
+    const areRows = job.place === Place.ROW;
+    const { jobs } = getOrCreate(innerMap(this.#found, group), this.#keyOf(ck, areRows), () => {
+      return { brokerName, group, queueId, topic, areRows, jobs: new JobTable(queues.budget, failStop) };
+    });
+    for (const offset of messagesOf(ck)) {
+      if (!this.#isTracked(ck, offset, job)) jobs.change(Step.FIND, offset, undefined, job);
+    }
+  }
+
+  /** A pop that this master has made, or has found in an earlier rebuild, is in the table of its queue already. */
+  #isTracked({ group, queueId, topic }: GroupQueue, offset: number, { handle }: Job): boolean {
+    const others = this.#deps.queues.find(topic, group, queueId)?.jobs.all(offset) ?? [];
+    return others.some((other) => other.place !== Place.QUEUE && other.hasHandle(handle));
   }
 
   async #enterAll(): Promise<void> {
-    for (const [reviveQueueId, matcher] of this.#allMatchers()) {
-      for (const entry of matcher.entries()) {
+    for (const found of this.#allFound()) {
+      for (const offset of found.jobs.offsets()) {
         this.#check();
-        for (const point of entry.points) this.#enter(reviveQueueId, point);
-        matcher.delete(entry);
+        if (!this.covers(found.group)) break;
+        for (const job of found.jobs.all(offset)) {
+          found.jobs.change(Step.FORGET, offset, job, undefined);
+          this.#enter(found, offset, job);
+        }
         if (this.#slice.step()) await this.#slice.next();
       }
     }
     this.#check();
   }
 
-  #enter(reviveQueueId: number, { ck, pending, physicalOffset }: OpenPoint): void {
+  #enter(place: PopPlace, offset: number, job: Job): void {
     const { clock, queues, store } = this.#deps;
-    const { group, popTime, queueId, topic } = ck;
-    if (!store.hasQueue(topic, queueId) || whyDropped(this.#deps, ck, physicalOffset, clock.now()) !== undefined)
-      return;
-    const { jobs } = queues.of(topic, group, queueId);
-    const isRow = reviveQueueId === ROWS;
-    const job = new Job(ck, isRow ? 0 : reviveQueueId, isRow ? Place.ROW : Place.CHECK_POINT, physicalOffset);
-    const { handle } = job;
-    for (const offset of pending) {
-      const hasEnded = this.#ended.size > 0 && this.#ended.has(deliveryKey(ck, offset, popTime));
-      // A pop that this master has made is in the table already.
-      if (hasEnded || jobs.all(offset).some((other) => other.place !== Place.QUEUE && other.hasHandle(handle)))
-        continue;
-      if (!jobs.change(Step.FIND, offset, undefined, job)) this.full.add(group);
-    }
+    const { brokerName, group, queueId, topic } = place;
+    const { logEnd, popTime } = job;
+    const pop = { brokerName, group, queueId, topic, popTime };
+    if (!store.hasQueue(topic, queueId) || whyDropped(this.#deps, pop, logEnd, clock.now()) !== undefined) return;
+    const hasEnded = this.#ended.size > 0 && this.#ended.has(deliveryKey(place, offset, popTime));
+    if (hasEnded || this.#isTracked(place, offset, job)) return;
+    queues.of(topic, group, queueId).jobs.change(Step.FIND, offset, undefined, job);
   }
 }
 

@@ -14,7 +14,7 @@ const POPS_A_SECOND = 330;
 /** The heap is measured after this many of the timer's batches, and when the pops enter the job tables. */
 const SAMPLE_BATCHES = 150;
 /** This includes what the test and the compiler allocate meanwhile. Holding the finished pops takes over 2,500. */
-const MAX_BYTES_FOR_EACH = 1400;
+const MAX_BYTES_FOR_EACH = 900;
 
 setFlagsFromString('--expose-gc');
 const collectGarbage: () => void = runInNewContext('gc');

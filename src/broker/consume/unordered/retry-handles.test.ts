@@ -13,6 +13,7 @@ import { messageWith } from '../../broker-fixture.test.support.ts';
 import { isRecall, Search } from '../../operate/trace/copies.ts';
 import { delayRetry } from '../../produce/send/retry-delay.ts';
 import { type Popped, PopWorld } from '../pop/pop-world.test.support.ts';
+import { idHashOf } from '../popped/key-names.ts';
 
 const RETRIES = { group: 'G', topic: '%RETRY%G_T', queueId: 0 };
 const KV_STORE = { broker: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true } };
@@ -59,7 +60,8 @@ async function acknowledgeAsBatch(w: PopWorld, job: Popped): Promise<void> {
 }
 
 function waitingIds(w: PopWorld): unknown[] {
-  return w.context.pop.jobs.delayedRetries(RETRIES).map(({ msgId }) => msgId);
+  const retries = w.context.pop.pending.queries.delayedRetriesIn(RETRIES);
+  return Array.from(retries, ({ idHash }) => ['a', 'b'].find((id) => idHashOf(id) === idHash));
 }
 
 async function retriesAfterHours(w: PopWorld): Promise<string[]> {
@@ -205,8 +207,10 @@ test('a retry that has inherited the timer id of a cancelled retry is counted af
   await acknowledge(w, b);
   const extended = await extend(w, a, 3 * HOUR_MS);
   await w.broker.dispatched();
-  const [{ timerId } = { timerId: '' }] = w.context.pop.jobs.delayedRetries(RETRIES);
-  const [stored] = decodeMessages((await w.settle(recordsWithId(w.context.store, TIMER_TOPIC, timerId!, 1)))[0]!);
+  const [retry] = w.context.pop.pending.queries.delayedRetriesIn(RETRIES);
+  const [stored] = decodeMessages(
+    (await w.settle(recordsWithId(w.context.store, TIMER_TOPIC, retry!.recordId!, 1)))[0]!,
+  );
   await acknowledge(w, extended);
   // Release 0.9.0 keeps the properties of the timer id when it stores the message's next retry.
   const next = { ...copyOf(stored!), topic: RETRIES.topic };

@@ -12,7 +12,7 @@ import { slotOf } from '../../produce/timer/timer-put.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { Receipt } from '../popped/tracker.ts';
-import { type DelayedEntry, tableIdOf } from './delayed-retries.ts';
+import type { DelayedEntry } from './delayed-retries.ts';
 import type { JobRebuild } from './job-rebuild.ts';
 import { Step } from './job-table.ts';
 import type { PopQueues } from './pop-queues.ts';
@@ -49,11 +49,12 @@ export class RetryHandles {
   find(queue: GroupQueue, offset: number, terms: RetryTerms): DelayedEntry | undefined {
     const { queues, topics } = this.#deps;
     const { group } = queue;
-    const id = tableIdOf(timerIdOf(queue, offset, terms), terms.popTime + terms.invisibleTimeMs);
+    const timerId = timerIdOf(queue, offset, terms);
     for (const topic of this.#retryTopicsOf(queue)) {
       for (let queueId = 0; queueId < topics.select(topic)!.writeQueueNums; queueId++) {
-        const retry = queues.find(topic, group, queueId)?.jobs.delayedRetries().get(id);
-        if (retry !== undefined) return { queue: { group, topic, queueId }, id, retry };
+        const retries = queues.find(topic, group, queueId)?.jobs.retries.withTimerId(timerId);
+        const retry = retries?.find(({ dueMs }) => dueMs === terms.popTime + terms.invisibleTimeMs);
+        if (retry !== undefined) return { queue: { group, topic, queueId }, retry };
       }
     }
     return undefined;
@@ -87,7 +88,7 @@ export class RetryHandles {
     if (!timer.mayRecall(recallOf(this.#deps, entry).slotMs)) return undefined;
     if (!this.#append(entry)) return 'refused';
     const { group, queueId, topic } = entry.queue;
-    queues.of(topic, group, queueId).jobs.change(Step.RECALL, entry.id, entry.retry, undefined);
+    queues.of(topic, group, queueId).jobs.changeRetry(Step.RECALL, entry.retry, undefined);
     return 'cancelled';
   }
 
@@ -101,7 +102,7 @@ export class RetryHandles {
 
   #possibleRetries(queue: GroupQueue, offset: number, terms: RetryTerms): WaitingRetry[] {
     const slotMs = slotOf(terms.popTime + terms.invisibleTimeMs, this.#deps.timer.precisionMs);
-    const retry = { slotMs, msgId: undefined, timerId: timerIdOf(queue, offset, terms) };
+    const retry = { slotMs, hasTimerId: true, recordId: timerIdOf(queue, offset, terms) };
     return this.#retryTopicsOf(queue).map((topic) => ({ queue: { group: queue.group, topic }, retry }));
   }
 

@@ -8,7 +8,6 @@ import type { InternalMessage } from '../../base/internal-put.ts';
 import { cancellationOf } from '../../produce/send/cancellation.ts';
 import { deleteKey } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import { recordIdOf } from './delayed-retries.ts';
 import type { DelayedRetry } from './job.ts';
 
 export interface RecallDependencies {
@@ -20,7 +19,7 @@ export interface RecallDependencies {
 /** A retry in the timer. `queue` names the retry topic in which it would arrive. */
 export interface WaitingRetry {
   readonly queue: Omit<GroupQueue, 'queueId'>;
-  readonly retry: Pick<DelayedRetry, 'msgId' | 'slotMs' | 'timerId'>;
+  readonly retry: Pick<DelayedRetry, 'hasTimerId' | 'recordId' | 'slotMs'>;
 }
 
 /** The target of a cancellation: a slot of the timer wheel, and the key of the records to delete in that slot. */
@@ -30,10 +29,11 @@ export interface Recall {
 }
 
 export function recallOf({ config }: RecallDependencies, { retry, queue }: WaitingRetry): Recall {
-  return { slotMs: retry.slotMs, key: deleteKey(config, queue.topic, recordIdOf(retry)!) };
+  return { slotMs: retry.slotMs, key: deleteKey(config, queue.topic, retry.recordId!) };
 }
 
-export function cancellationOfRetry(deps: RecallDependencies, waiting: WaitingRetry): InternalMessage {
+/** `msgId` is the id of the retry's message, if the caller has read it. */
+export function cancellationOfRetry(deps: RecallDependencies, waiting: WaitingRetry, msgId?: string): InternalMessage {
   const { config, storeHost } = deps;
   const { key, slotMs } = recallOf(deps, waiting);
   const { retry, queue } = waiting;
@@ -41,14 +41,14 @@ export function cancellationOfRetry(deps: RecallDependencies, waiting: WaitingRe
     topic: queue.topic,
     brokerName: config.brokerName,
     timestamp: `${slotMs + 1}`,
-    messageId: recordIdOf(retry)!,
+    messageId: retry.recordId!,
   };
   const cancellation = cancellationOf(deps, handle, key, slotMs, '', storeHost);
   // These properties let `gantry trace` find the cancellation by the message's id, and tell the trace to which topic
   // the message was sent.
   cancellation.properties.set(PropertyName.RETRY_TOPIC, normalTopicOf(queue.topic, queue.group));
-  if (retry.msgId !== undefined && retry.timerId !== undefined) {
-    cancellation.properties.set(PropertyName.KEYS, retry.msgId).set(PropertyName.REAL_UNIQ_KEY, retry.msgId);
+  if (msgId !== undefined && retry.hasTimerId) {
+    cancellation.properties.set(PropertyName.KEYS, msgId).set(PropertyName.REAL_UNIQ_KEY, msgId);
   }
   return cancellation;
 }

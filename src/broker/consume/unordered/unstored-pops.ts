@@ -85,7 +85,7 @@ export class UnstoredPops {
 
   /** Records a pop in memory. Returns false if its queue has too many unacknowledged messages. */
   add(ck: PopCheckPoint, queue: PopQueue, next: number, handout: Handout): boolean {
-    if (queue.jobs.unstored >= MAX_UNACKNOWLEDGED || !queue.jobs.hasRoomFor(ck.num)) return false;
+    if (queue.jobs.unstored >= MAX_UNACKNOWLEDGED) return false;
     const first = { ck, range: this.#queues.add(queue, ck.startOffset, next, -1), left: ck.num };
     for (const offset of messagesOf(ck)) this.#deliver(queue, first, undefined, new OpenMessage(offset), handout);
     this.#timer ??= this.#clock.every(CHECK_INTERVAL_MS, () => this.#check());

@@ -55,7 +55,7 @@ test('in 1,000 random states of pulls, lag and its age are those of the messages
   }
 });
 
-test('many unfinished messages are listed for one queue in each turn of the event loop', async (t) => {
+test('many unfinished messages are counted for one queue in each turn of the event loop', async (t) => {
   const world = await PopWorld.open({ queues: 2 });
   const { clock, context } = world;
   let popped = 0;
@@ -63,14 +63,14 @@ test('many unfinished messages are listed for one queue in each turn of the even
     await world.send(numbered(2500), { queueId });
     for (let i = 0; i < 70; i++) popped += (await world.pop({ queueId, maxMsgNums: 32 })).popped.length;
   }
-  const { jobs } = context.pop;
-  const list = jobs.list.bind(jobs);
+  const { queries } = context.pop.pending;
+  const outstanding = queries.outstanding.bind(queries);
   const listed = new Set<number>();
   let mostInOneTurn = 0;
-  t.mock.method(jobs, 'list', (queue: Parameters<typeof list>[0]) => {
+  t.mock.method(queries, 'outstanding', (...[queue, unreadFrom]: Parameters<typeof outstanding>) => {
     mostInOneTurn = Math.max(mostInOneTurn, listed.add(queue.queueId).size);
     clock.soon(() => listed.clear());
-    return list(queue);
+    return outstanding(queue, unreadFrom);
   });
   const [group] = await groupSnapshots(context, 'G');
   assert.deepEqual([group!.lag, group!.inFlight, mostInOneTurn], [5000, popped, 1]);

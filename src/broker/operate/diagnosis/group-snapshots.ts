@@ -435,15 +435,14 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const ready = config.estimateAccumulation ? waiting.count : maxOffset - next;
   const readyMs = waiting.count > 0 ? await ageOf(context, topic, queueId, waiting.first) : 0;
   const firstPulled = popped === undefined && held.count > 0 ? held.first : undefined;
-  const firstHeld = lowestOf([...ordered, ...outstanding.popped.filter((one) => !hasFailed(one))]) ?? firstPulled;
+  const firstHeld = lowestOf(ordered, outstanding.popped.firstNotFailed) ?? firstPulled;
   const lagMs =
     firstHeld === undefined ? readyMs : await ageOf(context, topic, queueId, Math.min(held.first, firstHeld));
   const retryingMs = outstanding.retrying > 0 ? await oldestFailureMs(context, place, outstanding) : undefined;
   const consumerOffset = committed < 0 ? undefined : committed;
   // A slow consumer that pulls always has messages in flight. One that pops may have none, but has asked lately.
   const isAsked =
-    inFlight > outstanding.delayedRetries.length ||
-    (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
+    inFlight > outstanding.delayed.count || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
   const neglect = !isAsked && (readyMs ?? 0) >= NOT_READ_MS ? { isNeglected: true } : undefined;
   const counts = { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }) };
   const stands = flow?.isWaiting && { standsMs: Math.round(context.clock.monotonic() - flow.sinceMs) };
@@ -470,16 +469,14 @@ function hasFailed({ state }: Unfinished): boolean {
 async function oldestFailureMs(
   context: GroupSource,
   { queueId, topic }: GroupQueue,
-  { delayedRetries, popped }: Outstanding,
+  { delayed, popped: { firstFailed } }: Outstanding,
 ): Promise<number | undefined> {
-  const first = lowestOf(popped.filter(hasFailed));
-  const ageMs = first === undefined ? undefined : await ageOf(context, topic, queueId, first);
-  const now = context.clock.now();
-  return delayedRetries.reduce((oldest, { bornMs }) => Math.max(oldest ?? 0, now - bornMs), ageMs);
+  const ageMs = firstFailed === undefined ? undefined : await ageOf(context, topic, queueId, firstFailed);
+  return delayed.count === 0 ? ageMs : Math.max(ageMs ?? 0, context.clock.now() - delayed.oldestBornMs);
 }
 
-function lowestOf(messages: readonly Unfinished[]): number | undefined {
-  return messages.reduce<number | undefined>((lowest, { offset }) => Math.min(offset, lowest ?? offset), undefined);
+function lowestOf(messages: readonly Unfinished[], other: number | undefined): number | undefined {
+  return messages.reduce((lowest, { offset }) => Math.min(offset, lowest ?? offset), other);
 }
 
 /**

@@ -3,6 +3,7 @@
 import type { TimeSlice } from '../../../common/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { messageOf, queueOfRetry, type ReadContext } from '../../consume/pending/found-job.ts';
 import {
   delayedJobOf,
   detailsOf,
@@ -10,11 +11,10 @@ import {
   orderedJobsIn,
   unorderedJobAt,
 } from '../../consume/pending/job-list.ts';
-import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { GroupSnapshot, Job, QueueLag } from './types.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'pop' | 'store' | 'watch'>;
+type Context = ReadContext & Pick<BrokerContext, 'clock' | 'consumers' | 'pop' | 'watch'>;
 
 /** The sample of a queue has at most this many running jobs, and as many waiting jobs. */
 const MAX_JOBS = 10;
@@ -49,13 +49,15 @@ async function sampleOf(
 
 function* jobsIn(context: Context, queue: GroupQueue): Generator<FoundJob> {
   const { queries } = context.pop.pending;
-  // The caller pauses between jobs. The offsets are copied first, so that new pops can't keep the loop going.
-  for (const offset of [...queries.offsetsIn(queue)]) {
+  // The caller pauses between jobs. The loop has an end, so that new pops can't keep it going.
+  const end = context.store.maxOffsetInQueue(queue.topic, queue.queueId);
+  for (const offset of queries.offsetsIn(queue)) {
+    if (offset >= end) break;
     const job = unorderedJobAt(context, queue, offset);
     if (job !== undefined) yield job;
   }
   yield* orderedJobsIn(context, queue);
-  for (const [id, retry] of queries.delayedRetriesIn(queue)) yield delayedJobOf(queue, id, retry);
+  for (const retry of queries.delayedRetriesIn(queue)) yield delayedJobOf(queue, retry);
 }
 
 /** Inserts a job into a sorted sample of at most MAX_JOBS. A queue may have a million jobs, which are not worth sorting. */
@@ -69,9 +71,10 @@ function timeOf({ dueMs, sinceMs, state }: FoundJob): number {
   return state === 'waiting' ? dueMs : sinceMs;
 }
 
-async function rowOf({ store, watch }: Context, job: FoundJob): Promise<Job> {
+async function rowOf(context: Context, job: FoundJob): Promise<Job> {
   const { kind, offset, queue, state } = job;
-  const readMessage = async () => await watch.learn(() => messageInQueue(store, queue, offset), { ...queue, offset });
+  const place = { ...(kind === 'delayed' ? queueOfRetry(job.retry) : queue), offset };
+  const readMessage = async () => await context.watch.learn(() => messageOf(context, job), place);
   return {
     offset: kind === 'delayed' ? undefined : offset,
     messages: 1,

@@ -18,6 +18,7 @@ import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { idOf, messageOf, messagesOf, originOf, type ReadContext } from '../../consume/pending/found-job.ts';
 import { type DelayedJob, type FoundJob, type PoppedJob, poppedJobOf } from '../../consume/pending/job-list.ts';
 import { popRetryOf, type RetryDependencies } from '../../consume/popped/retry-message.ts';
 import { failedPopOf } from '../../consume/unordered/delayed-retries.ts';
@@ -26,7 +27,6 @@ import { withoutEarlierWait } from '../../produce/send/retry-delay.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
 import { dropNotes } from '../trace/drop-notes.ts';
-import { messageOf, messagesOf, originOf, type ReadContext } from './found-job.ts';
 import type { JobScan, ScanContext } from './job-scan.ts';
 import { type JobTally, Left, obstacleOf } from './job-tally.ts';
 import { type TimerContext, whyNotAlone } from './retry-cancellation.ts';
@@ -102,7 +102,7 @@ export class JobActionRun {
       }
       const obstacle = obstacleOf(job, this.#scan.selector, clock.now());
       if (obstacle === undefined) jobs.push(job);
-      else this.#tally.leave(obstacle, this.#tally.wantsId(obstacle) ? await this.#idOf(job) : undefined);
+      else this.#tally.leave(obstacle, this.#tally.wantsId(obstacle) ? await idOf(this.#context, job) : undefined);
     }
     const [first] = jobs;
     if (first === undefined || this.#room === 0) return;
@@ -186,14 +186,8 @@ export class JobActionRun {
   async #nameRunning(job: FoundJob): Promise<void> {
     const { runningIds } = this.#tally;
     if (this.#scan.selector.reset === undefined || runningIds.length >= MAX_NAMED_JOBS) return;
-    const msgId = await this.#idOf(job);
+    const msgId = await idOf(this.#context, job);
     if (msgId !== undefined) runningIds.push(msgId);
-  }
-
-  /** The id only serves to name a job that stays, so a message that can't be read must not end the action. */
-  async #idOf(job: FoundJob): Promise<string | undefined> {
-    if (job.kind === 'delayed') return job.retry.msgId;
-    return (await messageOf(this.#context, job).catch(() => undefined))?.messageId;
   }
 
   // --- Check points
@@ -234,23 +228,24 @@ export class JobActionRun {
   async #changeDelayed(job: DelayedJob): Promise<void> {
     const context = this.#context;
     const { pop, timer } = context;
-    const { retry, id, queue } = job;
+    const { retry, queue } = job;
     const obstacle = await whyNotAlone(context, job);
-    if (obstacle !== undefined) return this.#tally.leave(obstacle, retry.msgId);
+    if (obstacle !== undefined) return this.#tally.leave(obstacle, retry.recordId);
     const message = await messageOf(context, job);
+    const msgId = message?.messageId;
     const successors = await this.#successorsOf(job, message, 0, undefined);
-    if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, retry.msgId);
+    if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, msgId);
     // There is no `await` below, so the timer can't begin to deliver the retry between the check and the cancellation.
     const { key, slotMs } = recallOf(context, job);
     this.#expectKnownJobs();
-    if (!timer.mayRecall(slotMs) || !pop.pending.queries.hasDelayedRetry(queue, id)) {
-      return this.#tally.leave(Left.DUE, retry.msgId);
+    if (!timer.mayRecall(slotMs) || !pop.pending.queries.hasDelayedRetry(queue, retry)) {
+      return this.#tally.leave(Left.DUE, msgId);
     }
-    if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, retry.msgId);
-    this.#append(cancellationOfRetry(context, job));
+    if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, msgId);
+    this.#append(cancellationOfRetry(context, job, msgId));
     timer.recalled(slotMs, key);
-    pop.pending.interventions.endDelayedRetry(queue, id);
-    this.#count(job, retry.msgId);
+    pop.pending.interventions.endDelayedRetry(queue, retry);
+    this.#count(job, msgId);
     const failedPop = message && failedPopOf(message.properties);
     if (failedPop !== undefined) this.#countIfRepeated({ ...failedPop, group: queue.group }, failedPop.offset);
   }

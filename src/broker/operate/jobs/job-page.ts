@@ -4,9 +4,8 @@
 
 import { type Clock, TimeSlice } from '../../../common/index.ts';
 import type { BrokerJobs } from '../../../protocol/index.ts';
+import { messageOf, originOf, type ReadContext, recordOf } from '../../consume/pending/found-job.ts';
 import { detailsOf, type FoundJob } from '../../consume/pending/job-list.ts';
-import { isShortened, shownKeyOf } from '../../consume/popped/key-names.ts';
-import { messageOf, originOf, type ReadContext, recordOf } from './found-job.ts';
 
 const TIME_DIGITS = 16;
 /** Longer keys stay shortened, so that the largest page fits into a response. */
@@ -61,12 +60,10 @@ export class JobPage {
       const { dueMs, queue } = job;
       const state = job.state === 'waiting' ? 'waiting' : 'running';
       const readMessage = () => messageOf(context, job).catch(() => undefined);
-      const details = await detailsOf(job, readMessage);
       // A script may pass the listed key to an action, which compares only whole keys.
-      const message = isShortened(details.key ?? '') ? await readMessage() : undefined;
-      const key = message === undefined ? details.key : shownKeyOf(message.properties, MAX_LISTED_KEY_CHARS);
+      const details = await detailsOf(job, readMessage, MAX_LISTED_KEY_CHARS);
       const record = withRecords ? await recordOf(context, job).catch(() => undefined) : undefined;
-      jobs.push({ rank, record, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, ...details, key });
+      jobs.push({ rank, record, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, ...details });
     }
     return jobs;
   }

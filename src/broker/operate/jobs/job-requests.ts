@@ -2,13 +2,13 @@
 // They are separate requests because listing needs neither the Update permission nor a confirmation from replicas.
 
 import { whyKeysAreAmbiguous } from '../../../client/index.ts';
-import { countText, errorText, pause, sumBy, TimeSlice } from '../../../common/index.ts';
+import { errorText, pause, sumBy, TimeSlice } from '../../../common/index.ts';
 import { type BrokerJobs, isRetryTopic, JOB_ACTIONS, MAX_JOB_PAGE } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { MAX_TRACKED } from '../../consume/unordered/job-table.ts';
+import { idOf, originOf } from '../../consume/pending/found-job.ts';
 import {
   leaveDueRetries,
   readyRetries,
@@ -18,7 +18,6 @@ import {
   type SkipContext,
   skipDueRetries,
 } from './due-retries.ts';
-import { originOf } from './found-job.ts';
 import { type ActionContext, JobActionRun } from './job-action.ts';
 import { JobPage } from './job-page.ts';
 import { JobScan } from './job-scan.ts';
@@ -65,7 +64,8 @@ function listJobs(context: Context, request: Request): void {
         // delayed retry that an earlier release has stored. So it runs only for the preview of an action, and not for a
         // plain list.
         if (isPreview && job.kind === 'delayed') obstacle ??= await whyNotAlone(context, job);
-        if (obstacle !== undefined) tally.leave(obstacle, job.kind === 'delayed' ? job.retry.msgId : undefined);
+        if (obstacle === undefined) continue;
+        tally.leave(obstacle, job.kind === 'delayed' && tally.wantsId(obstacle) ? await idOf(context, job) : undefined);
       }
     }
     if (isPreview) await leaveReadyRetries(context, scan, tally);
@@ -186,10 +186,9 @@ function answer(
     if (!pop.pending.queries.isKnown)
       refuse(ResponseCode.SYSTEM_BUSY, 'this broker is still counting its unfinished jobs; try again');
     if (pop.pending.queries.knows(group)) return;
-    const limit = countText(MAX_TRACKED);
     refuse(
       ResponseCode.SYSTEM_BUSY,
-      `the group has more than ${limit} unfinished jobs in one queue; see "gantry doctor"`,
+      'the group has more unfinished jobs than the broker can keep track of; see "gantry doctor"',
     );
   };
   answerLater(request, async (responder) => {

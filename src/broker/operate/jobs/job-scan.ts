@@ -13,7 +13,6 @@ import { ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { delayedJobOf, type FoundJob, orderedJobsIn, unorderedJobAt } from '../../consume/pending/job-list.ts';
-import type { DelayedRetry } from '../../consume/unordered/job.ts';
 import { MAX_AHEAD_MS } from '../../consume/unordered/revive-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { JobSelector } from './job-selector.ts';
@@ -42,11 +41,6 @@ interface Position {
 const MAX_REQUEST_MS = 2000;
 const MAX_REQUEST_JOBS = 50_000;
 const BATCH_JOBS = 128;
-/**
- * The scan takes this many unfinished messages from a queue at a time, so that it need not sort the queue's offsets for
- * every batch.
- */
-const WINDOW_JOBS = 8192;
 const MAX_DISPATCH_MS = 1500;
 
 export class JobScan {
@@ -111,7 +105,10 @@ export class JobScan {
       if (compareQueues(queue, at) > 0)
         Object.assign(at, { topic: queue.topic, queueId: queue.queueId, kind: 0, offset: 0 });
       for (; at.kind < KINDS.length; at.kind++, at.offset = 0) {
-        for await (const batch of this.#batchesOf(queue, KINDS[at.kind]!)) {
+        const kind = KINDS[at.kind]!;
+        if (kind === 'delayed' && isRetryTopic(queue.topic)) await this.selector.prepareFor(queue);
+        for (const batch of batchesOf(this.#jobsIn(queue, kind))) {
+          if (this.#slice.step(batch.length)) await this.#slice.next();
           yield await this.selector.select(batch);
           at.offset = batch.at(-1)!.offset + 1;
           seen += batch.length;
@@ -122,71 +119,51 @@ export class JobScan {
     this.#isOver = true;
   }
 
-  async *#batchesOf(queue: GroupQueue, kind: FoundJob['kind']): AsyncGenerator<FoundJob[]> {
-    for (;;) {
-      if (this.#slice.step()) await this.#slice.next();
-      const window = await this.#window(queue, kind);
-      if (window.length === 0) return;
-      for (let from = 0, to = 0; from < window.length; from = to) {
-        // Retries at different delay levels can have the same offset. They must stay in one batch, because the scan
-        // resumes at the next higher offset.
-        to = Math.min(window.length, from + BATCH_JOBS);
-        while (window[to]?.offset === window[to - 1]!.offset) to++;
-        if (this.#slice.step(to - from)) await this.#slice.next();
-        yield window.slice(from, to);
-      }
-    }
-  }
-
-  /** Returns a queue's next unfinished messages of one kind, from the scan's position on, by ascending offset. */
-  async #window(queue: GroupQueue, kind: FoundJob['kind']): Promise<FoundJob[]> {
-    const { clock, pop, store } = this.#context;
+  /** Yields a queue's unfinished messages of one kind, from the scan's position on, by ascending offset. */
+  *#jobsIn(queue: GroupQueue, kind: FoundJob['kind']): Generator<FoundJob> {
+    const context = this.#context;
+    const { clock, pop, store } = context;
     const { queries } = pop.pending;
     const { logEnd, offset: from, startMs } = this.#position;
     const endOf = (topic: string, queueId: number): number => store.offsetAtPosition(topic, queueId, logEnd);
-    if (kind === 'delayed') {
-      if (!isRetryTopic(queue.topic)) return [];
+    if (kind === 'delayed' && isRetryTopic(queue.topic)) {
       const timerEnd = endOf(TIMER_TOPIC, 0);
-      const offsetOf = ([, { level, queueOffset }]: [string, DelayedRetry]): number =>
-        level > 0 || queueOffset < timerEnd ? queueOffset : -1;
-      const entries = await this.#lowest(() => queries.delayedRetriesIn(queue), offsetOf, from);
-      return entries.map(([id, retry]) => delayedJobOf(queue, id, retry));
-    }
-    if (kind === 'head') {
+      for (const retry of queries.delayedRetriesIn(queue, from)) {
+        if (retry.level > 0 || retry.queueOffset < timerEnd) yield delayedJobOf(queue, retry);
+      }
+    } else if (kind === 'head') {
       // Messages that were delivered after the command began are left out. A pop time in the future is not such a
       // delivery: it dates from before the clock was set back.
       const isNew = (popTime: number): boolean => popTime > startMs && popTime < clock.now() + MAX_AHEAD_MS;
-      return orderedJobsIn(this.#context, queue)
+      yield* orderedJobsIn(context, queue)
         .filter(({ offset, popTime }) => !isNew(popTime) && offset >= from)
         .sort((a, b) => a.offset - b.offset);
+    } else if (kind === 'popped' && queries.hasPopped(queue)) {
+      const end = endOf(queue.topic, queue.queueId);
+      const isSelected = (job: FoundJob): boolean => this.selector.mayMatch(job);
+      for (const offset of queries.offsetsIn(queue, from)) {
+        if (offset >= end) return;
+        const job = unorderedJobAt(context, queue, offset, isSelected);
+        if (job !== undefined) yield job;
+      }
     }
-    const end = pop.pending.queries.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
-    const offsets = await this.#lowest(
-      () => queries.offsetsIn(queue),
-      (one) => (one < end ? one : -1),
-      from,
-    );
-    const isSelected = (job: FoundJob): boolean => this.selector.mayMatch(job);
-    return offsets.flatMap((offset) => unorderedJobAt(this.#context, queue, offset, isSelected) ?? []);
   }
+}
 
-  /**
-   * Returns about WINDOW_JOBS items with the lowest offsets from `from` on, in order. The first pass finds the highest
-   * offset to include, and the second collects the items. That avoids holding all items in memory.
-   */
-  async #lowest<T>(items: () => Iterable<T>, offsetOf: (item: T) => number, from: number): Promise<T[]> {
-    const offsets: number[] = [];
-    let seen = 0;
-    for (const item of items()) {
-      if (offsetOf(item) >= from) offsets.push(offsetOf(item));
-      if (++seen % WINDOW_JOBS === 0) await this.#slice.next();
+/**
+ * Retries at different delay levels can have the same offset. They stay in one batch, because the scan resumes at the
+ * next higher offset.
+ */
+function* batchesOf(jobs: Iterable<FoundJob>): Generator<FoundJob[]> {
+  let batch: FoundJob[] = [];
+  for (const job of jobs) {
+    if (batch.length >= BATCH_JOBS && job.offset !== batch.at(-1)!.offset) {
+      yield batch;
+      batch = [];
     }
-    const last = Float64Array.from(offsets).sort()[Math.min(offsets.length, WINDOW_JOBS) - 1] ?? -1;
-    const lowest: T[] = [];
-    if (offsets.length > WINDOW_JOBS) await this.#slice.next();
-    for (const item of last < 0 ? [] : items()) if (offsetOf(item) >= from && offsetOf(item) <= last) lowest.push(item);
-    return lowest.sort((a, b) => offsetOf(a) - offsetOf(b));
+    batch.push(job);
   }
+  if (batch.length > 0) yield batch;
 }
 
 function compareQueues(a: Omit<GroupQueue, 'group'>, b: Omit<GroupQueue, 'group'>): number {

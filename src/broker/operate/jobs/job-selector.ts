@@ -16,10 +16,10 @@ import {
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { type FoundJob, withEarlierError } from '../../consume/pending/job-list.ts';
+import { messageOf, originOf, type ReadContext } from '../../consume/pending/found-job.ts';
+import { type FoundJob, mayHaveEarlierError, withEarlierError } from '../../consume/pending/job-list.ts';
 import type { Reset } from '../../consume/unordered/recent-resets.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import { messageOf, originOf, type ReadContext } from './found-job.ts';
 import { ageOfJob, mayBeOld, resetIn } from './old-jobs.ts';
 import { SelectedIds } from './selected-ids.ts';
 import { SelectedKeys } from './selected-keys.ts';
@@ -147,7 +147,7 @@ export class JobSelector {
    * counted and selected by the error of its previous attempt, which only its message has.
    */
   #needsError(job: FoundJob): boolean {
-    if (job.kind === 'delayed' || job.lastError !== undefined || job.hasEarlierError === false) return false;
+    if (!mayHaveEarlierError(job)) return false;
     return (
       this.#isSelectedError !== undefined || (job.state === 'waiting' && isRetryOrDeadLetterTopic(job.queue.topic))
     );
@@ -156,6 +156,11 @@ export class JobSelector {
   /** Returns whether the broker can't tell if a selected job is from before the reset. */
   isUnsure(job: FoundJob): boolean {
     return this.#unsure.has(job);
+  }
+
+  /** Must be called before the delayed retries of a queue are selected. */
+  async prepareFor(queue: GroupQueue): Promise<void> {
+    await this.#ids.resolveTimerIds(this.#context, queue);
   }
 
   /** Returns false for a job that can't match, judging by what is in memory. */

@@ -121,5 +121,5 @@ export function obstacleOf(job: FoundJob, selector: JobSelector, nowMs: number):
   if (job.kind === 'delayed' && job.retry.level > 0) return Left.IN_LEVEL;
   // Once a message is due, the revive service or the timer may already be storing its retry.
   if (job.dueMs <= nowMs) return Left.DUE;
-  return job.kind === 'delayed' && !job.retry.msgId ? Left.NO_ID : undefined;
+  return job.kind === 'delayed' && job.retry.idHash === 0 ? Left.NO_ID : undefined;
 }

@@ -5,9 +5,9 @@ import { isRetryTopic } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { messageOf, type ReadContext } from '../../consume/pending/found-job.ts';
 import type { FoundJob } from '../../consume/pending/job-list.ts';
 import { type Age, Reset } from '../../consume/unordered/recent-resets.ts';
-import { messageOf, type ReadContext } from './found-job.ts';
 
 /** Returns the reset that a request names by its time. A preview asks about a reset that would be made `now`. */
 export function resetIn(

@@ -39,12 +39,12 @@ const OF_A_ROUND: ReadonlySet<string> = new Set([
  * is safe.
  */
 export async function whyNotAlone(context: TimerContext, job: DelayedJob): Promise<string | undefined> {
-  if (job.retry.timerId !== undefined) return undefined;
+  if (job.retry.hasTimerId) return undefined;
   const { config, store } = context;
   const { key, slotMs } = recallOf(context, job);
   const positions: number[] = [];
   try {
-    for await (const position of store.keyCandidates(TIMER_TOPIC, job.retry.msgId!, 'U')) {
+    for await (const position of store.keyCandidates(TIMER_TOPIC, job.retry.recordId!, 'U')) {
       if (positions.push(position) > MAX_RECORDS) return Left.SHARED_ID;
     }
   } catch {

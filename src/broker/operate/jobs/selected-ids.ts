@@ -9,8 +9,10 @@ import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import { isBatchAt, membersIn } from '../../base/batch-members.ts';
-import { comparableId } from '../../consume/popped/key-names.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { comparableId, idHashOf } from '../../consume/popped/key-names.ts';
 import type { DelayedRetry } from '../../consume/unordered/job.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { copyIn, messagesWithOffsetId, recordWithOffsetId } from '../trace/copies.ts';
 
 /** The record that an offset id names. Every copy of its message keeps the born time. */
@@ -29,6 +31,8 @@ export class SelectedIds {
   readonly #singles = new Map<string, NamedRecord[]>();
   /** The named records that hold a batch, by the born time that its members share. */
   readonly #batches = new Map<number, NamedRecord[]>();
+  /** The `idHashOf` the id of every message that may be named. */
+  readonly #idHashes = new Set<number>();
   readonly #matched = new Set<string>();
   #lastBatch: { readonly record: NamedRecord; readonly identities: ReadonlySet<string> } | undefined;
 
@@ -59,12 +63,21 @@ export class SelectedIds {
       if (isBatchAt(bytes, 0)) innerList(this.#batches, bornTimestamp).push({ ...record, identity: undefined });
       else innerList(this.#singles, ownText(comparableId(messageId))).push({ ...record, identity: identityOf(first) });
     }
+    for (const id of [...this.#given.keys(), ...this.#singles.keys()]) this.#idHashes.add(idHashOf(id));
+  }
+
+  /** An id may also be the timer id of a delayed retry. This looks up such retries in a queue, for `mayName`. */
+  async resolveTimerIds({ clock, pop }: Pick<BrokerContext, 'clock' | 'pop'>, queue: GroupQueue): Promise<void> {
+    const slice = new TimeSlice(clock);
+    for (const id of this.#given.keys()) {
+      for (const { idHash } of pop.pending.queries.delayedRetriesWithTimerId(queue, id)) this.#idHashes.add(idHash);
+      if (slice.step()) await slice.next();
+    }
   }
 
   /** Returns false if no id can name a delayed retry, judging by what is in memory. That saves reading most messages. */
-  mayName({ bornMs, msgId = '', timerId = '' }: DelayedRetry): boolean {
-    const ids = [comparableId(msgId), timerId];
-    return this.#batches.has(bornMs) || ids.some((id) => this.#given.has(id) || this.#singles.has(id));
+  mayName({ bornMs, idHash }: DelayedRetry): boolean {
+    return this.#idHashes.has(idHash) || this.#batches.has(bornMs);
   }
 
   /** Returns the ids that name a message, as the request has them. `sentTo` is the topic to which it was sent. */

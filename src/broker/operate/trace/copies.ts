@@ -187,10 +187,10 @@ export class Search {
     const timerIds = new Set(copies.flatMap(({ properties }) => properties.get(PropertyName.TIMER_ID) ?? []));
     const slice = new TimeSlice(peerClock);
     for (const queue of [...queries.queuesWithJobs()]) {
-      for (const [, { msgId = '', timerId }] of queries.delayedRetriesIn(queue)) {
-        if (timerId !== undefined && msgIds.has(msgId)) timerIds.add(timerId);
-        if (slice.step()) await slice.next();
+      for (const { hasTimerId, recordId } of queries.delayedRetriesOf(queue, msgIds)) {
+        if (hasTimerId) timerIds.add(recordId!);
       }
+      if (slice.step()) await slice.next();
     }
     for (const copy of copies) {
       if (copy.topic === TIMER_TOPIC && !isRecall(copy))
@@ -200,8 +200,8 @@ export class Search {
   }
 
   /**
-   * A master that was still counting its jobs has cancelled an acknowledged retry by its timer id alone. Returns such
-   * cancellations of the retries among `copies`, with the id of their message added.
+   * A retry that its consumer has acknowledged is cancelled by its timer id alone. Returns such cancellations of the
+   * retries among `copies`, with the id of their message added.
    */
   async #unnamedCancellations(copies: readonly Copy[]): Promise<StoredMessage[]> {
     const inTimer = copies.filter(({ topic }) => topic === TIMER_TOPIC);

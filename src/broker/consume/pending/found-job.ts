@@ -5,11 +5,12 @@ import { decodeMessages, normalTopicOf, type StoredMessage, withRealId } from '.
 import { type JobRecord, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { DelayedJob, FoundJob, PoppedJob } from '../../consume/pending/job-list.ts';
-import { isInBatch, messageInQueue, messagesInQueue } from '../../consume/popped/message-in-queue.ts';
-import { delayedEntryOf, recordIdOf } from '../../consume/unordered/delayed-retries.ts';
-import { Job } from '../../consume/unordered/job.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { isInBatch, messageInQueue, messagesInQueue } from '../popped/message-in-queue.ts';
+import { delayedEntryOf } from '../unordered/delayed-retries.ts';
+import { type DelayedRetry, Job } from '../unordered/job.ts';
+import { isSameRetry } from '../unordered/retry-rows.ts';
+import type { DelayedJob, FoundJob, PoppedJob } from './job-list.ts';
 
 export type ReadContext = Pick<BrokerContext, 'schedule' | 'store' | 'timer'>;
 
@@ -52,16 +53,30 @@ export async function recordOf(context: ReadContext, job: FoundJob): Promise<Job
   return { topic, queueId, queueOffset, exactId: sharesRecord ? messageId : offsetMessageId };
 }
 
-async function recordOfRetry(context: ReadContext, { retry, id }: DelayedJob): Promise<StoredMessage | undefined> {
+/** Returns the queue of the timer or of the delay level in which a retry waits. */
+export function queueOfRetry({ level }: DelayedRetry): Omit<GroupQueue, 'group'> {
+  return level === 0 ? { topic: TIMER_TOPIC, queueId: 0 } : { topic: SCHEDULE_TOPIC, queueId: level - 1 };
+}
+
+/** Returns the id of a job's message, which only serves to name the job. It is undefined if the message can't be read. */
+export async function idOf(context: ReadContext, job: FoundJob): Promise<string | undefined> {
+  return (await messageOf(context, job).catch(() => undefined))?.messageId;
+}
+
+async function recordOfRetry(
+  context: ReadContext,
+  { queue: retryQueue, retry }: DelayedJob,
+): Promise<StoredMessage | undefined> {
   const { store } = context;
-  const isOwn = (record: StoredMessage): boolean => delayedEntryOf(context, record)?.id === id;
-  const queue =
-    retry.level === 0 ? { topic: TIMER_TOPIC, queueId: 0 } : { topic: SCHEDULE_TOPIC, queueId: retry.level - 1 };
-  const first = await messageInQueue(store, queue, retry.queueOffset);
+  const isOwn = (record: StoredMessage): boolean => {
+    const entry = delayedEntryOf(context, record);
+    return entry?.queue.topic === retryQueue.topic && isSameRetry(retry, entry.retry);
+  };
+  const first = await messageInQueue(store, queueOfRetry(retry), retry.queueOffset);
   if (first !== undefined && isOwn(first)) return first;
   // Retention may have removed the record at the remembered offset. During a long wait the timer stores the retry again
   // from time to time, so a newer record is looked up by its id.
-  const recordId = retry.level === 0 ? recordIdOf(retry) : undefined;
+  const { recordId } = retry;
   const rounds =
     recordId === undefined ? [] : await recordsWithId(store, TIMER_TOPIC, recordId, store.config.maxMsgsNumBatch);
   return rounds.flatMap((record) => decodeMessages(record)).findLast(isOwn);
