@@ -4,10 +4,12 @@
 // A job must be in a topic that the user may see, and match every field of the selection. Ids and keys are compared
 // with the message itself, and never with the shortened label that a list shows.
 
+import { CHANGE_JOBS } from '../../../auth/index.ts';
 import { attempt, isRecord, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import {
   isRetryOrDeadLetterTopic,
+  isRetryTopic,
   type JobNames,
   type KeyUses,
   MAX_SELECTED_NAMES,
@@ -43,6 +45,7 @@ export class JobSelector {
   readonly #keys: SelectedKeys;
   readonly #slice: TimeSlice;
   readonly #allows: (topic: string) => boolean;
+  readonly #refusalOf: (topic: string) => string | undefined;
   /** The selected jobs that may just as well have been popped after the reset. */
   readonly #unsure = new WeakSet<FoundJob>();
 
@@ -70,12 +73,11 @@ export class JobSelector {
     this.#keys = new SelectedKeys(keys, shardingKeys);
     this.#slice = new TimeSlice(context.clock);
 
-    // Access control applies the most specific rule that mentions any of these actions. Update is included for a
-    // change, so that a user who is denied Update on a topic can't retry, drop or dead-letter its messages.
-    const actions = isChange ? (['Sub', 'Get', 'Update'] as const) : (['Sub', 'Get'] as const);
+    const actions = isChange ? CHANGE_JOBS : (['Sub', 'Get'] as const);
     const caller = rights.callerOf(request);
     if (this.topic !== undefined) rights.expect(caller, code, this.topic, actions, this.group);
     this.#allows = (topic) => rights.permits(caller, topic, actions, this.group);
+    this.#refusalOf = (topic) => rights.refusalOf(caller, code, topic, actions, this.group);
   }
 
   /** Looks up the messages to which the request's offsetMsgIds refer. Must be called once before `select`. */
@@ -99,6 +101,13 @@ export class JobSelector {
   /** Yields the requested ids that have matched nothing so far, and the ids of the messages that offsetMsgIds name. */
   unmatchedIds(): AsyncIterable<string> {
     return this.#ids.unmatched();
+  }
+
+  /** If the user may see none of the topics of these queues, returns the refusal that names the first missing right. */
+  refusalOfAll(queues: readonly GroupQueue[]): string | undefined {
+    const topics = [...new Set(queues.map(originOf))].filter((topic) => !isRetryTopic(topic)).sort();
+    const areAllHidden = this.topic === undefined && topics.length > 0 && !topics.some(this.#allows);
+    return areAllHidden ? this.#refusalOf(topics[0]!) : undefined;
   }
 
   includesQueue(queue: GroupQueue): boolean {
