@@ -273,9 +273,6 @@ async function partsOf(
   return parts;
 }
 
-/** The user lacks the right to every topic of the group. */
-export class HiddenTopicsError extends BrokerError {}
-
 /** Returns the highest `Query.needs` that the broker of an answer understands. */
 function versionOf({ keyUses, matched }: BrokerJobs): number {
   return keyUses !== undefined ? 3 : matched !== undefined ? 2 : 1;
@@ -289,6 +286,9 @@ function tooOld(address: string, { needs }: Query): GantryError {
       'sharding key; upgrade it first, or select by a part of the error or by key',
   );
 }
+
+/** The user lacks the right to every topic of the group. */
+export class HiddenTopicsError extends BrokerError {}
 
 /** A broker runs version 0.9.0, which would misunderstand the request. */
 export class OldBrokerError extends GantryError {
