@@ -253,6 +253,7 @@ export async function assembleBroker(
     0;
   const deduplication = await SendDeduplication.open(context);
   const { endTurn, ...serving } = registerProcessors(server, context, {
+    connectLoopback: (peer) => server.connectLoopback(peer),
     processId: deps.processId ?? process.pid,
     heldInput: server.heldInput,
     deduplication,

@@ -2,9 +2,9 @@
 // then reports the end of each event-loop turn, when everything the turn has appended is committed in one go.
 
 import { UniqueIds } from '../message/index.ts';
-import type { HeldInput } from '../remoting/index.ts';
+import { type HeldInput, type RemotingServer, ResponseCode } from '../remoting/index.ts';
 import { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
-import type { HandlerRegistry } from './base/requests/handler-registry.ts';
+import { type HandlerRegistry, refuse } from './base/requests/handler-registry.ts';
 import type { BrokerContext } from './broker-context.ts';
 import type { Departure } from './cluster/replication/handover/departure.ts';
 import type { HandOverParts } from './cluster/replication/handover/hand-over.ts';
@@ -35,6 +35,7 @@ import { registerStatsAdmin } from './operate/admin/stats-admin.ts';
 import { registerSubscriptionAdmin } from './operate/admin/subscription-admin.ts';
 import { registerTimerAdmin } from './operate/admin/timer-admin.ts';
 import { registerTopicAdmin } from './operate/admin/topic-admin.ts';
+import { LetterRequests } from './operate/dead-letters/letter-requests.ts';
 import { registerDrain } from './operate/drain/drain-requests.ts';
 import { registerJobs } from './operate/jobs/job-requests.ts';
 import { registerOneMessage } from './operate/one-message/one-message-requests.ts';
@@ -59,6 +60,8 @@ import { registerSubscriptionRequests } from './state/unconsumed/subscription-re
 
 /** What some processors need besides the context. */
 export interface ProcessorServices {
+  /** Opens a connection to this broker, over which it sends the copies of dead letters to itself. */
+  readonly connectLoopback?: RemotingServer['connectLoopback'];
   /** This goes into the message ids that the broker makes. */
   readonly processId?: number;
   readonly heldInput?: HeldInput;
@@ -81,7 +84,7 @@ export interface Processors {
 export function registerProcessors(
   server: HandlerRegistry,
   context: BrokerContext,
-  { deduplication, elections, heldInput, processId = 0, replication }: ProcessorServices = {},
+  { connectLoopback, deduplication, elections, heldInput, processId = 0, replication }: ProcessorServices = {},
 ): Processors {
   const { clock, config, logger, peerClock, random, reach, store, storeHost } = context;
   const routes = new TopicRoutes({ clock, logger, ...reach }, config.loadBalancePollNameServerInterval);
@@ -123,8 +126,12 @@ export function registerProcessors(
   registerTraceMessage(registry, context);
   registerEventRequests(registry, context);
   registerSubscriptionRequests(registry, context);
-  registerOneMessage(registry, context, deduplication);
-  registerJobs(registry, context);
+  const letters = new LetterRequests(
+    context,
+    connectLoopback ?? (() => refuse(ResponseCode.SYSTEM_ERROR, 'there is no server')),
+  );
+  registerOneMessage(registry, context, deduplication, (...asked) => letters.settledIn(...asked));
+  registerJobs(registry, context, letters);
   registerPeekMessage(registry, context);
   registerTopicAdmin(registry, context);
   registerStaticTopicAdmin(registry, context);

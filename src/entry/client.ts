@@ -49,7 +49,12 @@ export type { MessageQueue } from '../client/message/queues.ts';
 export type { StandardSchema } from '../client/message/schema.ts';
 export { MessageSelector } from '../client/message/subscription.ts';
 export type { Boundary } from '../client/offsets/initial-offset.ts';
-export type { JobActionOptions, JobListOptions } from '../client/operations/jobs.ts';
+export type {
+  DeadJobActionOptions,
+  DeadJobListOptions,
+  JobActionOptions,
+  JobListOptions,
+} from '../client/operations/jobs.ts';
 export { deadLetterCopy } from '../client/operations/replay.ts';
 export type { TraceOptions } from '../client/producer/message-trace.ts';
 export {
@@ -85,6 +90,8 @@ export type {
   QuotaLimits,
 } from '../protocol/index.ts';
 export type {
+  DeadJobInfo,
+  DeadJobList,
   JobChange,
   JobCounts,
   JobErrorCount,

@@ -74,4 +74,5 @@ export {
   sysFlagWithHosts,
   writeRecord,
 } from './record-writer.ts';
+export { type LetterPlace, SettledLetters } from './settled-letters.ts';
 export { setTimerId, withRealId } from './timer-id.ts';

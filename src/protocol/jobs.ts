@@ -83,7 +83,7 @@ export interface JobInfo {
 export interface JobErrorCount {
   /** `#` stands for a number or id that has more than five different values. It is missing for jobs without an error. */
   error?: string | undefined;
-  /** The number of waiting jobs that have last failed with it. */
+  /** The number of waiting or dead jobs that have last failed with it. */
   count: number;
 }
 
@@ -107,9 +107,11 @@ export interface JobCounts {
   held: number;
   /** The number of selected jobs that wait for their retry. */
   waiting: number;
+  /** The number of selected dead letters. Only a selection with the state `dead` has it, and its other counts are 0. */
+  dead?: number | undefined;
   /** These retries of the selected topics are due, and lie in a retry topic for the next consumer. They are not listed. */
   ready: number;
-  /** The waiting jobs by the kind of their last error, the most frequent first. Only the 20 most frequent kinds are listed. */
+  /** The waiting or dead jobs by the kind of their last error. The 20 most frequent kinds are listed, in that order. */
   errors: JobErrorCount[];
   /** The selected jobs that no action can change, apart from the running ones. */
   left: JobsLeft[];
@@ -125,6 +127,24 @@ export interface JobList extends JobCounts {
   jobs: JobInfo[];
   /** Give this as `after` to get the next page. It is missing on the last one. */
   next?: string | undefined;
+}
+
+/** A dead letter that nobody has replayed or dropped. */
+export interface DeadJobInfo extends Omit<JobInfo, 'attempt' | 'consumer' | 'dueMs' | 'state'> {
+  /** This tells it from a job that runs or waits. */
+  state: 'dead';
+  /** The number of the attempt that has failed last, as far as the dead letter tells. */
+  attempt?: number | undefined;
+  /** When it became a dead letter. */
+  dueMs: number;
+}
+
+/** One page of a group's dead letters. The counts cover all pages. */
+export interface DeadJobList extends Omit<JobList, 'dead' | 'jobs'> {
+  /** The number of selected dead letters. */
+  dead: number;
+  /** The dead letters, the oldest first. */
+  jobs: DeadJobInfo[];
 }
 
 /** What an action has done, or would do. */
@@ -150,8 +170,13 @@ export interface JobRecord {
 }
 
 /** A job has `record` if the request has `withRecords`, the message is readable, and the broker is newer than 0.9.0. */
-export type ListedJob = JobInfo & { record?: JobRecord | undefined };
+export type ListedJob = Omit<JobInfo, 'state'> & { state: JobState; record?: JobRecord | undefined };
 export type ListedJobs = Omit<JobList, 'jobs'> & { jobs: ListedJob[] };
+
+export const JOB_STATES = ['running', 'waiting', 'dead'] as const;
+export type JobState = (typeof JOB_STATES)[number];
+/** Allows the state `dead`, which the released types of a selection lack. */
+export type WithAnyState<Options extends JobSelection> = Omit<Options, 'state'> & { state?: JobState | undefined };
 
 export const JOB_ACTIONS = ['retry', 'drop', 'dead-letter'] as const;
 export type JobAction = (typeof JOB_ACTIONS)[number];
@@ -177,8 +202,19 @@ export interface PassingJobs {
  * A broker's answer to GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS. It covers as many jobs as fit into about two seconds. If
  * `resume` is set, the client repeats the request with it, and adds up the answers.
  */
-export interface BrokerJobs extends Omit<JobCounts, 'notes' | 'unmatched'> {
+export interface BrokerJobs extends Omit<JobCounts, 'dead' | 'errors' | 'notes' | 'unmatched'> {
   changed: number;
+  /** For dead letters, `lastMs` is the store time of the newest letter with that kind of error. */
+  errors: Array<JobErrorCount & { lastMs?: number | undefined }>;
+  /** Only the answer to a request with the state `dead` has this. */
+  letters?: {
+    selected: number;
+    /** The dead letters that this request has read, selected or not, and those that are too corrupt to be read. */
+    examined: number;
+    unreadable: number;
+    /** The offset id of the last copy that a replay has stored. */
+    lastCopyId?: string | undefined;
+  };
   /** Version 0.9.0 sends none of these three. */
   repeated?: number;
   matched?: JobNames;

@@ -92,7 +92,7 @@ export interface GroupFate {
   lastError?: string | undefined;
   /** Who has dropped the job with `gantry jobs drop`. Its state is then `skipped-by-reset`, and `atMs` says when. */
   droppedBy?: string | undefined;
-  /** The command that sends the group's dead letters again. */
+  /** The command that sends the group's dead letters again. It is missing if this letter has been replayed already. */
   replay?: string | undefined;
   /** Why the state is `unknown`, or why a `waiting` message is not delivered. */
   reason?: string | undefined;

@@ -39,6 +39,12 @@ export interface ReplayedMessage {
   readonly offsetMsgId: string;
 }
 
+/**
+ * The dead letters at the queue offsets from `first` to `last`, inclusive. A queue offset is used again after the log is
+ * truncated, so a range also has the physical offset of its last letter.
+ */
+export type LetterRange = readonly [first: number, last: number, lastPhysicalOffset: number];
+
 /** The answer to GANTRY_GET_REPLAY_TARGET. Without `topic`, `isPopped` or `refusal`, it is unknown how the group reads. */
 export interface ReplayTarget {
   /** The retry topic that the group reads. */
@@ -51,4 +57,6 @@ export interface ReplayTarget {
   readonly refusal?: string;
   /** If the request names a `queueId`, these are the log offsets of its dead letters that were replayed out of order. */
   readonly replayed?: readonly number[] | undefined;
+  /** A broker after version 0.10.0 sends this in place of `replayed`, if the request has `asRanges`. @internal */
+  readonly settled?: readonly LetterRange[] | undefined;
 }

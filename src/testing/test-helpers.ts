@@ -3,10 +3,14 @@
 import { type Broker, brokerQuotas, traceOnBroker } from '../broker/index.ts';
 import {
   type Accepted,
+  type AnyActionOptions,
+  type AnyListOptions,
   type ContentWithBody,
   changeJobs,
   checkJobAction,
   checkJobList,
+  type DeadJobActionOptions,
+  type DeadJobListOptions,
   type JobActionOptions,
   type JobListOptions,
   type JobScope,
@@ -30,7 +34,16 @@ import {
   type Waiter,
   type Warn,
 } from '../common/index.ts';
-import type { ClusterQuota, JobAction, JobChange, JobList, MessageTrace, QuotaChange } from '../protocol/index.ts';
+import type {
+  ClusterQuota,
+  DeadJobList,
+  JobAction,
+  JobChange,
+  JobList,
+  ListedJobs,
+  MessageTrace,
+  QuotaChange,
+} from '../protocol/index.ts';
 import { mergeQuotas } from '../protocol/quotas/index.ts';
 import { changeQuota } from './change-quota.ts';
 import { toMs } from './duration.ts';
@@ -186,22 +199,25 @@ export abstract class TestHelpers {
 
   // --- Jobs
 
+  /** Returns one page of a group's dead letters that nobody has replayed or dropped, as `AdminClient.listJobs` does. */
+  listJobs(group: string, options: DeadJobListOptions): Promise<DeadJobList>;
   /**
    * Returns one page of the jobs of a group that pops, as `AdminClient.listJobs` does.
    * @example const { waiting, jobs } = await broker.listJobs('mailer');
    */
-  async listJobs(group: string, options: JobListOptions = {}): Promise<JobList> {
+  listJobs(group: string, options?: JobListOptions): Promise<JobList>;
+  async listJobs(group: string, options: AnyListOptions = {}): Promise<ListedJobs> {
     const checked = checkJobList(group, options);
     return listJobs(await this.#jobScope(group), checked);
   }
 
-  /** Makes waiting jobs run now, as `AdminClient.retryJobs` does. Unlike `advance`, it makes nothing else due. */
-  retryJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+  /** Runs waiting or dead jobs now, as `AdminClient.retryJobs` does. Unlike `advance`, it makes nothing else due. */
+  retryJobs(group: string, options: JobActionOptions | DeadJobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'retry', options);
   }
 
-  /** Gives waiting jobs up, as `AdminClient.dropJobs` does. */
-  dropJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+  /** Gives waiting or dead jobs up, as `AdminClient.dropJobs` does. */
+  dropJobs(group: string, options: JobActionOptions | DeadJobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'drop', options);
   }
 
@@ -210,7 +226,7 @@ export abstract class TestHelpers {
     return this.#changeJobs(group, 'dead-letter', options);
   }
 
-  async #changeJobs(group: string, action: JobAction, options: JobActionOptions): Promise<JobChange> {
+  async #changeJobs(group: string, action: JobAction, options: AnyActionOptions): Promise<JobChange> {
     const checked = checkJobAction(group, options);
     const change = await changeJobs(await this.#jobScope(group), action, checked);
     await this.#dispatchedMasters(WAIT_MS);

@@ -127,3 +127,29 @@ test('a replay of a dead letter needs the right to read the dead letters', async
   await w.setRights([rule('Group:long', 'Allow', 'Sub'), rule('Topic:%DLQ%long', 'Allow', 'Sub')]);
   await ok(replay());
 });
+
+test('dead letters are selected with the rights of jobs, and on the page with the right to their topic', async (t) => {
+  const w = await deniedTopicWorld(t);
+  await ok(w.admin('GANTRY_CHANGE_JOBS', { group: 'long', action: 'dead-letter' }));
+  const client = await w.clientOf(SUPPORT);
+  const list = await client.listJobs('long', { state: 'dead' });
+  assert.deepEqual([list.dead, JSON.stringify(list).includes(MARK), list.notes.length], [1, false, 1]);
+  await assert.rejects(client.dropJobs('long', { state: 'dead', topic: DENIED }), /Topic:payroll/);
+  const asReader = { group: 'long', state: 'dead', asReader: true };
+  assert.equal(
+    (await w.support('GANTRY_CHANGE_JOBS', { ...asReader, action: 'drop' })).code,
+    ResponseCode.INVALID_PARAMETER,
+  );
+  assert.equal((await client.dropJobs('long', { state: 'dead' })).changed, 1);
+
+  await w.setRights([rule('Group:long', 'Allow', 'Get,Update')]);
+  await assert.rejects(client.listJobs('long', { state: 'dead' }), /Topic:mails/);
+  assert.match((await w.support('GANTRY_LIST_JOBS', asReader)).remark!, /Topic:%DLQ%long/);
+  await w.setRights([rule('Group:long', 'Allow', 'Sub'), rule('Topic:%DLQ%long', 'Allow', 'Get')]);
+  const api = await serve(t, { broker: w.broker });
+  await api.logIn(SUPPORT.secretKey, SUPPORT.accessKey);
+  const { brokers, total } = await api.get('deadLetters', { name: 'long' });
+  const chosen = { ...brokers[0], name: 'long' };
+  await assert.rejects(api.post('replay', { ...chosen, to: 'topic' }), /403 .*Topic:payroll/);
+  assert.deepEqual([total, await api.post('replay', chosen)], [1, { count: 1 }]);
+});

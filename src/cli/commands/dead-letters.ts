@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { countText, sumBy, timeText } from '../../common/index.ts';
+import { SettledLetters } from '../../message/index.ts';
 import {
   DLQ_GROUP_TOPIC_PREFIX,
   dlqTopic,
@@ -33,6 +34,7 @@ export function addDeadLetters(program: Command, ends: Ends): void {
 export function addReplay(parent: Command, ends: Ends): void {
   const help = {
     notes: `Dead letters stay where they are, and the next replay begins after those that were sent.
+To replay or drop only some of them, use "gantry jobs" with --state dead.
 A group that reads no retry topic, such as one that pulls in order, gets them through their own topic. If other groups read that too, it needs --to.`,
     failsIf: 'a dead letter could not be sent',
     examples: ['gantry dead-letters replay GID_orders', 'gantry dead-letters replay GID_orders --to orders --count 10'],
@@ -69,12 +71,13 @@ async function notReplayed(cluster: Cluster, group: string): Promise<number> {
   const queues = await cluster.fromMasters((address) => cluster.queuesAt(address, topic));
   const counts = queues.map(async ({ address, maxOffset, minOffset, queueId }) => {
     const replayedTo = (await cluster.storedOffset(REPLAY_GROUP_PREFIX + group, { address, queueId, topic })) ?? 0;
-    const fields = { group, origin: topic, queueId };
+    const fields = { group, origin: topic, queueId, asRanges: true };
     const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
     const { body, code } = await cluster.ask(address, 'GANTRY_GET_REPLAY_TARGET', fields, { allowed });
-    const { replayed = [] }: ReplayTarget =
+    const { replayed = [], settled = [] }: ReplayTarget =
       code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};
-    return Math.max(0, maxOffset - Math.max(minOffset, replayedTo) - replayed.length);
+    const from = Math.max(minOffset, replayedTo);
+    return Math.max(0, maxOffset - from - replayed.length - new SettledLetters(settled).count(from, maxOffset));
   });
   return sumBy(await Promise.all(counts), (count) => count);
 }

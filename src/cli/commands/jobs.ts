@@ -3,13 +3,20 @@
 import { type Command, Option } from 'commander';
 import type { JobScope } from '../../client/index.ts';
 import { countOf, countText, sumBy, timeText } from '../../common/index.ts';
-import type { JobAction, JobChange, JobCounts, JobSelection } from '../../protocol/index.ts';
+import {
+  JOB_STATES,
+  type JobAction,
+  type JobChange,
+  type JobCounts,
+  type JobSelection,
+  type WithAnyState,
+} from '../../protocol/index.ts';
 import { CommandFailure, Progress, print, printJson, safeText, table } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, figure, loadOperations, onCluster } from './cluster-command.ts';
 import { command, wholeNumber, yesOption } from './frame.ts';
 
-type Selecting = Pick<JobSelection, 'error' | 'kind' | 'state' | 'topic'> &
+type Selecting = Pick<WithAnyState<JobSelection>, 'error' | 'kind' | 'state' | 'topic'> &
   Partial<Record<'id' | 'key' | 'shardingKey', string[]>>;
 
 /** These options select jobs, and take a single value. */
@@ -35,6 +42,12 @@ const ACTIONS: Readonly<Record<JobAction, { description: string; example: string
     done: 'moved to the dead letters',
   },
 };
+const DEAD_NOTES: Readonly<Record<JobAction, string>> = {
+  retry: '\nWith --state dead, it replays the selected dead letters, also for a group that pulls.',
+  drop: '\nWith --state dead, it marks the selected dead letters as done, so that no replay sends them.',
+  'dead-letter': '',
+};
+const REPLAY = { would: 'would be replayed', done: 'replayed' };
 
 export function addJobs(program: Command): void {
   const jobs = command(
@@ -48,7 +61,11 @@ export function addJobs(program: Command): void {
     'List the jobs that are being handled or are waiting for a retry, sorted by due time.',
     {
       failsIf: 'the group does not exist or pulls instead of popping, or a master is down or is still loading its jobs',
-      examples: ['gantry jobs list mailer', 'gantry jobs list mailer --state waiting --error ECONNREFUSED'],
+      examples: [
+        'gantry jobs list mailer',
+        'gantry jobs list mailer --state waiting --error ECONNREFUSED',
+        'gantry jobs list mailer --state dead',
+      ],
     },
   );
   withSelection(list)
@@ -61,7 +78,8 @@ export function addJobs(program: Command): void {
   >) {
     const change = clusterCommand(jobs, `${action} <group>`, `${description} Without --yes it is a preview.`, {
       notes:
-        'A job that a consumer is handling is not changed. In an ordered group, the order of messages is preserved.',
+        'A job that a consumer is handling is not changed. In an ordered group, the order of messages is preserved.' +
+        DEAD_NOTES[action],
       failsIf:
         'the group does not exist or pulls instead of popping, a master is down or is still loading ' +
         'its jobs, or a waiting job or a job named with --id could not be changed',
@@ -84,7 +102,11 @@ export function addJobs(program: Command): void {
 function withSelection(of: Command): Command {
   return of
     .option('--topic <topic>', 'only the jobs of this topic')
-    .addOption(new Option('--state <state>', 'only the jobs in this state').choices(['running', 'waiting']))
+    .addOption(
+      new Option('--state <state>', 'only the jobs in this state; only "dead" selects dead letters').choices(
+        JOB_STATES,
+      ),
+    )
     .option('--id <msgId>', 'only the job with this message id or offset id; may be repeated', appended)
     .option('--key <key>', 'only the jobs with this sharding key or message key; may be repeated', appended)
     .option('--sharding-key <key>', 'only the jobs with this sharding key; may be repeated', appended)
@@ -108,7 +130,7 @@ function refuseRepeats(of: Command): void {
   }
 }
 
-function selectionOf({ error, id, key, kind, shardingKey, state, topic }: Selecting): JobSelection {
+function selectionOf({ error, id, key, kind, shardingKey, state, topic }: Selecting): WithAnyState<JobSelection> {
   return { topic, state, msgIds: id, keys: key, shardingKeys: shardingKey, error, kind };
 }
 
@@ -139,7 +161,9 @@ async function listJobs(
   });
   for (const note of list.notes) warn(note);
   if (cluster.options.json) return printJson(list);
-  print(`${countOf(list.running, 'running job')}, ${countText(list.waiting)} waiting.`);
+  const isDead = list.dead !== undefined;
+  if (isDead) print(`${countOf(list.dead!, 'dead letter')}, not counting those that were replayed or dropped.`);
+  else print(`${countOf(list.running, 'running job')}, ${countText(list.waiting)} waiting.`);
   if (list.ready > 0) print(operations.readyRemark(list.ready));
   if (list.unmatched !== undefined) print(safeText(operations.unmatchedRemark(list.unmatched, list.ready)));
   printErrors(list);
@@ -151,20 +175,20 @@ async function listJobs(
       { title: 'KEY', text: (job) => job.key ?? '-' },
       { title: 'STATE', text: (job) => job.state },
       figure('ATTEMPT', (job) => job.attempt),
-      { title: 'DUE', text: (job) => timeText(job.dueMs) },
+      { title: isDead ? 'DEAD SINCE' : 'DUE', text: (job) => timeText(job.dueMs) },
       { title: 'LAST ERROR', text: (job) => job.lastError ?? '-' },
     ])}`,
   );
   if (list.next !== undefined) print(`\nFor the next page, add: --after '${safeText(list.next)}'`);
 }
 
-function printErrors({ errors, waiting }: JobCounts): void {
+function printErrors({ dead, errors, waiting }: JobCounts): void {
   if (errors.length === 0) return;
-  const others = waiting - sumBy(errors, ({ count }) => count);
+  const others = (dead ?? waiting) - sumBy(errors, ({ count }) => count);
   const rows = others > 0 ? [...errors, { error: '(other errors)', count: others }] : errors;
   print(
     `\n${table(rows, [
-      figure('WAITING', (row) => row.count),
+      figure(dead === undefined ? 'WAITING' : 'DEAD', (row) => row.count),
       { title: 'LAST ERROR', text: (row) => row.error ?? '(none reported)' },
     ])}`,
   );
@@ -190,17 +214,15 @@ async function changeJobs(cluster: Cluster, action: JobAction, group: string, op
     if (change.unmatched !== undefined) warn(operations.unmatchedRemark(change.unmatched, change.ready));
     printJson(change);
   } else {
-    const count = countOf(change.changed, 'job');
+    const isDead = options.state === 'dead';
+    const count = countOf(change.changed, isDead ? 'dead letter' : 'job');
+    const { done, would } = isDead && action === 'retry' ? REPLAY : ACTIONS[action];
     const doubts = [operations.HIDDEN_TOPICS_NOTE, operations.UNCONFIRMED_NOTE];
     const isIncomplete = change.unmatched !== undefined || change.notes.some((note) => doubts.includes(note));
     const hasMissed =
       isIncomplete || ((options.key ?? options.shardingKey) !== undefined && runningLeft(change, options) > 0);
     const isDone = failure === undefined && !hasMissed;
-    print(
-      change.written
-        ? `${isDone ? 'Done: ' : ''}${count} ${ACTIONS[action].done}.`
-        : `${count} ${ACTIONS[action].would}.`,
-    );
+    print(change.written ? `${isDone ? 'Done: ' : ''}${count} ${done}.` : `${count} ${would}.`);
     for (const remark of operations.jobRemarks(change, options.withHeld ? undefined : '--with-held'))
       print(safeText(remark));
     printErrors(change);
@@ -224,7 +246,7 @@ function whatStays(action: JobAction, change: JobChange, { id, limit, withHeld }
     const advice = left.some(({ isDue }) => isDue)
       ? '. A job that is already due will be delivered; if that attempt fails, you can repeat this command'
       : '';
-    return `not all waiting jobs were changed: ${countText(waiting)} stayed unchanged${advice}`;
+    return `not all ${change.dead === undefined ? 'waiting jobs' : 'dead letters'} were changed: ${countText(waiting)} stayed unchanged${advice}`;
   }
   if (id === undefined) return undefined;
   if (held > 0 && !withHeld)

@@ -14,9 +14,11 @@ import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage
 import {
   type BrokerQuotas,
   type ClusterQuota,
+  type DeadJobList,
   type JobAction,
   type JobChange,
   type JobList,
+  type ListedJobs,
   type MessageTrace,
   type QueueReset,
   type QuotaChange,
@@ -45,7 +47,17 @@ import { AdminRequests, type Request, topicFields } from '../operations/admin-re
 import { broadcastRisks } from '../operations/broadcast-reset.ts';
 import { onEvery, viewOf } from '../operations/cluster-access.ts';
 import { applyGroup, deleteGroup, planGroup } from '../operations/group.ts';
-import { changeJobs, type JobActionOptions, type JobListOptions, type JobScope, listJobs } from '../operations/jobs.ts';
+import {
+  type AnyActionOptions,
+  type AnyListOptions,
+  changeJobs,
+  type DeadJobActionOptions,
+  type DeadJobListOptions,
+  type JobActionOptions,
+  type JobListOptions,
+  type JobScope,
+  listJobs,
+} from '../operations/jobs.ts';
 import { clusterInfoOf, NO_ROUTES, scopeOf, withoutMaster } from '../operations/masters.ts';
 import { deleteQuota, reviewQuota, saveQuota } from '../operations/quota.ts';
 import { planReset, previewReset, resetMasters, saveOffset } from '../operations/reset.ts';
@@ -300,29 +312,39 @@ export class AdminClient extends Closable {
   }
 
   /**
+   * Returns one page of a group's dead letters that nobody has replayed or dropped. The group may pop or pull.
+   * @example const { dead, errors } = await admin.listJobs('mailer', { state: 'dead' });
+   * @throws as for the other states
+   */
+  listJobs(group: string, options: DeadJobListOptions): Promise<DeadJobList>;
+  /**
    * Returns one page of the jobs of a group that pops: the messages that run or wait for a retry. Only Gantry's brokers
    * can tell. A broker that is not running may have been retired, so it is left out, and `notes` names it.
    * @example const { waiting, errors, jobs } = await admin.listJobs('mailer', { error: 'ECONNREFUSED' });
    * @throws GantryError CONFIG_VALUE (an unknown or empty field), RESPONSE (no such group, or it only pulls), NO_ROUTE
    * (a broker has only slaves); BrokerError (it is still counting its jobs, or another action runs); as `clusterInfo`
    */
-  async listJobs(group: string, options: JobListOptions = {}): Promise<JobList> {
+  listJobs(group: string, options?: JobListOptions): Promise<JobList>;
+  async listJobs(group: string, options: AnyListOptions = {}): Promise<ListedJobs> {
     const checked = checkJobList(group, options);
     return listJobs(await this.#jobScope(group), checked);
   }
 
   /**
    * Makes waiting jobs run now. Each keeps its attempts, and does not come again at its old time. Running jobs are left
-   * alone, and `left` in the result names any others that stay.
+   * alone, and `left` in the result names any others that stay. With the state `dead`, it replays dead letters.
    * @example await admin.retryJobs('mailer', { error: 'ECONNREFUSED' });
    * @throws as `listJobs`
    */
-  retryJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+  retryJobs(group: string, options: JobActionOptions | DeadJobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'retry', options);
   }
 
-  /** Gives waiting jobs up, without a dead letter. Otherwise it works like `retryJobs`. @throws as `listJobs` */
-  dropJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+  /**
+   * Gives waiting jobs up, without a dead letter. With the state `dead`, it marks dead letters as done, so that no replay
+   * sends them. Otherwise it works like `retryJobs`. @throws as `listJobs`
+   */
+  dropJobs(group: string, options: JobActionOptions | DeadJobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'drop', options);
   }
 
@@ -331,7 +353,7 @@ export class AdminClient extends Closable {
     return this.#changeJobs(group, 'dead-letter', options);
   }
 
-  async #changeJobs(group: string, action: JobAction, options: JobActionOptions): Promise<JobChange> {
+  async #changeJobs(group: string, action: JobAction, options: AnyActionOptions): Promise<JobChange> {
     const checked = checkJobAction(group, options);
     return changeJobs(await this.#jobScope(group), action, checked);
   }

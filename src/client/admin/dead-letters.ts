@@ -40,7 +40,8 @@ const POLL_MS = 3000;
 
 /**
  * Sends the dead letters of a group again, the oldest first, and returns their number.
- * They stay in their topic, but the next call only sends later ones. Those that the dashboard has replayed are left out.
+ * They stay in their topic, but the next call only sends later ones. Those that an operator has replayed or dropped
+ * are left out.
  *
  * @example
  * const count = await replayDeadLetters({ namesrvAddr: '127.0.0.1:9876', group: 'GID_orders' });
@@ -64,13 +65,15 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
   try {
     const queues = await consumer.fetchMessageQueues(deadLetterTopic(group));
     const ends = new Map<string, number>();
-    const replayed = new Map<string, Set<number>>();
+    const settled = new Map<string, Awaited<ReturnType<ReplaySender['settledIn']>>>();
+    // From now on the brokers know of this replay, and let actions on the same letters wait.
+    await consumer.client.heartbeatAll();
     let there = 0;
     for (const queue of queues) {
       const end = await consumer.maxOffset(queue);
       const from = Math.max((await consumer.committed(queue)) ?? 0, await consumer.minOffset(queue));
       ends.set(queueKey(queue), end);
-      if (end > from) replayed.set(queueKey(queue), await sender.replayedIn(queue));
+      if (end > from) settled.set(queueKey(queue), await sender.settledIn(queue));
       there += Math.max(0, end - from);
     }
     let wanted = Math.min(options.count ?? there, there);
@@ -85,7 +88,7 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
         consumer.seek(message.queue, message.queueOffset);
         continue;
       }
-      if (replayed.get(queueKey(message.queue))?.has(message.physicalOffset)) {
+      if (settled.get(queueKey(message.queue))?.has(message)) {
         wanted = Math.min(wanted, --there);
         continue;
       }
@@ -104,8 +107,8 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
       if (sent % 100 === 0) await consumer.commit();
     }
     await consumer.commit();
-    // This makes a broker forget the single ones that the offset has passed, so that a reset replays them again.
-    for (const queue of queues) if (replayed.get(queueKey(queue))?.size) await sender.replayedIn(queue);
+    // This makes a broker forget the ranges that the offset has passed, so that a reset replays them again.
+    for (const queue of queues) if (settled.get(queueKey(queue))?.isEmpty === false) await sender.settledIn(queue);
     if (sent < wanted && (await hasUnread(consumer, queues, ends))) {
       throw new GantryError(
         'REMOTING_TIMEOUT',

@@ -1,12 +1,12 @@
 // Checks what a program passes to select jobs.
 
 import { checkArgument, checkFields, GantryError, is, type Rules } from '../../common/index.ts';
-import { type JobSelection, NAMING_FIELDS } from '../../protocol/index.ts';
-import type { JobActionOptions, JobListOptions } from '../operations/jobs.ts';
+import { JOB_STATES, type JobSelection, NAMING_FIELDS, type WithAnyState } from '../../protocol/index.ts';
+import type { AnyActionOptions, AnyListOptions } from '../operations/jobs.ts';
 
-const SELECTION: Rules<JobSelection> = {
+const SELECTION: Rules<WithAnyState<JobSelection>> = {
   topic: is.text,
-  state: is.oneOf('running', 'waiting'),
+  state: is.oneOf(...JOB_STATES),
   msgId: is.text,
   msgIds: is.listOf(is.text),
   key: is.text,
@@ -16,8 +16,8 @@ const SELECTION: Rules<JobSelection> = {
   error: is.text,
   kind: is.text,
 };
-const LIST_RULES: Rules<JobListOptions> = { ...SELECTION, count: is.whole(0), after: is.text };
-const ACTION_RULES: Rules<JobActionOptions> = {
+const LIST_RULES: Rules<AnyListOptions> = { ...SELECTION, count: is.whole(0), after: is.text };
+const ACTION_RULES: Rules<AnyActionOptions> = {
   ...SELECTION,
   dryRun: is.boolean,
   withHeld: is.boolean,
@@ -25,11 +25,11 @@ const ACTION_RULES: Rules<JobActionOptions> = {
   onProgress: is.function,
 };
 
-export function checkJobList(group: string, given: JobListOptions): JobListOptions {
+export function checkJobList(group: string, given: AnyListOptions): AnyListOptions {
   return checked(group, given, LIST_RULES);
 }
 
-export function checkJobAction(group: string, given: JobActionOptions): JobActionOptions {
+export function checkJobAction(group: string, given: AnyActionOptions): AnyActionOptions {
   return checked(group, given, ACTION_RULES);
 }
 

@@ -1,7 +1,7 @@
 // Sends one dead letter again, to where its group reads.
 
 import { GantryError, getOrCreate } from '../../common/index.ts';
-import { normalTopicOf, PropertyName } from '../../message/index.ts';
+import { type LetterPlace, normalTopicOf, PropertyName, SettledLetters } from '../../message/index.ts';
 import {
   INNER_PRODUCER_GROUP,
   isRetryTopic,
@@ -47,14 +47,17 @@ export class ReplaySender {
     return await ('topic' in way ? this.#sendTo(message, way.topic) : this.#storeForPops(message));
   }
 
-  /** Returns the log offsets of the dead letters beyond the replay's offset that the dashboard has replayed. */
-  async replayedIn(queue: MessageQueue): Promise<Set<number>> {
-    const { body, code } = await this.#ask(queue, RequestCode.GANTRY_GET_REPLAY_TARGET, {
-      origin: queue.topic,
-      queueId: queue.queueId,
-    });
+  /** Returns the dead letters beyond the replay's offset that have been replayed or dropped. */
+  async settledIn(queue: MessageQueue): Promise<{ readonly isEmpty: boolean; has(letter: LetterPlace): boolean }> {
+    const fields = { origin: queue.topic, queueId: queue.queueId, asRanges: true };
+    const { body, code } = await this.#ask(queue, RequestCode.GANTRY_GET_REPLAY_TARGET, fields);
     const target: ReplayTarget = code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};
-    return new Set(target.replayed);
+    const ranges = new SettledLetters(target.settled ?? []);
+    const ofOlderBroker = new Set(target.replayed);
+    return {
+      isEmpty: ranges.ranges.length + ofOlderBroker.size === 0,
+      has: (letter) => ranges.has(letter) || ofOlderBroker.has(letter.physicalOffset),
+    };
   }
 
   /** A send creates a misspelt topic, and the dead letters count as replayed. The warning says how to undo the latter. */

@@ -18,6 +18,7 @@ import {
   MAX_NAMED_JOBS,
   MAX_SELECTED_NAMES,
   type PassingJobs,
+  type WithAnyState,
 } from '../../protocol/index.ts';
 import { BrokerError, type ExtFields, ResponseCode } from '../../remoting/index.ts';
 import { isNetworkError } from '../connection/client-errors.ts';
@@ -27,6 +28,7 @@ import { whyKeysAreAmbiguous } from './ambiguous-keys.ts';
 export const DEFAULT_JOB_PAGE = 50;
 export const HIDDEN_TOPICS_NOTE =
   'the user lacks the permission for some topics of the group, so their jobs are left out';
+const REPLAY_ALL = '"gantry dead-letters replay" replays all of them';
 export const UNCONFIRMED_NOTE: string =
   "a slave has not confirmed the group's offsets, because it lags, or runs RocketMQ or an older Gantry. If it " +
   'becomes master before it has copied them, the changed jobs may run again';
@@ -60,7 +62,22 @@ export interface JobActionOptions extends JobSelection {
   onProgress?: ((changed: number) => void) | undefined;
 }
 
-export async function listJobs(scope: JobScope, options: JobListOptions = {}, withRecords?: true): Promise<ListedJobs> {
+/** The options of a list of dead letters. */
+export interface DeadJobListOptions extends Omit<JobListOptions, 'state'> {
+  /** Only this state selects dead letters. */
+  state: 'dead';
+}
+
+/** The options of an action on dead letters. */
+export interface DeadJobActionOptions extends Omit<JobActionOptions, 'state'> {
+  /** Only this state selects dead letters. */
+  state: 'dead';
+}
+
+export type AnyListOptions = WithAnyState<JobListOptions>;
+export type AnyActionOptions = WithAnyState<JobActionOptions>;
+
+export async function listJobs(scope: JobScope, options: AnyListOptions = {}, withRecords?: true): Promise<ListedJobs> {
   const { after, count = DEFAULT_JOB_PAGE } = options;
   if (!Number.isInteger(count) || count < 0 || count > MAX_JOB_PAGE) {
     throw new GantryError('CONFIG_VALUE', `a page has at most ${countText(MAX_JOB_PAGE)} jobs, not ${count}`);
@@ -86,18 +103,22 @@ export async function listJobs(scope: JobScope, options: JobListOptions = {}, wi
 export async function changeJobs(
   scope: JobScope,
   action: JobAction,
-  options: JobActionOptions = {},
+  options: AnyActionOptions = {},
 ): Promise<JobChange> {
-  if (options.dryRun) return await previewAction(scope, options);
-  // Whether a key is ambiguous, and whether every broker knows the fields, must be known before the first change.
+  if (options.state === 'dead' && action === 'dead-letter') {
+    throw new GantryError('CONFIG_VALUE', 'dead letters can only be retried or dropped');
+  }
+  if (options.dryRun) return await previewAction(scope, action, options);
+  // Before the first change, it must be known whether a key is ambiguous, whether every broker knows the fields, and
+  // whether every broker can remember which dead letters are changed.
   const { names, needs } = queryOf(options);
-  if (names.keys.length > 0 || needs === 3) await previewAction(scope, options);
+  if (names.keys.length > 0 || needs === 3) await previewAction(scope, action, options);
   return (await runAction(scope, action, options)).change;
 }
 
 /** Counts what a reset that is made now would drop in a topic. */
 export function previewOfReset(scope: JobScope, topic: string): Promise<JobChange> {
-  return previewAction(scope, { topic }, 'now');
+  return previewAction(scope, 'drop', { topic }, 'now');
 }
 
 /** What one pass over the jobs from before a reset has done. */
@@ -125,14 +146,27 @@ export async function passOfReset(
   return { change, passing: all.length === parts.length ? passing : undefined };
 }
 
-async function previewAction(scope: JobScope, options: JobActionOptions, resetMs?: 'now'): Promise<JobChange> {
+async function previewAction(
+  scope: JobScope,
+  action: JobAction,
+  options: AnyActionOptions,
+  resetMs?: 'now',
+): Promise<JobChange> {
   const { limit, withHeld = false } = options;
   const query = queryOf(options);
   if (limit !== undefined || resetMs !== undefined) query.needs = Math.max(query.needs, 2);
-  const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', query, () => ({ isPreview: true, resetMs }));
+  const isOfLetters = options.state === 'dead';
+  // For dead letters, the broker itself counts what the action would change.
+  let letters = 0;
+  const ofLetters = (): ExtFields => ({ action, limit: limit === undefined ? undefined : limit - letters });
+  const fieldsAt = (): ExtFields => ({ isPreview: true, resetMs, ...(isOfLetters && ofLetters()) });
+  const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', query, fieldsAt, ({ changed }) => {
+    letters += changed;
+  });
   const ambiguity = whyKeysAreAmbiguous(parts.flatMap(({ keyUses }) => keyUses ?? []));
   if (ambiguity !== undefined) throw new GantryError('CONFIG_VALUE', ambiguity);
   const counts = countsOf(scope, query, parts);
+  if (isOfLetters) return { written: false, changed: letters, ...counts };
   const changeable = counts.waiting - sumBy(counts.left, ({ count }) => count) + (withHeld ? counts.held : 0);
   return { written: false, changed: Math.min(changeable, limit ?? changeable), ...counts };
 }
@@ -140,7 +174,7 @@ async function previewAction(scope: JobScope, options: JobActionOptions, resetMs
 async function runAction(
   scope: JobScope,
   action: JobAction,
-  options: JobActionOptions,
+  options: AnyActionOptions,
   reset?: { readonly changedBefore: number; fieldsAt(address: string): ExtFields },
 ): Promise<{ change: JobChange; parts: BrokerJobs[] }> {
   const { limit, onProgress, withHeld = false } = options;
@@ -194,7 +228,7 @@ interface Query {
 }
 
 /** An empty text or list is most likely a variable that is not set, and must not select every job. */
-function queryOf(selection: JobSelection): Query {
+function queryOf(selection: WithAnyState<JobSelection>): Query {
   const { error, key, keys, kind, msgId, msgIds, shardingKey, shardingKeys, state, topic } = selection;
   const ids = { msgId: msgId?.trim(), msgIds: msgIds?.map((id) => id.trim()) };
   const given = { topic, state, ...ids, key, keys, shardingKey, shardingKeys, error, kind };
@@ -216,7 +250,7 @@ function queryOf(selection: JobSelection): Query {
     );
   }
   const fields = { topic, state, error, kind };
-  const needs = kind !== undefined || sent.shardingKeys.length > 0 ? 3 : longest > 1 ? 2 : 1;
+  const needs = state === 'dead' || kind !== undefined || sent.shardingKeys.length > 0 ? 3 : longest > 1 ? 2 : 1;
   if (longest > 1) return { fields, body: JSON.stringify(sent), names, needs };
   const single = { msgId: sent.msgIds[0], key: sent.keys[0], shardingKey: sent.shardingKeys[0] };
   return { fields: { ...fields, ...single }, names, needs };
@@ -244,7 +278,9 @@ async function partsOf(
     do {
       const fields = { ...query.fields, ...fieldsAt(address), group, resume };
       const answer = await requests.ask(address, request, fields, more).catch((error: unknown) => {
-        throw query.needs > 1 && errorText(error).includes('action must be one of') ? tooOld(address, query) : error;
+        // Versions up to 0.10.0 have no code for these refusals.
+        const isUnknown = /action must be one of|state must be running or waiting/.test(errorText(error));
+        throw query.needs > 1 && isUnknown ? tooOld(address, query) : error;
       });
       const { body, code, ext } = answer;
       if (code === SUBSCRIPTION_GROUP_NOT_EXIST) break;
@@ -257,7 +293,8 @@ async function partsOf(
       if (code === REQUEST_CODE_NOT_SUPPORTED) {
         throw new GantryError(
           'RESPONSE',
-          `${address} runs RocketMQ or an older Gantry, which cannot list or change individual jobs`,
+          `${address} runs RocketMQ or an older Gantry, which cannot list or change individual ` +
+            (query.fields['state'] === 'dead' ? `dead letters; ${REPLAY_ALL}` : 'jobs'),
         );
       }
       const part = parseJson(body) as unknown as BrokerJobs;
@@ -278,7 +315,11 @@ function versionOf({ keyUses, matched }: BrokerJobs): number {
   return keyUses !== undefined ? 3 : matched !== undefined ? 2 : 1;
 }
 
-function tooOld(address: string, { needs }: Query): GantryError {
+function tooOld(address: string, { fields, needs }: Query): GantryError {
+  if (fields['state'] === 'dead') {
+    const text = `${address} runs Gantry 0.10.0 or earlier, which cannot select dead letters; upgrade it, or else ${REPLAY_ALL}`;
+    return new GantryError('RESPONSE', text);
+  }
   if (needs === 2) return new OldBrokerError(address);
   return new GantryError(
     'RESPONSE',
@@ -324,6 +365,10 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
   for (const name of leftOut) notes.push(`${name} is not running, so its jobs are left out`);
   if (parts.some((part) => part.hasHiddenTopics)) notes.push(HIDDEN_TOPICS_NOTE);
   if (parts.some((part) => part.isUnconfirmed)) notes.push(UNCONFIRMED_NOTE);
+  const letters = parts.flatMap((part) => part.letters ?? []);
+  const unreadable = sumBy(letters, (one) => one.unreadable);
+  if (unreadable > 0) notes.push(`corrupt dead letters are left out (${countText(unreadable)}); see "gantry doctor"`);
+  const dead = letters.length > 0 && { dead: sumBy(letters, ({ selected }) => selected) };
 
   const hasOldBroker = parts.some(({ matched }) => matched === undefined);
   const left = new Map<string, JobsLeft>();
@@ -345,7 +390,7 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
     );
   }
   const rest = { errors: errorsOf(parts).slice(0, MAX_JOB_ERRORS), left: [...left.values()], notes };
-  return { ...counts, ...rest, ...(hasUnmatched && { unmatched }) };
+  return { ...counts, ...dead, ...rest, ...(hasUnmatched && { unmatched }) };
 }
 
 function errorsOf(parts: readonly BrokerJobs[]): JobErrorCount[] {

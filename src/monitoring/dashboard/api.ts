@@ -350,6 +350,8 @@ export interface MessageList extends Joined {
 }
 
 export interface DeadLetterRow extends MessageRow {
+  /** It selects this letter in `changeJobs`. Versions up to 0.10.0, which can't drop a dead letter, don't send it. */
+  offsetId?: string;
   /** The topic that it was sent to. */
   origin: string;
   error: string;
@@ -359,7 +361,7 @@ export interface DeadLetterRow extends MessageRow {
 
 /** The rows are those that match the query's `kind` and `filter`. */
 export interface DeadLetterList extends Listing<DeadLetterRow> {
-  /** Of the `waiting` dead letters, which were not replayed, the oldest `read` were looked at. */
+  /** Of the `waiting` dead letters, which were not replayed or dropped, there was time to look at the oldest `read`. */
   waiting: number;
   read: number;
   kinds: Array<{ kind: string; count: number; lastAt: number }>;

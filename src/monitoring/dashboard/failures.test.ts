@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { replayDeadLetters, Worker } from '../../client/index.ts';
 import { silentLogger } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
+import { storeLetters } from '../../testing/dead-letters.test.support.ts';
 import { guardedWorld, PASSWORD, position, world } from './dashboard.test.support.ts';
 
 const name = 'billing';
@@ -52,6 +53,32 @@ for (const order of [undefined, 'key'] as const) {
     assert.equal(mq.broker.internals.replayed.size, 0);
   });
 }
+
+test('the page finds and replays dead letters behind thousands of others, and drops a single letter', async (t) => {
+  const { mq, api } = await world(t);
+  position(mq.broker, name, 'orders', 0);
+  const errors = [...Array(2100).fill('poison'), ...Array(400).fill('away'), ''];
+  await storeLetters(mq.broker.internals, { group: name, topic: 'orders' }, errors);
+  const { brokers, kinds, pages, read, rows, total } = await api.get('deadLetters', { name, kind: 'away', page: 8 });
+  assert.deepEqual([read, total, pages, rows.length, rows.at(-1)!.preview], [2501, 400, 8, 50, 'letter-2499']);
+  const counted = kinds.map(({ count, kind, lastAt }) => `${kind} ${count} ${lastAt > 0}`);
+  assert.deepEqual(counted, ['poison 2100 true', 'away 400 true', '– 1 true']);
+  assert.equal((await api.get('deadLetters', { name, page: 30 })).rows[0]!.preview, 'letter-1450');
+  assert.equal((await api.get('deadLetters', { name, filter: 'LETTER-249' })).total, 11);
+
+  await api.logIn();
+  const chosen = { ...brokers[0], name, kind: 'away' };
+  await assert.rejects(api.post('replay', chosen), /409 .*cannot tell whether the group reads a retry topic/);
+  assert.deepEqual(await api.post('replay', { ...chosen, to: 'topic' }), { count: 400 });
+  assert.equal((await mq.messages('orders')).length, 400);
+  const [withoutError] = (await api.get('deadLetters', { name, kind: '–' })).rows;
+  const drop = { group: name, state: 'dead', msgId: withoutError!.offsetId, action: 'drop', apply: true };
+  assert.equal((await api.post('changeJobs', drop)).changed, 1);
+  assert.equal((await api.get('deadLetters', { name })).waiting, 2100);
+  // A single letter can be sent once more, also after its drop.
+  await api.post('resend', { ...withoutError!.place, to: 'topic' });
+  assert.equal((await mq.messages('orders')).length, 401);
+});
 
 test('a blocking message is moved to the dead letters, and delayed ones are cancelled', async (t) => {
   const { mq, api } = await world(t, { topics: { orders: { readQueueNums: 1, writeQueueNums: 1 } } });

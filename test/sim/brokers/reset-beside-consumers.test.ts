@@ -1,7 +1,8 @@
 // A reset that drops retries must end every job from before it, and none from after it, while consumers keep running.
 
 import assert from 'node:assert/strict';
-import { replayToPops } from '../../../src/broker/operate/one-message/pop-replay.ts';
+import { putInternal } from '../../../src/broker/base/internal-put.ts';
+import { popCopyOf } from '../../../src/broker/operate/one-message/pop-replay.ts';
 import { dropOldRetries } from '../../../src/client/operations/old-retries.ts';
 import { QUEUE_END, resetAt } from '../../../src/client/operations/reset.ts';
 import { HOUR_MS } from '../../../src/common/index.ts';
@@ -120,11 +121,9 @@ for (const hasFailed of [false, true]) {
     const drop = await outage.reset();
     const properties = new Map(retry.message.properties).set('RETRY_TOPIC', TOPIC);
     properties.delete('POP_CK');
-    await replayToPops(internalsOf(await s.master()), GROUP, {
-      ...retry.message,
-      body: Buffer.from('letter'),
-      properties,
-    });
+    const { store, storeHost } = internalsOf(await s.master());
+    const copy = popCopyOf({ ...retry.message, body: Buffer.from('letter'), properties }, GROUP, retry.topic);
+    await new Promise((resolve) => putInternal(store, copy, storeHost, resolve));
     if (hasFailed) await outage.fail(await outage.next(), 0);
     await s.time.sleep(REVIVED_MS);
     assert.deepEqual((await drop()).left, []);

@@ -7,9 +7,9 @@ import type { BrokerJobs } from '../../../protocol/index.ts';
 import { messageOf, originOf, type ReadContext, recordOf } from '../../consume/pending/found-job.ts';
 import { detailsOf, type FoundJob } from '../../consume/pending/job-list.ts';
 
-const TIME_DIGITS = 16;
+export const TIME_DIGITS = 16;
 /** Longer keys stay shortened, so that the largest page fits into a response. */
-const MAX_LISTED_KEY_CHARS = 1024;
+export const MAX_LISTED_KEY_CHARS = 1024;
 
 interface Ranked {
   readonly rank: string;

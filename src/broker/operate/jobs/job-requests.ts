@@ -1,14 +1,17 @@
 // Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS, which select jobs (popped, unfinished messages) in the same way.
+// A request with the state `dead` is about dead letters instead, and is passed on to ../dead-letters.
+//
 // They are separate requests because listing needs neither the Update permission nor a confirmation from replicas.
 
 import { whyKeysAreAmbiguous } from '../../../client/index.ts';
 import { errorText, pause, sumBy, TimeSlice } from '../../../common/index.ts';
-import { type BrokerJobs, isRetryTopic, JOB_ACTIONS, MAX_JOB_PAGE } from '../../../protocol/index.ts';
+import { type BrokerJobs, isRetryTopic, JOB_ACTIONS, type JobAction, MAX_JOB_PAGE } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { idOf, originOf } from '../../consume/pending/found-job.ts';
+import type { LetterRequests } from '../dead-letters/letter-requests.ts';
 import {
   leaveDueRetries,
   readyRetries,
@@ -35,23 +38,27 @@ const MAX_REBUILD_WAIT_MS = 1000;
 /** A reset repeats its drop with the field `isRepeat`. This pause lets the jobs that it has left take their next step. */
 const REPEAT_PAUSE_MS = 200;
 
-export function registerJobs(registry: HandlerRegistry, context: Context): void {
+export function registerJobs(registry: HandlerRegistry, context: Context, letters: LetterRequests): void {
   // Only one action (retry, drop or dead-letter) may run on a group at a time. Two concurrent actions could each store
   // a dead letter for the same ordered message before either has finished that message.
   const changing = new Set<string>();
-  registry.register(RequestCode.GANTRY_LIST_JOBS, (request) => listJobs(context, request));
-  registry.register(RequestCode.GANTRY_CHANGE_JOBS, (request) => changeJobs(context, request, changing));
+  registry.register(RequestCode.GANTRY_LIST_JOBS, (request) => listJobs(context, request, letters));
+  registry.register(RequestCode.GANTRY_CHANGE_JOBS, (request) => changeJobs(context, request, letters, changing));
 }
 
-function listJobs(context: Context, request: Request): void {
+function listJobs(context: Context, request: Request, letters: LetterRequests): void {
   const { header } = request;
   const size = header.intOr('count', 0);
   // A client may ask for one item more than the page size, to learn whether another page follows.
   if (size < 0 || size > MAX_JOB_PAGE + 1)
     refuse(ResponseCode.INVALID_PARAMETER, `count may be at most ${MAX_JOB_PAGE}`);
+  const isPreview = header.bool('isPreview', false);
+  if (header.get('state') === 'dead') {
+    const action = isPreview ? actionIn(request) : undefined;
+    return letters.answer(request, { action, isPreview, limit: limitIn(request), pageSize: size });
+  }
   const page = new JobPage(context.config.brokerName, size, header.get('after') ?? '');
   const withRecords = header.bool('withRecords', false);
-  const isPreview = header.bool('isPreview', false);
   const selector = new JobSelector(context, request, isPreview);
   answer(context, request, selector, async (scan, tally) => {
     if (scan.isFirst) tally.ready = readyIn(context, scan);
@@ -73,16 +80,27 @@ function listJobs(context: Context, request: Request): void {
   });
 }
 
-/** Handles GANTRY_CHANGE_JOBS. `changing` holds the groups on which an action is currently running. */
-function changeJobs(context: Context, request: Request, changing: Set<string>): void {
-  const { header } = request;
-  // If release 0.9.0 would misunderstand a request, the client sends `actionV2` instead of `action`, and `actionV3`
-  // if 0.10.0 would. A broker of that release then finds no action, and refuses the request.
+/**
+ * If release 0.9.0 would misunderstand a request, the client sends `actionV2` instead of `action`, and `actionV3` if
+ * 0.10.0 would. A broker of that release then finds no action, and refuses the request.
+ */
+function actionIn({ header }: Request): JobAction {
   const named = header.get('actionV3') ?? header.get('actionV2') ?? header.get('action');
   const action = JOB_ACTIONS.find((one) => one === named);
-  if (action === undefined) refuse(ResponseCode.INVALID_PARAMETER, `action must be one of ${JOB_ACTIONS.join(', ')}`);
+  return action ?? refuse(ResponseCode.INVALID_PARAMETER, `action must be one of ${JOB_ACTIONS.join(', ')}`);
+}
+
+function limitIn({ header }: Request): number {
   const limit = header.longOr('limit', Number.MAX_SAFE_INTEGER);
-  if (limit < 0) refuse(ResponseCode.INVALID_PARAMETER, 'limit must not be negative');
+  return limit >= 0 ? limit : refuse(ResponseCode.INVALID_PARAMETER, 'limit must not be negative');
+}
+
+/** Handles GANTRY_CHANGE_JOBS. `changing` holds the groups on which an action is currently running. */
+function changeJobs(context: Context, request: Request, letters: LetterRequests, changing: Set<string>): void {
+  const { header } = request;
+  const action = actionIn(request);
+  const limit = limitIn(request);
+  if (header.get('state') === 'dead') return letters.answer(request, { action, isPreview: false, limit, pageSize: 0 });
   const asked = { action, by: senderOf(request), withHeld: header.bool('withHeld', false), limit };
   const selector = new JobSelector(context, request, true);
   const { group, reset, topic } = selector;

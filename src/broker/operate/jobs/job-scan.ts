@@ -38,8 +38,8 @@ interface Position {
  * A request stops going through a group's unfinished messages after this time or this number of messages. The second
  * limit also works on a simulated clock that does not advance.
  */
-const MAX_REQUEST_MS = 2000;
-const MAX_REQUEST_JOBS = 50_000;
+export const MAX_REQUEST_MS = 2000;
+export const MAX_REQUEST_JOBS = 50_000;
 const BATCH_JOBS = 128;
 const MAX_DISPATCH_MS = 1500;
 
@@ -88,17 +88,9 @@ export class JobScan {
    * queue. A message may have been finished or redelivered by the time the caller gets it.
    */
   async *batches(): AsyncGenerator<FoundJob[]> {
-    const { peerClock, store } = this.#context;
+    const { peerClock } = this.#context;
     const at = this.#position;
-    if (
-      !(await endsWithin(peerClock, MAX_DISPATCH_MS, store.whenDispatched(Math.min(at.logEnd, store.watermarks.wrote))))
-    ) {
-      refuse(
-        ResponseCode.SYSTEM_BUSY,
-        'the newest messages in the CommitLog are not confirmed (flushed or ' +
-          'replicated) or not dispatched to their queues yet; try again',
-      );
-    }
+    await expectDispatched(this.#context, at.logEnd);
     const endMs = peerClock.monotonic() + MAX_REQUEST_MS;
     let seen = 0;
     for (const queue of this.queues().filter((one) => compareQueues(one, at) >= 0)) {
@@ -164,6 +156,20 @@ function* batchesOf(jobs: Iterable<FoundJob>): Generator<FoundJob[]> {
     batch.push(job);
   }
   if (batch.length > 0) yield batch;
+}
+
+/** Waits until the queues list all records before `logEnd`, and refuses the request as busy if that takes long. */
+export async function expectDispatched(
+  { peerClock, store }: Pick<ScanContext, 'peerClock' | 'store'>,
+  logEnd: number,
+): Promise<void> {
+  if (await endsWithin(peerClock, MAX_DISPATCH_MS, store.whenDispatched(Math.min(logEnd, store.watermarks.wrote))))
+    return;
+  refuse(
+    ResponseCode.SYSTEM_BUSY,
+    'the newest messages in the CommitLog are not confirmed (flushed or ' +
+      'replicated) or not dispatched to their queues yet; try again',
+  );
 }
 
 function compareQueues(a: Omit<GroupQueue, 'group'>, b: Omit<GroupQueue, 'group'>): number {

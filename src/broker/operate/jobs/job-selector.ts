@@ -10,7 +10,9 @@ import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import {
   isRetryOrDeadLetterTopic,
   isRetryTopic,
+  JOB_STATES,
   type JobNames,
+  type JobState,
   type KeyUses,
   MAX_SELECTED_NAMES,
   matcherOfKind,
@@ -31,7 +33,7 @@ export type SelectorContext = ReadContext & Pick<BrokerContext, 'clock' | 'pop' 
 export class JobSelector {
   readonly group: string;
   readonly topic: string | undefined;
-  readonly state: 'running' | 'waiting' | undefined;
+  readonly state: JobState | undefined;
   /** The offset reset, if the request drops retries as part of such a reset, or previews that drop. */
   readonly reset: Reset | undefined;
   /** Whether the request has keys, and neither ids nor sharding keys that say which use of a key it means. */
@@ -56,10 +58,8 @@ export class JobSelector {
   constructor(context: SelectorContext, request: Request, isChange: boolean) {
     const { rights } = context;
     const { code, header } = request;
-    const state = header.get('state');
-    if (state !== undefined && state !== 'running' && state !== 'waiting') {
-      refuse(ResponseCode.INVALID_PARAMETER, 'state must be running or waiting');
-    }
+    const state = JOB_STATES.find((one) => one === header.get('state'));
+    if (state !== header.get('state')) refuse(ResponseCode.INVALID_PARAMETER, 'state must be running, waiting or dead');
     const { keys, msgIds, shardingKeys } = namesIn(request);
     const reset = header.get('resetMs');
     this.#context = context;

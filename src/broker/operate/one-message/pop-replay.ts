@@ -12,7 +12,7 @@ import {
 import { dlqTopic, type ReplayedMessage } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus, putStatusName } from '../../../store/index.ts';
-import { copyOf, putInternal } from '../../base/internal-put.ts';
+import { copyOf, type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { namesOtherMessage } from '../../base/message-identity.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { messageAt } from '../../base/store-reads.ts';
@@ -22,7 +22,7 @@ import { isListedLater } from '../../produce/transaction/half-listing.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
 import { originOf, replayTarget, type TargetContext } from './replay-target.ts';
 
-export type ReplayContext = TargetContext & Pick<BrokerContext, 'config' | 'rights' | 'store' | 'storeHost'>;
+export type ReplayContext = TargetContext & Pick<BrokerContext, 'clock' | 'config' | 'rights' | 'store' | 'storeHost'>;
 
 /** Answers GANTRY_REPLAY_DEAD_LETTER. */
 export function replayDeadLetter(context: ReplayContext, request: Request): void {
@@ -40,31 +40,39 @@ export function replayDeadLetter(context: ReplayContext, request: Request): void
     if (!replayTarget(context, group, originOf(message, group)).isPopped) {
       refuse(ResponseCode.SYSTEM_ERROR, `group ${group} does not pop the topic of this dead letter`);
     }
-    const result = await replayToPops(context, group, message);
+    const { store, storeHost } = context;
+    const topic = await preparePopReplay(context, group, originOf(message, group));
+    const result = await new Promise<ReplayedMessage | string>((resolve) => {
+      putInternal(
+        store,
+        popCopyOf(message, group, topic),
+        storeHost,
+        (status, { queueOffset, wroteOffset }, reason) => {
+          if (status !== PutMessageStatus.PUT_OK) return resolve(`${putStatusName(status)}: ${reason}`);
+          resolve({ topic, queueOffset, offsetMsgId: createOffsetMessageId(storeHost, wroteOffset) });
+        },
+      );
+    });
     if (typeof result === 'string') refuse(ResponseCode.SYSTEM_ERROR, result);
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(result)));
   });
 }
 
-/** Returns where the copy is, or why it is not stored safely. */
-export async function replayToPops(
-  context: ReplayContext,
-  group: string,
-  message: StoredMessage,
-): Promise<ReplayedMessage | string> {
-  const { config, store, storeHost } = context;
-  if (!isWriteable(config.brokerPermission)) return 'brokerPermission forbids writing';
-  const topic = popRetryTopic(originOf(message, group), group, config.enableRetryTopicV2);
+/** Creates the retry topic of a group's pops of the topic `origin`, and returns its name. */
+export async function preparePopReplay(context: ReplayContext, group: string, origin: string): Promise<string> {
+  const { config } = context;
+  if (!isWriteable(config.brokerPermission)) refuse(ResponseCode.SYSTEM_ERROR, 'brokerPermission forbids writing');
+  const topic = popRetryTopic(origin, group, config.enableRetryTopicV2);
   await makeRetryTopic(context, topic, group);
-  const sysFlag = message.sysFlag & (SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK);
-  const copy = { ...copyOf(message), topic, queueId: 0, reconsumeTimes: 0, preparedTransactionOffset: 0, sysFlag };
+  return topic;
+}
+
+/** Returns the copy of a dead letter for the retry topic of pops. The copy begins again with its first attempt. */
+export function popCopyOf(letter: StoredMessage, group: string, topic: string): InternalMessage {
+  const sysFlag = letter.sysFlag & (SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK);
+  const copy = { ...copyOf(letter), topic, queueId: 0, reconsumeTimes: 0, preparedTransactionOffset: 0, sysFlag };
   for (const name of DELIVERY_PROPERTIES) copy.properties.delete(name);
   // Two groups may share a retry topic, and each reads only the records that carry its own name.
   copy.properties.set(PropertyName.ORIGIN_GROUP, group);
-  return await new Promise((resolve) => {
-    putInternal(store, copy, storeHost, (status, { queueOffset, wroteOffset }, reason) => {
-      if (status !== PutMessageStatus.PUT_OK) return resolve(`${putStatusName(status)}: ${reason}`);
-      resolve({ topic, queueOffset, offsetMsgId: createOffsetMessageId(storeHost, wroteOffset) });
-    });
-  });
+  return copy;
 }

@@ -34,7 +34,17 @@ import { orderedVerdict } from './ordered-fate.ts';
 export type GroupContext = SearchContext &
   Pick<
     BrokerContext,
-    'clock' | 'config' | 'consumers' | 'groups' | 'locks' | 'offsets' | 'pop' | 'quotas' | 'schedule' | 'subscriptions'
+    | 'clock'
+    | 'config'
+    | 'consumers'
+    | 'groups'
+    | 'locks'
+    | 'offsets'
+    | 'pop'
+    | 'quotas'
+    | 'replayed'
+    | 'schedule'
+    | 'subscriptions'
   >;
 
 type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
@@ -68,8 +78,9 @@ function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Verdic
   if (copy.group !== undefined && isDeadLetterTopic(topic)) {
     const pops = context.subscriptions.find(group, sentTo)?.mode === 'ordered-pop' && !bindTopicOf(config);
     const to = (config?.consumeMessageOrderly && !pops) || locks.hasLiveLock(group) ? ` --to ${sentTo}` : '';
-    const retry = Math.max(0, copy.reconsumeTimes - 1);
-    return { state: 'dead-letter', atMs: storeTimestamp, retry, replay: `gantry dead-letters replay ${group}${to}` };
+    const letter = { state: 'dead-letter', atMs: storeTimestamp, retry: Math.max(0, copy.reconsumeTimes - 1) } as const;
+    if (context.replayed.isSettled(group, copy)) return letter;
+    return { ...letter, replay: `gantry dead-letters replay ${group}${to}` };
   }
   if (topic === SCHEDULE_TOPIC) return { state: 'retrying', atMs: storeTimestamp + schedule.delayOf(queueId + 1) };
   if (topic === TIMER_TOPIC) {

@@ -160,7 +160,9 @@ async function findingOf(
         continue;
       }
       let verdict = await search.attempt(async () => groupVerdict(context, copy, group));
-      if (verdict?.state === 'passed') verdict = droppedVerdict(lastDrop(notes, group), copy, verdict) ?? verdict;
+      const hasEnded =
+        verdict?.state === 'passed' || (verdict?.state === 'dead-letter' && verdict.replay === undefined);
+      if (hasEnded) verdict = droppedVerdict(lastDrop(notes, group), copy, verdict!) ?? verdict;
       // A retry can be ruled out only if all copies were found. An offset id finds just one.
       const isSure = search.isComplete && copy.offsetMessageId !== key.toUpperCase();
       if (verdict?.state === 'passed' && !isSure) {

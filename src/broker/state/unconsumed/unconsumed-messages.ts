@@ -98,12 +98,11 @@ export class UnconsumedMessages {
     return { first, count: scan?.count(first, to) ?? to - first };
   }
 
-  /** Counts a group's dead letters that nobody has replayed, from the offset `from` up to, but not including, `to`. */
+  /** Counts a group's dead letters that are not replayed or dropped, from `from` up to, but not including, `to`. */
   deadLetters(group: string, queueId: number, from: number, to: number): Unconsumed {
     const replayedTo = this.#deps.offsets.query(REPLAY_GROUP_PREFIX + group, dlqTopic(group), queueId);
     const first = Math.min(to, Math.max(from, replayedTo));
-    const singles = [...this.#deps.replayed.singles(group, queueId, first).keys()];
-    return { first, count: to - first - singles.filter((offset) => offset < to).length };
+    return { first, count: to - first - this.#deps.replayed.settled(group, queueId, first).count(first, to) };
   }
 
   filterOf(queue: GroupQueue): TagFilter {

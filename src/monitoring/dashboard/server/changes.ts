@@ -68,7 +68,7 @@ function propertiesOf(text: string): Record<string, string> {
   return Object.fromEntries(pairs);
 }
 
-export async function sendEncoded(call: Call, message: EncodedMessage, queueId = -1): Promise<Sent> {
+async function sendEncoded(call: Call, message: EncodedMessage, queueId = -1): Promise<Sent> {
   const { clock, config } = call.context;
   const header = sendHeader(message, {
     producerGroup: 'gantry-dashboard',

@@ -1,33 +1,61 @@
 // Joins the dead letters of all brokers, and groups them by their error.
 
 import { groupBy, sumBy } from '../../../common/index.ts';
-import { ErrorCounts } from '../../../protocol/index.ts';
-import type { DeadLetterList } from '../api.ts';
+import { ErrorCounts, matcherOfKind } from '../../../protocol/index.ts';
+import type { DeadLetterList, DeadLetterRow } from '../api.ts';
 import { named } from './brokers.ts';
 import type { SiteCall } from './call.ts';
-import { isChosen } from './dead-letters.ts';
+import { type DeadLetterPart, MAX_PAGES, NO_ERROR } from './dead-letters.ts';
+import { type Input, PAGE_ROWS } from './input.ts';
 
 const MAX_KINDS = 20;
 
 export async function deadLetters(call: SiteCall): Promise<DeadLetterList> {
   const { input } = call;
   const { answers, missing } = await call.brokers.all(call, 'deadLetters');
-  const rows = answers
-    .flatMap(({ label: broker, value }) => value.rows.map((row) => ({ ...row, place: { ...row.place, broker } })))
-    .sort((a, b) => a.storedAt - b.storedAt);
+  const parts = answers.map(({ label, value }) => ({ broker: label, ...withCounts(input, value) }));
+  const ofBrokers = parts.flatMap(({ counts }) => counts.errors);
   const errors = new ErrorCounts();
-  for (const row of rows) errors.add(row.kind, 1);
-  for (const row of rows) row.kind = errors.kindOf(row.kind);
+  for (const { count, error = NO_ERROR } of ofBrokers) errors.add(error, count);
   const kinds = Array.from(
-    groupBy(rows, ({ kind }) => kind),
-    ([kind, all]) => ({ kind, count: all.length, lastAt: all.at(-1)!.storedAt }),
+    groupBy(ofBrokers, ({ error = NO_ERROR }) => errors.kindOf(error)),
+    ([kind, all]) => ({
+      kind,
+      count: sumBy(all, ({ count }) => count),
+      lastAt: all.reduce((last, { lastMs = 0 }) => Math.max(last, lastMs), 0),
+    }),
   );
+  const rows = parts
+    .flatMap(({ broker, rows }) =>
+      rows.map((row) => ({ ...row, kind: errors.kindOf(row.kind), place: { ...row.place, broker } })),
+    )
+    .sort((a, b) => a.storedAt - b.storedAt);
+  const total = sumBy(parts, ({ counts }) => counts.matching);
+  const pages = Math.min(MAX_PAGES, Math.max(1, Math.ceil(total / PAGE_ROWS)));
   return {
-    ...input.pageOf(rows.filter((row) => isChosen(input, row))),
+    ...input.pageOf(rows.slice(0, MAX_PAGES * PAGE_ROWS)),
+    total,
+    pages,
     kinds: kinds.sort((a, b) => b.count - a.count).slice(0, MAX_KINDS),
-    waiting: sumBy(answers, ({ value }) => value.waiting),
-    read: rows.length,
+    waiting: sumBy(parts, ({ waiting }) => waiting),
+    read: sumBy(parts, ({ counts }) => counts.read),
     brokers: answers.map(({ name, value }) => ({ broker: name, until: value.now })),
     missing: named(missing),
   };
+}
+
+/** A broker of version 0.10.0 or earlier neither counts nor filters its rows. */
+function withCounts(input: Input, part: DeadLetterPart): Required<DeadLetterPart> {
+  if (part.counts !== undefined) return { ...part, counts: part.counts };
+  const rows = part.rows.filter((row) => isChosen(input, row));
+  const errors = part.rows.map(({ kind, storedAt }) => ({ error: kind, count: 1, lastMs: storedAt }));
+  return { ...part, rows, counts: { read: part.rows.length, errors, matching: rows.length } };
+}
+
+function isChosen(input: Input, row: DeadLetterRow): boolean {
+  const filter = input.text('filter')?.trim().toLowerCase() ?? '';
+  const kind = input.text('kind');
+  const texts = [row.error, row.origin, row.id, row.tag, row.keys, row.preview];
+  const isOfKind = kind === undefined || kind === row.kind || matcherOfKind(kind)(row.error);
+  return isOfKind && texts.some((text) => text?.toLowerCase().includes(filter));
 }

@@ -2,7 +2,14 @@
 
 import { changeJobs, HIDDEN_TOPICS_NOTE, HiddenTopicsError, type JobScope, listJobs } from '../../../client/index.ts';
 import { errorText, GantryError } from '../../../common/index.ts';
-import { JOB_ACTIONS, type JobChange, type JobSelection, NAMING_FIELDS } from '../../../protocol/index.ts';
+import {
+  JOB_ACTIONS,
+  JOB_STATES,
+  type JobChange,
+  type JobSelection,
+  NAMING_FIELDS,
+  type WithAnyState,
+} from '../../../protocol/index.ts';
 import { BrokerError, ResponseCode } from '../../../remoting/index.ts';
 import type { JobPage, Missing } from '../api.ts';
 import { answering, named, silentGroups } from './brokers.ts';
@@ -76,16 +83,15 @@ export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
   return changeJobs(scope, action, { ...options, onProgress: (changed) => report({ changed }) }).catch(refuse);
 }
 
-function selectionIn(input: Input): JobSelection {
+function selectionIn(input: Input): WithAnyState<JobSelection> {
   // Elsewhere an empty value counts as missing, but here that would select every job. The operations refuse it. Many
   // serializers write an unset field as null, so null does count as missing if the request names an id, key or error.
   const fields = input.toJSON();
   const namesJobs = NAMING_FIELDS.some((name) => fields[name]);
   const text = (name: string): string | undefined =>
     fields[name] === '' || (fields[name] === null && !namesJobs) ? '' : input.text(name);
-  const state = text('state');
-  if (state !== undefined && state !== 'running' && state !== 'waiting')
-    refuseValue('state must be running or waiting.');
+  const state = JOB_STATES.find((one) => one === text('state'));
+  if (state !== text('state')) refuseValue('state must be running, waiting or dead.');
   const names = { msgId: text('msgId'), msgIds: input.texts('msgIds'), key: text('key'), keys: input.texts('keys') };
   const shardingKeys = { shardingKey: text('shardingKey'), shardingKeys: input.texts('shardingKeys') };
   return { topic: text('topic'), state, ...names, ...shardingKeys, error: text('error'), kind: text('kind') };

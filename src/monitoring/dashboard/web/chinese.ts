@@ -367,6 +367,10 @@ export const CHINESE = {
   'No error was recorded': '未记录错误',
   'Last seen': '最近一次',
   Action: '操作',
+  dead: '死信',
+  'Dropped dead letters: {0}': '已丢弃的死信：{0}',
+  'No replay will send this dead letter. It stays readable until it expires.':
+    '此后任何重放都不会再发送这条死信。它在过期之前仍可查看。',
   'Replayed: {0}': '已重放：{0}',
   'To their topics, for all groups': '发送到原 Topic，所有消费组都会收到',
   'A message blocks its queue.': '有消息阻塞了所在队列。',

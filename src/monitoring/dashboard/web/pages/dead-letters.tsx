@@ -9,15 +9,20 @@ import { link, type Query, refine } from '../route.ts';
 import { count, dateTime, t, visible } from '../text.ts';
 import { BODY_COLUMN, messageLink } from './messages.tsx';
 
-/** Each answer reads many messages, so this page asks seldom. */
+/** Each answer reads all dead letters of the group, so this page asks seldom, and even less often if they are many. */
 const INTERVAL_MS = 10_000;
+const LONG_INTERVAL_MS = 60_000;
+const MANY_LETTERS = 10_000;
 
 export function DeadLettersPage({ query }: { query: Query }) {
   const { asUser } = useContext(Shared);
   const [one, setOne] = useState<DeadLetterRow>();
   const [many, setMany] = useState<DeadLetterList>();
-  const loaded = useRead('deadLetters', query, INTERVAL_MS);
+  const [dropped, setDropped] = useState<DeadLetterRow>();
+  const [areMany, setAreMany] = useState(false);
+  const loaded = useRead('deadLetters', query, areMany ? LONG_INTERVAL_MS : INTERVAL_MS);
   const { data } = loaded;
+  useEffect(() => data && setAreMany(data.waiting > MANY_LETTERS), [data]);
   if (data === undefined) return <Progress of={loaded} />;
   const { name = '', kind, filter } = query;
   const title = kind || filter ? t('Replay those that match') : t('Replay all');
@@ -92,9 +97,16 @@ export function DeadLettersPage({ query }: { query: Query }) {
               title: 'Action',
               class: 'number',
               cell: (row) => (
-                <button type="button" onClick={() => asUser(() => setOne(row))}>
-                  {t('Replay')}
-                </button>
+                <span class="row">
+                  <button type="button" onClick={() => asUser(() => setOne(row))}>
+                    {t('Replay')}
+                  </button>
+                  {row.offsetId && (
+                    <button type="button" onClick={() => asUser(() => setDropped(row))}>
+                      {t('Drop')}
+                    </button>
+                  )}
+                </span>
               ),
             },
           ]}
@@ -106,12 +118,37 @@ export function DeadLettersPage({ query }: { query: Query }) {
           <ResendForm message={{ place: one.place, deadLetter: { group: name, topic: one.origin } }} />
         </Dialog>
       )}
+      {dropped && (
+        <Dialog title={t('Drop')} onClose={() => setDropped(undefined)}>
+          <DropForm group={name} row={dropped} />
+        </Dialog>
+      )}
       {many && (
         <Dialog title={title} onClose={() => setMany(undefined)}>
           <ReplayForm query={query} list={many} />
         </Dialog>
       )}
     </>
+  );
+}
+
+function DropForm({ group, row }: { group: string; row: DeadLetterRow }) {
+  const [changed, setChanged] = useState<number>();
+  const drop = async () => {
+    const selection = { state: 'dead', msgId: row.offsetId };
+    setChanged((await post('changeJobs', { group, ...selection, action: 'drop', apply: true })).changed);
+  };
+  if (changed !== undefined) {
+    return (
+      <p class={`notice ${changed > 0 ? 'good' : 'warn'}`} role="status">
+        {t('Dropped dead letters: {0}', count(changed))}
+      </p>
+    );
+  }
+  return (
+    <Form action={t('Drop')} isDestructive onSubmit={drop}>
+      <p>{t('No replay will send this dead letter. It stays readable until it expires.')}</p>
+    </Form>
   );
 }
 

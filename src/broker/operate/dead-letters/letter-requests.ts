@@ -1,0 +1,192 @@
+// Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS with the state `dead`, and tells `gantry dead-letters replay` which
+// letters to skip.
+//
+// That command reads the settled letters once, and then sends the others and commits its offset. An action beside it could
+// drop a letter that the command then sends, so the two take turns: an action waits while the command's consumer is
+// connected, and the command gets its answer only when no action runs.
+
+import { errorText, pause } from '../../../common/index.ts';
+import {
+  type BrokerJobs,
+  dlqTopic,
+  type JobAction,
+  REPLAY_GROUP_PREFIX,
+  type ReplayTarget,
+} from '../../../protocol/index.ts';
+import {
+  LanguageCode,
+  type LoopbackChannel,
+  type LoopbackPeer,
+  MQ_VERSION,
+  type Request,
+  ResponseCode,
+} from '../../../remoting/index.ts';
+import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
+import { senderOf } from '../../base/requests/sender.ts';
+import { selectLater } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import type { SelectorContext } from '../jobs/job-selector.ts';
+import { JobTally } from '../jobs/job-tally.ts';
+import type { ReplayContext } from '../one-message/pop-replay.ts';
+import { type ActionContext, LetterAction } from './letter-action.ts';
+import { LetterCounts, LetterPage } from './letter-list.ts';
+import { LetterReplay } from './letter-replay.ts';
+import { LetterScan, type ScanContext } from './letter-scan.ts';
+import { LetterSelector } from './letter-selector.ts';
+
+export type LetterContext = ActionContext &
+  ReplayContext &
+  ScanContext &
+  SelectorContext &
+  Pick<BrokerContext, 'consumers'>;
+
+/** What a request asks for besides its selection. A plain list has no action. */
+export interface AskedOfLetters {
+  readonly action: JobAction | undefined;
+  readonly isPreview: boolean;
+  readonly limit: number;
+  readonly pageSize: number;
+}
+
+/** An action waits for a running replay in steps, so that its client does not time out. */
+const WAIT_STEP_MS = 250;
+const MAX_WAIT_MS = 10_000;
+/** A client of version 0.10.0 or earlier is told at most this many settled letters, and replays the others again. */
+const MAX_LISTED_POSITIONS = 1_000_000;
+const POSITIONS_PER_READ = 4096;
+
+export class LetterRequests {
+  readonly #context: LetterContext;
+  readonly #connect: (peer: LoopbackPeer) => LoopbackChannel;
+  /** The actions that are running, by their group. They never reject. */
+  readonly #running = new Map<string, Promise<unknown>>();
+
+  constructor(context: LetterContext, connect: (peer: LoopbackPeer) => LoopbackChannel) {
+    this.#context = context;
+    this.#connect = connect;
+  }
+
+  answer(request: Request, { action, isPreview, limit, pageSize }: AskedOfLetters): void {
+    const context = this.#context;
+    const { header } = request;
+    if (action === 'dead-letter') refuse(ResponseCode.INVALID_PARAMETER, 'dead letters can only be retried or dropped');
+    const selector = new LetterSelector(context, request, action !== undefined);
+    const { group } = selector.jobs;
+    if (selector.isByReader && action === 'drop')
+      refuse(ResponseCode.INVALID_PARAMETER, 'asReader cannot drop letters');
+    if (!context.groups.has(group) && !context.topics.has(dlqTopic(group))) {
+      refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `there is no group ${group}`);
+    }
+    const refusal = selector.isByReader
+      ? undefined
+      : selector.jobs.refusalOfAll(context.pop.pending.queries.queuesOf(group));
+    if (refusal !== undefined)
+      return request.respond(ResponseCode.NO_PERMISSION, refusal, { areAllTopicsHidden: true });
+
+    const scan = new LetterScan(context, selector, header.get('resume'));
+    const page = new LetterPage(context.config.brokerName, pageSize, header.get('after') ?? '');
+    const withRecords = header.bool('withRecords', false);
+    const tally = new JobTally();
+    const counts = new LetterCounts();
+    const replay = action === 'retry' ? this.#replayFor(request, selector) : undefined;
+    const asked = { group, by: senderOf(request), limit, isPreview, replay };
+    const run = action && new LetterAction(context, asked, tally, scan.position);
+    const work = async (): Promise<void> => {
+      await selector.jobs.resolveIds();
+      for await (const batch of scan.batches()) {
+        for (const letter of batch.letters) {
+          counts.add(letter);
+          page.offer(letter, selector.topicOf(letter));
+        }
+        await run?.change(batch);
+      }
+    };
+    answerLater(request, async (responder) => {
+      if (run === undefined || isPreview) await work();
+      else if (!(await this.#waitsForReplay(group, scan))) {
+        const changing = () => work().finally(() => run.commit());
+        await this.#alone(group, changing)
+          .catch((error: unknown) => {
+            if (tally.changed === 0) throw error;
+            refuse(ResponseCode.SYSTEM_ERROR, `up to ${tally.changed} jobs may have changed, but ${errorText(error)}`);
+          })
+          .finally(() => replay?.close());
+      }
+      const { hasHiddenTopics, keyUses, matched } = selector.jobs;
+      const { examined, resume, unreadable } = scan;
+      const letters = { selected: counts.count, examined, unreadable, lastCopyId: run?.lastCopyId };
+      const found = { errors: counts.errors, jobs: page.jobs(withRecords), matched, keyUses, hasHiddenTopics, letters };
+      const body: BrokerJobs = { ...tally.counts, ...found, pulled: [], pops: true, resume };
+      responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(body)));
+    });
+  }
+
+  #replayFor(request: Request, { isByReader, jobs }: LetterSelector): LetterReplay {
+    const { localAddress, remoteAddress, remoteHost } = request.channel;
+    const languageCode = LanguageCode.JAVA;
+    const peer = { remoteAddress, remoteHost, localAddress, languageCode, version: MQ_VERSION, asked: () => undefined };
+    const toTopic = request.header.bool('toTopic', false);
+    return new LetterReplay(this.#context, {
+      group: jobs.group,
+      toTopic,
+      publisher: isByReader || toTopic ? this.#context.rights.callerOf(request) : undefined,
+      connect: () => this.#connect(peer),
+    });
+  }
+
+  #isReplayRunning(group: string): boolean {
+    return (this.#context.consumers.find(REPLAY_GROUP_PREFIX + group)?.channels.size ?? 0) > 0;
+  }
+
+  /** If a replay is running, waits for a moment and returns true. The client then repeats its request. */
+  async #waitsForReplay(group: string, { position }: LetterScan): Promise<boolean> {
+    if (!this.#isReplayRunning(group)) return false;
+    if (position.waitedMs >= MAX_WAIT_MS) {
+      refuse(
+        ResponseCode.SYSTEM_BUSY,
+        `"gantry dead-letters replay" is running for ${group}; try again when it has ended`,
+      );
+    }
+    position.waitedMs += WAIT_STEP_MS;
+    await pause(this.#context.peerClock, WAIT_STEP_MS);
+    return true;
+  }
+
+  async #alone(group: string, action: () => Promise<void>): Promise<void> {
+    if (this.#running.has(group)) {
+      const remark = 'another action on the dead letters of this group is running; try again when it has ended';
+      refuse(ResponseCode.SYSTEM_BUSY, remark);
+    }
+    const running = action().finally(() => this.#running.delete(group));
+    this.#running.set(
+      group,
+      running.catch(() => {}),
+    );
+    await running;
+  }
+
+  /** Returns the settled letters of a queue for GANTRY_GET_REPLAY_TARGET. */
+  async settledIn(
+    group: string,
+    queueId: number,
+    asRanges: boolean,
+  ): Promise<Pick<ReplayTarget, 'replayed' | 'settled'>> {
+    const { replayed, role, store } = this.#context;
+    await this.#running.get(group);
+    // Adding nothing drops the ranges that the replay's offset has passed.
+    if (!role.isSlave) replayed.add(group, queueId, []);
+    const { ranges } = replayed.settled(group, queueId);
+    if (asRanges) return { settled: ranges };
+    const positions: number[] = [];
+    for (const [first, last, lastPhysicalOffset] of ranges) {
+      for (let at = first; at < last && positions.length < MAX_LISTED_POSITIONS; ) {
+        const count = Math.min(POSITIONS_PER_READ, last - at);
+        const selected = await selectLater(store, dlqTopic(group), queueId, at, count, Number.MAX_SAFE_INTEGER);
+        positions.push(...selected.positions.subarray(0, selected.count).filter((one) => one < lastPhysicalOffset));
+        at = Math.max(at + 1, selected.nextBeginOffset);
+      }
+      positions.push(lastPhysicalOffset);
+    }
+    return { replayed: positions };
+  }
+}

@@ -1,0 +1,72 @@
+// Decides which dead letters a request selects. It applies the selection of jobs, and the further fields of the
+// dashboard's page of dead letters.
+
+import { decompressBody } from '../../../client/index.ts';
+import { attempt } from '../../../common/index.ts';
+import { PropertyName, type StoredMessage } from '../../../message/index.ts';
+import { dlqTopic } from '../../../protocol/index.ts';
+import type { Request } from '../../../remoting/index.ts';
+import { JobSelector, type SelectorContext } from '../jobs/job-selector.ts';
+import { originOf } from '../one-message/replay-target.ts';
+
+/** `contains` looks at as much of a body as the dashboard shows in a row. */
+const SEARCHED_BYTES = 200;
+const MAX_UNPACKED_BYTES = 256 * 1024;
+
+export class LetterSelector {
+  readonly jobs: JobSelector;
+  /**
+   * Whether the user acts as a reader of the dead-letter topic, as on the dashboard's page. The right to that topic then
+   * decides, instead of the rights to the topics to which the letters were sent.
+   */
+  readonly isByReader: boolean;
+  /** The only letter that is selected, if the request names one by its place. It may be settled already. */
+  readonly place: { readonly queueId: number; readonly queueOffset: number } | undefined;
+  readonly #untilMs: number;
+  readonly #withoutError: boolean;
+  readonly #text: string | undefined;
+  /** Most letters have the same topic as the letter before. */
+  #lastTopic: { readonly name: string; readonly isIncluded: boolean } | undefined;
+
+  constructor(context: SelectorContext, request: Request, isChange: boolean) {
+    const { code, header } = request;
+    const { rights } = context;
+    this.jobs = new JobSelector(context, request, isChange);
+    this.isByReader = header.bool('asReader', false);
+    if (this.isByReader) rights.expect(rights.callerOf(request), code, dlqTopic(this.jobs.group), ['Sub', 'Get']);
+    const hasPlace = header.get('queueOffset') !== undefined;
+    this.place = hasPlace ? { queueId: header.int('queueId'), queueOffset: header.long('queueOffset') } : undefined;
+    this.#untilMs = header.longOr('untilMs', Number.MAX_SAFE_INTEGER);
+    this.#withoutError = header.bool('withoutError', false);
+    this.#text = header.get('contains')?.toLowerCase();
+  }
+
+  /** Returns the topic to which a letter was sent. A letter that does not say counts as sent to its own topic. */
+  topicOf(letter: StoredMessage): string {
+    return originOf(letter, this.jobs.group) || letter.topic;
+  }
+
+  async matches(letter: StoredMessage): Promise<boolean> {
+    const topic = this.topicOf(letter);
+    if (letter.storeTimestamp > this.#untilMs || !this.#includes(topic)) return false;
+    if (this.#withoutError && letter.properties.get(PropertyName.LAST_ERROR)) return false;
+    if (this.#text !== undefined && !contains(letter, topic, this.#text)) return false;
+    return await this.jobs.matchesRecord(letter, topic);
+  }
+
+  #includes(topic: string): boolean {
+    const { group, topic: wanted = topic } = this.jobs;
+    if (this.isByReader) return topic === wanted;
+    if (this.#lastTopic?.name !== topic) {
+      this.#lastTopic = { name: topic, isIncluded: this.jobs.includesQueue({ group, topic, queueId: 0 }) };
+    }
+    return this.#lastTopic.isIncluded;
+  }
+}
+
+function contains({ body, messageId, properties, sysFlag }: StoredMessage, topic: string, text: string): boolean {
+  const labels = [PropertyName.LAST_ERROR, PropertyName.TAGS, PropertyName.KEYS].map((name) => properties.get(name));
+  if ([topic, messageId, ...labels].some((label) => label?.toLowerCase().includes(text))) return true;
+  const start = attempt(() => decompressBody(body, sysFlag, MAX_UNPACKED_BYTES))?.subarray(0, SEARCHED_BYTES);
+  return start !== undefined && Buffer.from(start).toString().toLowerCase().includes(text);
+}

@@ -1,0 +1,198 @@
+// Selects, replays and drops dead letters with the state `dead`.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { groupSnapshots } from '../broker/index.ts';
+import { MAX_SETTLED_RANGES } from '../broker/state/offset/replayed-letters.ts';
+import { systemClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
+import { PullConsumer, PushConsumer, type ReceivedMessage, replayDeadLetters, Worker } from '../entry/client.ts';
+import { dlqTopic, type ReplayTarget } from '../protocol/index.ts';
+import { RemotingClient, RequestCode } from '../remoting/index.ts';
+import { storeLetters } from './dead-letters.test.support.ts';
+import { type JobWorld, start, topic } from './jobs.test.support.ts';
+
+const group = 'mailer';
+const DEAD = { state: 'dead' } as const;
+const WAYS = ['without order', 'in order', 'in order on a shared topic', 'by pulling'] as const;
+
+/** Lets the group fail each body once. It then succeeds with every body, which it adds to the returned list. */
+async function incident(w: JobWorld, way: (typeof WAYS)[number], bodies: string[]): Promise<string[]> {
+  const runs: string[] = [];
+  const seen = new Set<string>();
+  const handler = (message: ReceivedMessage): void => {
+    const body = message.text();
+    if (seen.size < seen.add(body).size) throw new Error(body.startsWith('poison') ? 'no such user' : 'away');
+    runs.push(body);
+  };
+  const options = { ...w.base, group, handler, maxReconsumeTimes: 0 };
+  const consumer =
+    way === 'by pulling'
+      ? new PushConsumer({ ...options, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' })
+      : new Worker({ ...options, ...(way !== 'without order' && { order: 'key' }) });
+  consumer.subscribe(topic);
+  await w.started(consumer);
+  await w.send(...bodies);
+  await until(async () => (await w.mq.listJobs(group, DEAD).catch(() => undefined))?.dead === bodies.length);
+  return runs;
+}
+
+async function leftInReport({ mq }: JobWorld): Promise<number | undefined> {
+  return (await groupSnapshots(mq.broker.internals, group))[0]!.deadLettersWaiting;
+}
+
+for (const way of WAYS) {
+  test(`a group that consumes ${way} gets exactly the dead letters that are replayed`, async (t) => {
+    const w = await start(t);
+    const { admin, base, fate, mq } = w;
+    const ofOther = way === 'in order on a shared topic' ? await w.work('other', 1) : [];
+    const runs = await incident(w, way, ['poison-1', 'ann', 'poison-2', 'bob', 'kept']);
+    const { errors, jobs } = await admin.listJobs(group, DEAD);
+    const idOf = (key: string): string => jobs.find((job) => job.key === key)!.msgId!;
+    assert.deepEqual(errors, [
+      { error: 'Error: away', count: 3 },
+      { error: 'Error: no such user', count: 2 },
+    ]);
+    const { attempt, lastError, state, topic: sentTo } = jobs.find(({ key }) => key === 'ann')!;
+    assert.deepEqual([state, sentTo, attempt, lastError], ['dead', topic, 1, 'Error: away']);
+
+    const chosen = { ...DEAD, kind: 'Error: away', keys: ['ann', 'bob', 'poison-1'] };
+    const { changed, dead, unmatched, written } = await admin.retryJobs(group, { ...chosen, dryRun: true });
+    assert.deepEqual([changed, dead, written, unmatched?.keys, runs], [2, 2, false, ['poison-1'], []]);
+    assert.equal((await admin.retryJobs(group, chosen)).changed, 2);
+    assert.equal((await mq.dropJobs(group, { ...DEAD, error: 'no such user' })).changed, 2);
+    await until(() => runs.length === 2);
+    await mq.waitUntilConsumed(group);
+
+    await mq.restart();
+    assert.equal((await admin.retryJobs(group, chosen)).changed, 0);
+    assert.deepEqual(
+      [(await admin.listJobs(group, DEAD)).jobs.map(({ key }) => key), await leftInReport(w)],
+      [['kept'], 1],
+    );
+    assert.match((await fate(idOf('poison-1'), group)).text, /^dropped by 127/);
+    assert.match((await fate(idOf('kept'), group)).text, /sends it again/);
+    assert.notEqual((await fate(idOf('ann'), group)).state, 'dead-letter');
+    assert.equal(await replayDeadLetters({ ...base, group }), 1);
+    await until(() => runs.length >= 3);
+    assert.deepEqual(
+      [runs.sort(), await leftInReport(w), mq.broker.internals.replayed.size],
+      [['ann', 'bob', 'kept'], 0, 0],
+    );
+    assert.equal(new Set(ofOther).size, ofOther.length, 'another group gets no replayed letter');
+  });
+}
+
+test('without the state dead, no dead letter is selected, and a dead letter cannot be dead-lettered', async (t) => {
+  const w = await start(t);
+  await incident(w, 'without order', ['ann']);
+  const { dead, jobs } = await w.admin.listJobs(group, { key: 'ann' });
+  const changes = [await w.admin.retryJobs(group), await w.admin.dropJobs(group, { key: 'ann' })];
+  assert.deepEqual(
+    [dead, jobs, changes.map(({ changed }) => changed), await leftInReport(w)],
+    [undefined, [], [0, 0], 1],
+  );
+  await assert.rejects(w.admin.deadLetterJobs(group, DEAD as never), /can only be retried or dropped/);
+});
+
+test('letters that no retry topic reaches stay, and the result says why', async (t) => {
+  const w = await start(t);
+  const { groups, offsets } = w.mq.broker.internals;
+  groups.findOrCreate(group);
+  await storeLetters(w.mq.broker.internals, { group, topic }, ['away']);
+  for (const dryRun of [true, false]) {
+    const { changed, left } = await w.admin.retryJobs(group, { ...DEAD, dryRun });
+    assert.deepEqual([changed, left[0]!.msgIds], [0, ['letter-0']]);
+    assert.match(left[0]!.reason, /cannot tell whether the group reads a retry topic/);
+  }
+  await w.admin.createSubscriptionGroup(group, { consumeMessageOrderly: true });
+  offsets.commit('test', 'other', topic, 0, 0);
+  assert.match((await w.admin.retryJobs(group, DEAD)).left[0]!.reason, /dead-letters replay mailer --to mails/);
+  assert.equal((await w.admin.dropJobs(group, DEAD)).changed, 1);
+});
+
+/** A group that pops without order, and has a dead letter for each error. No consumer is running. */
+async function withLetters(t: TestContext, errors: readonly string[]): Promise<JobWorld> {
+  const w = await start(t);
+  await w.work(group, 1);
+  await w.send('bad');
+  await w.mq.waitUntilConsumed(group);
+  await w.stopWork();
+  await storeLetters(w.mq.broker.internals, { group, topic }, errors);
+  return w;
+}
+
+function copiesOf({ mq }: JobWorld): number {
+  // The first record of the retry topic is the retry of `bad`.
+  return mq.broker.internals.store.maxOffsetInQueue(`%RETRY%${group}_${topic}`, 0, false) - 1;
+}
+
+test('a list has pages, and a limit changes the oldest letters', async (t) => {
+  const { admin } = await withLetters(t, Array(7).fill('away'));
+  assert.equal((await admin.dropJobs(group, { ...DEAD, limit: 2, dryRun: true })).changed, 2);
+  assert.equal((await admin.dropJobs(group, { ...DEAD, limit: 2 })).changed, 2);
+  const first = await admin.listJobs(group, { ...DEAD, count: 3 });
+  const second = await admin.listJobs(group, { ...DEAD, count: 3, after: first.next });
+  const numbers = [...first.jobs, ...second.jobs].map(({ msgId }) => msgId!.at(-1));
+  assert.deepEqual([numbers.join(''), second.dead, second.next], ['23456', 5, undefined]);
+});
+
+test('many letters are replayed around a few that stay, and a client of 0.10.0 learns which', async (t) => {
+  const errors = Array.from({ length: 60_000 }, (_, at) => (at % 20_000 === 0 ? 'poison' : 'away'));
+  const w = await withLetters(t, errors);
+  assert.equal((await w.admin.retryJobs(group, { ...DEAD, kind: 'away' })).changed, 59_997);
+  const entry = w.mq.broker.internals.replayed.entry(`${group}@0`)!;
+  assert.deepEqual([Object.keys(entry), await leftInReport(w)], [['1-19999', '20001-39999', '40001-59999'], 3]);
+
+  const client = new RemotingClient({ clock: systemClock, logger: w.base.logger, limits: { frameLimit: 2 ** 26 } });
+  t.after(() => client.close());
+  const fields = { group, origin: dlqTopic(group), queueId: 0 };
+  const { body } = await client.invoke(w.mq.broker.address, RequestCode.GANTRY_GET_REPLAY_TARGET, fields, null, 60_000);
+  const { replayed }: ReplayTarget = JSON.parse(`${Buffer.from(body)}`);
+  assert.equal(new Set(replayed).size, 59_997);
+  assert.deepEqual([await replayDeadLetters({ ...w.base, group }), copiesOf(w)], [3, 60_000]);
+});
+
+test('an action that would need too many ranges is refused before it changes anything', async (t) => {
+  const errors = Array.from({ length: 3 * MAX_SETTLED_RANGES + 2 }, (_, at) => (at % 3 === 1 ? 'away' : 'poison'));
+  const w = await withLetters(t, errors);
+  const away = { ...DEAD, kind: 'away' };
+  await assert.rejects(w.admin.retryJobs(group, away), /more than 20,000 ranges/);
+  assert.deepEqual([copiesOf(w), await leftInReport(w)], [0, errors.length]);
+  // The way out that the refusal names must work.
+  assert.equal((await w.admin.retryJobs(group, { ...away, limit: MAX_SETTLED_RANGES })).changed, MAX_SETTLED_RANGES);
+  assert.equal((await w.admin.dropJobs(group, { ...DEAD, kind: 'poison', limit: 10 })).changed, 10);
+  assert.equal((await w.admin.retryJobs(group, away)).changed, 1);
+});
+
+test('an action waits for a running replay, so that a letter which it reports as dropped does not run', async (t) => {
+  const w = await withLetters(t, Array(300).fill('away'));
+  let drop: Promise<{ changed: number }> | undefined;
+  const onSent = (): void => {
+    drop ??= w.admin.dropJobs(group, DEAD);
+  };
+  assert.equal(await replayDeadLetters({ ...w.base, group, count: 200, onSent }), 200);
+  assert.deepEqual([(await drop!).changed, copiesOf(w), await leftInReport(w)], [100, 200, 0]);
+});
+
+test('a consumer of the dead-letter topic in a group of its own does not hold an action back', async (t) => {
+  const w = await withLetters(t, ['away']);
+  const reader = await w.started(new PullConsumer({ ...w.base, group: 'archive' }));
+  await reader.assign(await reader.fetchMessageQueues(dlqTopic(group)));
+  assert.equal((await w.admin.dropJobs(group, DEAD)).changed, 1);
+});
+
+test('letters that take the queue offsets of truncated letters are not settled', async (t) => {
+  const w = await withLetters(t, ['poison', 'away', 'poison', 'away', 'away']);
+  const { replayed } = w.mq.broker.internals;
+  await w.admin.dropJobs(group, { ...DEAD, kind: 'away' });
+  const entry = replayed.entry(`${group}@0`) as Record<string, number>;
+  // This is what a slave has that got the table from its master, and its last letters from a later master.
+  replayed.set(`${group}@0`, { ...entry, '3-4': entry['3-4']! + 1, '6-9': 2 ** 40 });
+  const listed = async () => (await w.admin.listJobs(group, DEAD)).jobs.map(({ msgId }) => msgId!.at(-1)).join('');
+  assert.deepEqual([await listed(), await leftInReport(w)], ['0234', 4]);
+  // Version 0.10.0 keeps such a single letter below later ones.
+  replayed.set(`${group}@0`, { '1': entry['1']! + 1, '3-4': entry['3-4']! });
+  await w.admin.dropJobs(group, { ...DEAD, key: 'letter-2' });
+  assert.deepEqual([await listed(), await leftInReport(w)], ['01', 2]);
+});
