@@ -45,6 +45,6 @@ test('the incident of docs/develop/failed-jobs.md goes as the page says, and no 
   // Within the package's folder, its own name leads to the bundle.
   const args = ['--input-type=module', '-e', code];
   const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 120_000 });
-  const afterwards = JSON.stringify({ sent: ['ann', 'bob'], letters: ['nobody'] });
+  const afterwards = JSON.stringify({ sent: ['ann', 'bob', 'eve'], letters: ['nobody', 'eve'] });
   assert.deepEqual(stdout.trim().split('\n'), [...matches(page, /\/\/ → (.*)/g), afterwards]);
 });

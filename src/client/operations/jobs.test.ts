@@ -141,3 +141,19 @@ test('a key is ambiguous even if its two uses are on different brokers', async (
   await changeJobs(unrelated.scope, 'drop', { keys: ['42', '43'] });
   assert.deepEqual(unrelated.actions, ['a', 'b']);
 });
+
+test('a broker that cannot select dead letters is named before any broker changes something', async () => {
+  const refusals = [
+    [answerOf(ResponseCode.INVALID_PARAMETER, {}, 'state must be running or waiting'), /runs Gantry 0.10.0 or earlier/],
+    [
+      answerOf(ResponseCode.REQUEST_CODE_NOT_SUPPORTED, {}),
+      /runs RocketMQ .* dead letters; "gantry dead-letters replay"/,
+    ],
+  ] as const;
+  for (const [refusal, message] of refusals) {
+    const codes: number[] = [];
+    const scope = scopeOf((code) => (codes.push(code) === 1 ? answerOf(ResponseCode.SUCCESS, OF_TODAY) : refusal));
+    await assert.rejects(changeJobs({ ...scope, masters: ['new', 'old'] }, 'drop', { state: 'dead' }), message);
+    assert.ok(!codes.includes(RequestCode.GANTRY_CHANGE_JOBS));
+  }
+});

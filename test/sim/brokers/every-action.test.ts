@@ -1,6 +1,6 @@
-// An operator retries, drops and dead-letters the jobs of two groups, and resets them, while the brokers lose their
-// master and truncate their logs. After each step, each group must have exactly the jobs of its model (job-model.ts).
-// The seed decides everything.
+// An operator retries, drops and dead-letters the jobs of two groups, replays and drops their dead letters, and resets
+// them, while the brokers lose their master and truncate their logs. After each step, each group must have exactly the
+// jobs and dead letters of its model (job-model.ts). The seed decides everything.
 
 import assert from 'node:assert/strict';
 import { type JobActionOptions, Producer } from '../../../src/client/index.ts';
@@ -9,7 +9,7 @@ import { HOUR_MS, SeededRandom } from '../../../src/common/index.ts';
 import { seedCount } from '../../../src/common/seeds.test.support.ts';
 import { JOB_ACTIONS } from '../../../src/protocol/index.ts';
 import { addressOf } from './cluster.ts';
-import type { Job, Order, Sent } from './job-model.ts';
+import type { Job, Letter, Order, Sent } from './job-model.ts';
 import { loseMaster, REVIVED_MS, truncateMaster } from './master-faults.ts';
 import { createTopic, pick, queueOf } from './model/feature.ts';
 import { ModelledGroup } from './modelled-group.ts';
@@ -40,6 +40,7 @@ const SAVED_MS = 6000;
 
 class World {
   changedJobs = 0;
+  changedLetters = 0;
   readonly #s: Scenario;
   readonly #random: SeededRandom;
   readonly #producer: Producer;
@@ -67,6 +68,7 @@ class World {
       [6, () => this.#outage()],
       [8, () => this.#act(this.#pick(this.#groups))],
       [5, () => this.#actSideBySide()],
+      [5, () => this.#actOnLetters()],
       [4, () => this.#reset()],
       [1, () => this.#passHours()],
       [1, () => this.#loseMaster()],
@@ -154,8 +156,7 @@ class World {
   // --- The operator
 
   /** Most names and errors are taken from the group's jobs, so that most selections find something. */
-  #selection({ model }: ModelledGroup): JobActionOptions {
-    const jobs = model.select({});
+  #selection({ model }: ModelledGroup, jobs: readonly Letter[] = model.select({})): JobActionOptions {
     const someId = (): string => {
       const message = jobs.length > 0 && !this.#oneIn(5) ? this.#pick(jobs).message : this.#pick(this.#sent);
       return message === undefined ? 'F'.repeat(32) : this.#pick([message.msgId, ...message.offsetIds]);
@@ -189,6 +190,28 @@ class World {
   async #actSideBySide(): Promise<void> {
     const options = this.#selection(this.#pick(this.#groups));
     await Promise.all(this.#groups.map((group) => this.#act(group, options)));
+  }
+
+  /** Replays or drops dead letters: alone, beside a replay of all of them, before a failover, or at a master that is cut off. */
+  async #actOnLetters(): Promise<void> {
+    const group = this.#pick(this.#groups);
+    const { model } = group;
+    const action = this.#pick(['retry', 'retry', 'drop'] as const);
+    const way = this.#pick(['alone', 'alone', 'alone', 'beside a replay', 'failover', 'cut off'] as const);
+    // Both groups read the topic now, so a replay reaches the group through a retry topic.
+    for (const topic of TOPICS) await this.#outage(topic);
+    await group.act('dead-letter', { limit: 5 });
+    if (way === 'failover' || way === 'cut off') await this.#s.time.sleep(SAVED_MS);
+    if (way === 'beside a replay') await group.actBesideReplay(action, this.#pick(CAUSES));
+    else if (way === 'cut off') {
+      await truncateMaster(this.#s, this.#random, async (master) => {
+        const scope = { requests: this.#s.operator.requests, masters: [addressOf(master)], group: group.name };
+        const result = await attempt(changeJobs(scope, action, { state: 'dead' }));
+        if (result !== undefined) for (const letter of model.letters) model.settle(action, letter);
+      });
+    } else this.changedLetters += await group.actOnLetters(action, this.#selection(group, model.letters));
+    if (way === 'failover') await loseMaster(this.#s, this.#random);
+    await group.finishReplays();
   }
 
   #reset(): Promise<void> {
@@ -255,6 +278,6 @@ for (let seed = 0; seed < seedCount(20); seed++) {
   scenario(`an action changes exactly the jobs that were named, seed ${seed}`, options, async (s) => {
     const world = new World(s, seed);
     await world.run();
-    assert.ok(world.changedJobs > 0, 'the actions have changed jobs');
+    assert.ok(world.changedJobs > 0 && world.changedLetters > 0, 'the actions have changed jobs and dead letters');
   });
 }

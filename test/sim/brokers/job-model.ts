@@ -22,6 +22,8 @@ export interface Job {
   readonly message: Sent;
   /** A `ready` job lies in the retry topic. An ordered job never does: it stays `waiting`, with `isDue`. */
   state: 'unread' | 'running' | 'waiting' | 'ready';
+  /** Whether it is a replayed dead letter. That is `ready` in an ordered group too, and waits for no other job. */
+  isReplay?: boolean;
   isDue: boolean;
   failures: number;
   /** No two failures have the same text, so it identifies a waiting job. A running job keeps its last error. */
@@ -30,6 +32,9 @@ export interface Job {
   popped?: Popped | undefined;
 }
 
+/** A dead letter that nobody has replayed or dropped. */
+export type Letter = Pick<Job, 'error' | 'message'>;
+type Selection = Omit<JobSelection, 'state'>;
 type Names = Record<'keys' | 'msgIds' | 'shardingKeys', string[]>;
 
 export class JobModel {
@@ -37,6 +42,7 @@ export class JobModel {
   /** The jobs of an ordered group are in the order of their sends. */
   jobs: Job[] = [];
   readonly deadLetters: Sent[] = [];
+  letters: Letter[] = [];
   readonly #sent: Sent[] = [];
 
   constructor(order: Order) {
@@ -51,7 +57,9 @@ export class JobModel {
   deliverable(topic: string): Job[] {
     const jobs = this.jobs.filter(({ message }) => message.topic === topic);
     const isFirstInLine = (job: Job): boolean =>
-      this.order === 'none' || jobs.find((one) => this.#lineOf(one) === this.#lineOf(job)) === job;
+      this.order === 'none' ||
+      job.isReplay ||
+      jobs.find((one) => !one.isReplay && this.#lineOf(one) === this.#lineOf(job)) === job;
     return jobs.filter((job) => (job.state === 'unread' || job.state === 'ready' || job.isDue) && isFirstInLine(job));
   }
 
@@ -64,6 +72,10 @@ export class JobModel {
     return [...this.in('running'), ...this.in('waiting')].filter((job) => matches(job, selection));
   }
 
+  selectLetters(selection: Selection): Letter[] {
+    return this.letters.filter((letter) => matchesMessage(letter, selection));
+  }
+
   /** No action changes a ready retry. It is reported as left if an id of the selection means no other job. */
   readyById(selection: JobSelection): Job[] {
     const selected = this.select(selection);
@@ -72,8 +84,10 @@ export class JobModel {
   }
 
   /** Returns the ids and keys of a selection that none of its jobs has. */
-  unmatched(selection: JobSelection): Names {
-    const jobs = [...this.select(selection), ...this.readyById(selection)];
+  unmatched(
+    selection: Selection,
+    jobs: readonly Letter[] = [...this.select(selection), ...this.readyById(selection)],
+  ): Names {
     const { keys, msgIds, shardingKeys } = namesIn(selection);
     return {
       msgIds: msgIds.filter((id) => !jobs.some((job) => hasId(job, id))),
@@ -83,10 +97,9 @@ export class JobModel {
   }
 
   /** Returns whether a key alone means one job by its sharding key, and another that has an unnamed sharding key. */
-  isAmbiguous(selection: JobSelection): boolean {
+  isAmbiguous(selection: Selection, jobs: readonly Letter[] = this.select(selection)): boolean {
     const { keys, msgIds, shardingKeys } = namesIn(selection);
     if (msgIds.length + shardingKeys.length > 0) return false;
-    const jobs = this.select(selection);
     const strangers = jobs.filter(({ message }) => message.shardingKey && !keys.includes(message.shardingKey));
     return keys.some(
       (key) => jobs.some(({ message }) => message.shardingKey === key) && strangers.some((job) => hasKey(job, key)),
@@ -118,7 +131,16 @@ export class JobModel {
   act(action: JobAction, job: Job): void {
     if (action === 'retry') this.makeDue(job);
     else this.end(job);
-    if (action === 'dead-letter') this.deadLetters.push(job.message);
+    if (action !== 'dead-letter') return;
+    this.deadLetters.push(job.message);
+    this.letters.push({ message: job.message, error: job.error });
+  }
+
+  /** A replayed letter begins again with its first attempt. */
+  settle(action: 'retry' | 'drop', letter: Letter): void {
+    this.letters = this.letters.filter((one) => one !== letter);
+    if (action === 'drop') return;
+    this.jobs.push({ message: letter.message, state: 'ready', isReplay: true, isDue: false, failures: 0 });
   }
 
   /** An ordered group forgets all its jobs of the topic. Another keeps those that run, and its retries unless told. */
@@ -133,10 +155,17 @@ export class JobModel {
 }
 
 function matches(job: Job, selection: JobSelection): boolean {
-  const { error, kind, state, topic } = selection;
+  const { state } = selection;
+  return (
+    (state === undefined || state === (job.state === 'running' ? 'running' : 'waiting')) &&
+    matchesMessage(job, selection)
+  );
+}
+
+function matchesMessage(job: Letter, selection: Selection): boolean {
+  const { error, kind, topic } = selection;
   const { keys, msgIds, shardingKeys } = namesIn(selection);
   if (topic !== undefined && job.message.topic !== topic) return false;
-  if (state !== undefined && state !== (job.state === 'running' ? 'running' : 'waiting')) return false;
   if (error !== undefined && !job.error?.toLowerCase().includes(error.toLowerCase())) return false;
   if (kind !== undefined && kind !== job.error && kind !== job.error?.replace(/\d+$/, '#')) return false;
   if (shardingKeys.length > 0 && !shardingKeys.includes(job.message.shardingKey ?? '')) return false;
@@ -144,16 +173,16 @@ function matches(job: Job, selection: JobSelection): boolean {
   return keys.length === 0 || keys.some((key) => hasKey(job, key));
 }
 
-function namesIn({ key, keys = [], msgId, msgIds = [], shardingKey, shardingKeys = [] }: JobSelection): Names {
+function namesIn({ key, keys = [], msgId, msgIds = [], shardingKey, shardingKeys = [] }: Selection): Names {
   const all = (one: string | undefined, more: readonly string[]) => [...new Set([one ?? [], more].flat())];
   return { msgIds: all(msgId, msgIds), keys: all(key, keys), shardingKeys: all(shardingKey, shardingKeys) };
 }
 
-function hasId({ message }: Job, id: string): boolean {
+function hasId({ message }: Letter, id: string): boolean {
   return message.msgId === id || message.offsetIds.has(id);
 }
 
 /** Keys are stored as one text with spaces. So that whole text counts as a key too, as a Java producer may mean it. */
-function hasKey({ message }: Job, key: string): boolean {
+function hasKey({ message }: Letter, key: string): boolean {
   return message.shardingKey === key || message.keys.includes(key) || message.keys.join(' ') === key;
 }

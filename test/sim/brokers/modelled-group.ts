@@ -3,10 +3,19 @@
 
 import assert from 'node:assert/strict';
 import { batchesFrom } from '../../../src/broker/base/queue-batches.ts';
-import type { JobActionOptions } from '../../../src/client/index.ts';
+import { groupSnapshots } from '../../../src/broker/index.ts';
+import { type JobActionOptions, type ReceivedMessage, replayDeadLetters } from '../../../src/client/index.ts';
 import { HOUR_MS, sumBy } from '../../../src/common/index.ts';
 import { PropertyName } from '../../../src/message/index.ts';
-import { dlqTopic, type JobAction, type JobChange, type JobInfo, MAX_JOB_PAGE } from '../../../src/protocol/index.ts';
+import {
+  type DeadJobInfo,
+  dlqTopic,
+  type JobAction,
+  type JobChange,
+  type JobInfo,
+  MAX_JOB_PAGE,
+  REPLAY_GROUP_PREFIX,
+} from '../../../src/protocol/index.ts';
 import { type Job, JobModel, type Order } from './job-model.ts';
 import { internalsOf } from './master-faults.ts';
 import { createGroup } from './model/feature.ts';
@@ -55,7 +64,9 @@ export class ModelledGroup {
     const answer = await this.#s.until(() => this.#pops(topic).pop(wants));
     const jobs: Job[] = [];
     for (const popped of answer) {
-      const isFirstOfQueue = answer.find(({ message }) => message.queueId === popped.message.queueId) === popped;
+      const isInSameQueue = (one: Popped) =>
+        one.topic === popped.topic && one.message.queueId === popped.message.queueId;
+      const isFirstOfQueue = answer.find(isInSameQueue) === popped;
       // As a Worker does after a failure, the consumer gives back the messages behind the first of an ordered queue.
       if (order === 'queue' && !isFirstOfQueue) await this.#change(topic, popped, 0, { suspend: true });
       else jobs.push(this.#take(topic, popped));
@@ -169,6 +180,71 @@ export class ModelledGroup {
     return changed;
   }
 
+  /** Previews a replay or a drop of dead letters, and then runs it. Returns how many letters have changed. */
+  async actOnLetters(action: 'retry' | 'drop', selection: JobActionOptions): Promise<number> {
+    const { model } = this;
+    const options = { ...selection, state: 'dead' } as const;
+    const what = `${action} of the dead letters of ${this.name} with ${JSON.stringify(options)}`;
+    const run = (dryRun: boolean) => this.#s.operator.admin[`${action}Jobs`](this.name, { ...options, dryRun });
+    this.#s.trace(what);
+    const selected = model.selectLetters(selection);
+    if (model.isAmbiguous(selection, selected)) {
+      await assert.rejects(run(false), /--sharding-key/, what);
+      return 0;
+    }
+    const expected = {
+      changed: Math.min(selected.length, options.limit ?? Infinity),
+      dead: selected.length,
+      causes: countsByCause(selected.map(({ error }) => ({ error, count: 1 }))),
+      left: 0,
+      unmatched: model.unmatched(selection, selected),
+    };
+    for (const dryRun of [true, false]) {
+      const result = await run(dryRun);
+      const { causes, changed, left, unmatched } = summaryOf(result);
+      assert.deepEqual(
+        { what, dryRun, changed, dead: result.dead, causes, left, unmatched },
+        { what, dryRun, ...expected },
+      );
+    }
+    const listed = new Set((await this.#listLetters()).map(({ lastError }) => lastError));
+    const chosen = selected.filter(({ error }) => !listed.has(error));
+    assert.equal(chosen.length, expected.changed, what);
+    for (const letter of chosen) model.settle(action, letter);
+    return chosen.length;
+  }
+
+  /** Whichever of the two comes first, each letter is taken by only one of them. */
+  async actBesideReplay(action: 'retry' | 'drop', cause: string): Promise<void> {
+    const { model } = this;
+    const sent = new Set<string | undefined>();
+    const onSent = (letter: ReceivedMessage): void => void sent.add(letter.properties.get(PropertyName.LAST_ERROR));
+    const act = async (): Promise<JobChange> => {
+      await this.#s.time.sleep(this.#s.random.int(30));
+      return await this.#s.operator.admin[`${action}Jobs`](this.name, { state: 'dead', error: cause });
+    };
+    // These brokers create no group by themselves. Until now, the actions have had to do without this group.
+    await createGroup(this.#s, REPLAY_GROUP_PREFIX + this.name);
+    const replay = replayDeadLetters({ ...this.#s.clientOptions(), group: this.name, count: 2, onSent });
+    const [count, { changed }] = await Promise.all([replay, act()]);
+    const replayed = model.letters.filter(({ error }) => sent.has(error));
+    for (const letter of replayed) model.settle('retry', letter);
+    const rest = model.selectLetters({ error: cause });
+    assert.deepEqual([count, changed], [replayed.length, rest.length], `${action} of ${this.name} beside a replay`);
+    for (const letter of rest) model.settle(action, letter);
+  }
+
+  /** The model does not know the order among the replayed letters of an ordered group, so they run and end at once. */
+  async finishReplays(): Promise<void> {
+    const open = (): Job[] => this.model.jobs.filter(({ isReplay }) => isReplay && this.model.order !== 'none');
+    for (let idle = 0; open().length > 0; ) {
+      assert.ok(idle < 20, `${this.name} does not get the replay of ${open().map(({ message }) => message.body)}`);
+      const replays = (await this.popOnce(open()[0]!.message.topic)).filter(({ isReplay }) => isReplay);
+      for (const job of replays) await this.acknowledge(job);
+      if (replays.length === 0) await this.#s.time.sleep(100 * ++idle);
+    }
+  }
+
   /** The broker chooses the jobs of a limited action, so this looks up which of the selected ones have changed. */
   async #chosenByLimit(action: JobAction, selected: readonly Job[], limit: number): Promise<Job[]> {
     const listed = new Set((await this.#list()).jobs.map((job) => this.#textOfListed(job)));
@@ -227,6 +303,21 @@ export class ModelledGroup {
         deadLetters: model.deadLetters.map(({ body, msgId, topic }) => `${body} ${msgId} ${topic}`).sort(),
       },
     );
+    const letters = (await this.#listLetters()).map(({ lastError, msgId, topic }) => `${topic} ${msgId} ${lastError}`);
+    const [report] = await groupSnapshots(internalsOf(await this.#s.master()), this.name);
+    assert.deepEqual(
+      { when, letters: letters.sort(), inReport: report!.deadLettersWaiting },
+      {
+        when,
+        letters: model.letters.map(({ error, message }) => `${message.topic} ${message.msgId} ${error}`).sort(),
+        inReport: model.letters.length,
+      },
+    );
+  }
+
+  async #listLetters(): Promise<DeadJobInfo[]> {
+    const list = () => attempt(this.#s.operator.admin.listJobs(this.name, { state: 'dead', count: MAX_JOB_PAGE }));
+    return (await this.#s.until(list)).jobs;
   }
 
   #list() {

@@ -57,7 +57,8 @@ export class ReplayedLetters extends EntryTable {
     const [front] = ranges;
     const reader = REPLAY_GROUP_PREFIX + group;
     const canAdvance = added.length > 0 && front?.[0] === start && this.#endsAsSaved(topic, queueId, front);
-    if (canAdvance && groups.findOrCreate(reader)) {
+    // If the group may not be created, the range stays in the table. That is no fault, so no refusal is reported.
+    if (canAdvance && groups.findOrDefault(reader) && groups.findOrCreate(reader)) {
       offsets.commit('dashboard', reader, topic, queueId, front[1] + 1);
       offsets.reportAsChange(reader, topic);
       ranges.shift();

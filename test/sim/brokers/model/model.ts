@@ -20,6 +20,7 @@
 // - actions on jobs: a retry, a drop or a dead letter changes only the job that it names. A job that the operator was
 //   told is ended never comes again, unless a fault has duplicated it, and its dead letter stays. A job whose dead letter
 //   is in doubt either has one or comes again. A retry has the id of its message.
+// - dead letters: each that the operator has replayed runs. No other runs, and none disappears unless it was dropped.
 // - members that come, go and differ, and `gantry trace`: the trace of a message agrees with what happened to it.
 //   Handlers fail and hang, and groups are reset past them. It calls a message passed only if a handler has returned
 //   from it, and filtered only if no member that the broker knew wanted it. In the end each message has come to an end
@@ -54,6 +55,7 @@ import { type FeatureName, LOG_FILE_BYTES, type SetUp } from '../set-up.ts';
 import type { Timeline } from '../timeline.ts';
 import { Batches } from './batches.ts';
 import { Compacted } from './compacted.ts';
+import { DeadLetters } from './dead-letters.ts';
 import { Deliveries } from './deliveries.ts';
 import { type Application, type Feature, isAtRisk, type World } from './feature.ts';
 import { JavaTier } from './java-tier.ts';
@@ -109,14 +111,16 @@ export class Model implements World {
     this.#network = around.network;
     const readers = new Machine('readers', '10.0.3.4', around);
     this.readersMachine = readers;
+    // An acting master hands retries to another broker group, where this feature does not look for them.
+    const deadLetters = (isOrdered: boolean) => (this.setUp.hasActingMaster ? [] : [new DeadLetters(this, isOrdered)]);
     const features: Record<FeatureName, Feature[]> = {
       readers: [new Readers(this, () => defaultClientOptionsOf(cluster, readers, readers.boot()))],
       // Queues and readers then delete their topics.
       deletions: [],
       deliveries: [this.#deliveries],
       compacted: [new Compacted(this)],
-      pops: [new Pops(this)],
-      'ordered pops': [new OrderedPops(this), new KeyedPops(this)],
+      pops: [new Pops(this), ...deadLetters(false)],
+      'ordered pops': [new OrderedPops(this), new KeyedPops(this), ...deadLetters(true)],
       progress: [new Progress(this)],
       tables: [new Tables(this)],
       fates: [new Fates(this)],
