@@ -196,3 +196,17 @@ test('letters that take the queue offsets of truncated letters are not settled',
   await w.admin.dropJobs(group, { ...DEAD, key: 'letter-2' });
   assert.deepEqual([await listed(), await leftInReport(w)], ['01', 2]);
 });
+
+test('a range is forgotten only when the offset that has passed it is saved and copied', async (t) => {
+  const w = await withLetters(t, ['away', 'poison']);
+  const { offsets, replayed } = w.mq.broker.internals;
+  await w.admin.dropJobs(group, { ...DEAD, kind: 'poison' });
+  offsets.commit('test', `gantry-replay-${group}`, dlqTopic(group), 0, 2);
+  let isCopied = false;
+  const forgetting = replayed.forgetPassed(group, 0, () => until(() => isCopied));
+  await until(() => !offsets.changed);
+  assert.equal(replayed.size, 1);
+  isCopied = true;
+  await forgetting;
+  assert.equal(replayed.size, 0);
+});

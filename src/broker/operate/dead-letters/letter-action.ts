@@ -17,7 +17,7 @@ import type { LetterBatch, Position } from './letter-scan.ts';
 
 export type ActionContext = Pick<
   BrokerContext,
-  'clock' | 'config' | 'logger' | 'recordEvent' | 'replayed' | 'role' | 'store' | 'storeHost'
+  'clock' | 'config' | 'logger' | 'recordEvent' | 'replayed' | 'role' | 'state' | 'store' | 'storeHost'
 >;
 
 export interface AskedAction {
@@ -119,7 +119,7 @@ export class LetterAction {
    * copies. The answer to the request waits until the marks are saved and replicated.
    */
   async commit(): Promise<void> {
-    const { logger, recordEvent, replayed, role, store } = this.#context;
+    const { logger, recordEvent, replayed, role, state, store } = this.#context;
     const { by, group, replay } = this.#asked;
     if (this.#ranges.size === 0) return;
     await store.flushLog();
@@ -129,5 +129,7 @@ export class LetterAction {
     const text = `An operator has ${replay ? 'replayed' : 'dropped'} ${countOf(count, 'dead letter')} of ${group}.`;
     logger.warn(`${text} Requested by ${by}`);
     recordEvent({ kind: replay ? 'change' : 'cancelled', text, group, by, count, msgIds: this.#firstIds });
+    for (const queueId of this.#ranges.keys())
+      await replayed.forgetPassed(group, queueId, () => state.copiedToSlaves());
   }
 }

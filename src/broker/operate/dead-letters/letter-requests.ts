@@ -171,10 +171,9 @@ export class LetterRequests {
     queueId: number,
     asRanges: boolean,
   ): Promise<Pick<ReplayTarget, 'replayed' | 'settled'>> {
-    const { replayed, role, store } = this.#context;
+    const { replayed, role, state, store } = this.#context;
+    if (!role.isSlave) await replayed.forgetPassed(group, queueId, () => state.copiedToSlaves());
     await this.#running.get(group);
-    // Adding nothing drops the ranges that the replay's offset has passed.
-    if (!role.isSlave) replayed.add(group, queueId, []);
     const { ranges } = replayed.settled(group, queueId);
     if (asRanges) return { settled: ranges };
     const positions: number[] = [];

@@ -37,9 +37,7 @@ export class ReplayedLetters extends EntryTable {
   /** Returns the settled letters from the queue offset `from` on. */
   settled(group: string, queueId: number, from: number = this.start(group, queueId)): SettledLetters {
     const entry = this.entry(`${group}@${queueId}`);
-    if (entry === undefined) return new SettledLetters([]);
-    const ranges = this.#parsed.get(entry) ?? rangesIn(entry);
-    this.#parsed.set(entry, ranges);
+    const ranges = entry === undefined ? [] : this.#rangesOf(entry);
     return new SettledLetters(this.#stillValid(dlqTopic(group), queueId, ranges, from));
   }
 
@@ -52,17 +50,39 @@ export class ReplayedLetters extends EntryTable {
     const { groups, offsets } = this.#tables;
     const topic = dlqTopic(group);
     const start = this.start(group, queueId);
-    const all = [...this.settled(group, queueId).ranges, ...this.#stillValid(topic, queueId, added, start)];
+    const all = [...this.settled(group, queueId, 0).ranges, ...this.#stillValid(topic, queueId, added, start)];
     const ranges = joined(all, (range) => this.#endsAsSaved(topic, queueId, range));
-    const [front] = ranges;
+    this.#save(group, queueId, ranges);
+    const front = new SettledLetters(ranges).rangeAt(start);
     const reader = REPLAY_GROUP_PREFIX + group;
-    const canAdvance = added.length > 0 && front?.[0] === start && this.#endsAsSaved(topic, queueId, front);
+    if (front === undefined || !this.#endsAsSaved(topic, queueId, front)) return;
     // If the group may not be created, the range stays in the table. That is no fault, so no refusal is reported.
-    if (canAdvance && groups.findOrDefault(reader) && groups.findOrCreate(reader)) {
+    if (groups.findOrDefault(reader) && groups.findOrCreate(reader)) {
       offsets.commit('dashboard', reader, topic, queueId, front[1] + 1);
-      offsets.reportAsChange(reader, topic);
-      ranges.shift();
     }
+  }
+
+  /**
+   * Forgets the ranges that the offset has passed, so that a reset of that offset replays their letters again. The offset
+   * must be durable first, or a crash would bring those letters back. `whenCopied` waits until the slaves have it.
+   */
+  async forgetPassed(group: string, queueId: number, whenCopied: () => Promise<unknown>): Promise<void> {
+    const { offsets } = this.#tables;
+    const passed = this.start(group, queueId);
+    const entry = this.entry(`${group}@${queueId}`);
+    if (entry === undefined || (this.#rangesOf(entry)[0]?.[0] ?? 0) >= passed) return;
+    offsets.reportAsChange(REPLAY_GROUP_PREFIX + group, dlqTopic(group));
+    await Promise.all([offsets.saved(), whenCopied()]);
+    this.#save(group, queueId, this.settled(group, queueId, Math.min(passed, this.start(group, queueId))).ranges);
+  }
+
+  #rangesOf(entry: JsonObject): readonly LetterRange[] {
+    const ranges = this.#parsed.get(entry) ?? rangesIn(entry);
+    this.#parsed.set(entry, ranges);
+    return ranges;
+  }
+
+  #save(group: string, queueId: number, ranges: readonly LetterRange[]): void {
     this.set(`${group}@${queueId}`, ranges.length === 0 ? undefined : entryOf(ranges));
   }
 
