@@ -42,6 +42,7 @@ import { KeptJobs } from './consume/retries/kept-jobs.ts';
 import { StrandedRetries } from './consume/retries/stranded-retries.ts';
 import { PopReviveService } from './consume/unordered/revive/pop-revive-service.ts';
 import { blockageOf } from './operate/diagnosis/blockage.ts';
+import { InheritedFailures } from './operate/diagnosis/inherited-failures.ts';
 import { type ServerState, Watch } from './operate/diagnosis/watch.ts';
 import { DoubleWriteCheck } from './operate/doublewrite/double-write-check.ts';
 import { ScheduleMessageService } from './produce/schedule/schedule-message-service.ts';
@@ -439,6 +440,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   role.addMasterDuty({ start: () => members.start(role.isPlanned), stop: () => members.stop() });
   role.addMasterDuty(context.savedClients);
   role.addMasterDuty(new StrandedRetries(context));
+  role.addMasterDuty(new InheritedFailures(context));
   role.addMasterDuty({
     start() {
       offsets.forgetFlows();

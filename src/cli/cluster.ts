@@ -237,16 +237,21 @@ export class Cluster extends AdminRequests implements MoveAccess {
 
   /** Reads the messages of a queue from the offset `from` up to, but not including, `to`. */
   async read(queue: QueueRange, from: number, to: number): Promise<ReceivedMessage[]> {
-    const { address, topic, queueId } = queue;
     const messages: ReceivedMessage[] = [];
+    for await (const message of this.messagesOf(queue, from, to)) messages.push(message);
+    return messages;
+  }
+
+  /** Works like `read`, but holds only the messages of one pull at a time. */
+  async *messagesOf(queue: QueueRange, from: number, to: number): AsyncGenerator<ReceivedMessage, undefined> {
+    const { address, topic, queueId } = queue;
     for (let queueOffset = from; queueOffset < to; ) {
       const maxMsgNums = Math.min(PULL_MESSAGES, to - queueOffset);
       const fields = { consumerGroup: TOOLS_GROUP, topic, queueId, queueOffset, maxMsgNums };
       const { records, next } = await this.pull(address, fields);
-      messages.push(...this.messagesIn(records, queue.brokerName));
+      yield* this.messagesIn(records, queue.brokerName);
       queueOffset = next > queueOffset ? next : to;
     }
-    return messages;
   }
 
   messagesIn(records: Uint8Array, brokerName: string): ReceivedMessage[] {

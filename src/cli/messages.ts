@@ -1,9 +1,10 @@
 // Formats messages for the output of commands.
 
+import { once } from 'node:events';
 import type { ReceivedMessage } from '../client/index.ts';
 import { timeText } from '../common/index.ts';
 import type { MessageFate } from '../protocol/index.ts';
-import { facts, print, printJson } from '../server/terminal/index.ts';
+import { facts, print, printJson, safeText } from '../server/terminal/index.ts';
 
 export function messageJson(message: ReceivedMessage): object {
   const text = message.text();
@@ -35,6 +36,22 @@ export function printMessages(
   const fateOf = ({ msgId }: ReceivedMessage) => fates.find((fate) => fate.msgId === msgId);
   if (json) return printJson(messages.map((one) => ({ ...messageJson(one), fate: fateOf(one) })));
   print(messages.length === 0 ? 'No messages.' : messages.map((one) => messageText(one, fateOf(one))).join('\n\n'));
+}
+
+/** Prints the same as `printMessages`, but each message as it arrives, so that they need not all fit into memory. */
+export async function printEachMessage(
+  messages: AsyncIterable<ReceivedMessage>,
+  json: boolean | undefined,
+): Promise<void> {
+  const [start, separator, end] = json ? ['[', ',', ']'] : ['', '\n\n', ''];
+  let isFirst = true;
+  for await (const message of messages) {
+    const text = json ? safeText(JSON.stringify(messageJson(message))) : messageText(message, undefined);
+    if (!process.stdout.write(`${isFirst ? start : separator}${text}`)) await once(process.stdout, 'drain');
+    isFirst = false;
+  }
+  if (isFirst) printMessages([], json);
+  else print(end);
 }
 
 /** Returns the state of a message and of each of its groups, for `facts`. */

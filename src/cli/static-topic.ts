@@ -11,6 +11,7 @@
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
 import { keyRisks, saveStaticTopic, type TopicShape, withoutMaster } from '../client/index.ts';
+import { shellWord } from '../common/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { CommandFailure } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
@@ -90,7 +91,7 @@ export async function setStaticTopic(cluster: Cluster, topic: string, spec: Stat
     const moves = [...queues].filter(([, parts]) => parts.at(-1)!.logicOffset === UNDECIDED);
     for (const [id, parts] of moves) assign(id, parts);
     for (const name of new Set(moves.map(([, parts]) => parts.at(-2)!.bname))) {
-      const text = `delayed, timed and uncommitted transactional messages of ${topic} that wait on ${name} do not move with their queue, and groups that have gone on to the new broker never get them. If there are any, send them again, or read them once they are due with "gantry consume ${topic} --group NEW --from-start"`;
+      const text = `delayed, timed and uncommitted transactional messages of ${topic} that wait on ${name} do not move with their queue, and groups that have gone on to the new broker never get them. If there are any, send them again, or read them once they are due with "gantry consume ${shellWord(topic)} --group NEW --from-start"`;
       warn(text);
     }
     const receivers = moves.map(([, parts]) => parts.at(-1)!.bname);

@@ -7,17 +7,20 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { propertiesText } from '../message/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_GROUP, TRANS_HALF_TOPIC } from '../protocol/index.ts';
 import { RemotingClient, RequestCode } from '../remoting/index.ts';
 import { startBroker } from '../testing/index.ts';
 
 const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 const run = promisify(execFile);
 
-test('open transactions are listed, committed, rolled back and asked about anew', () => operate(false));
-test('the same with transactions in RocksDB', () => operate(true));
+test('open transactions are listed, committed, rolled back and asked about anew', () => operate({}));
+test('the same with transactions in RocksDB', () => operate({ transRocksDBEnable: true }));
+test('the same without an index', () => operate({ messageIndexEnable: false }));
 
-async function operate(transRocksDBEnable: boolean): Promise<void> {
-  const server = await startBroker({ storeConfig: { transRocksDBEnable, transWriteOriginTransHalfEnable: false } });
+async function operate({ transRocksDBEnable = false, messageIndexEnable = true }): Promise<void> {
+  const storeConfig = { transRocksDBEnable, messageIndexEnable, transWriteOriginTransHalfEnable: false };
+  const server = await startBroker({ storeConfig });
   const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
   try {
     const send = (id: string) =>
@@ -58,8 +61,16 @@ async function operate(transRocksDBEnable: boolean): Promise<void> {
     assert.deepEqual(await listed(), ['u1', 'u2', 'u3']);
     const [line] = (await gantry('list')).split('\n');
     assert.match(line!, transRocksDBEnable ? /^u1\tT\tPG\t\? checks\t/ : /^u1\tT\tPG\t0 checks\t/);
+    const { offsetMsgId } = JSON.parse((await gantry('list', '--json')).split('\n')[1]!);
+    const pulledHalves = (): number => {
+      const { traffic } = server.broker.internals;
+      const topic = transRocksDBEnable ? ROCKSDB_TRANS_HALF_TOPIC : TRANS_HALF_TOPIC;
+      return traffic.gets.find(traffic.groupKey(topic, TRANS_GROUP))?.messages ?? 0;
+    };
+    const pulledBefore = pulledHalves();
     assert.match(await gantry('commit', 'u1'), /^commit: u1 on /);
-    await gantry('rollback', 'u2', '--json');
+    await gantry('rollback', offsetMsgId, '--json');
+    assert.equal(pulledHalves() === pulledBefore, messageIndexEnable, 'the index saves reading the other transactions');
     await gantry('recheck', 'u3');
     await assert.rejects(gantry('commit', 'nobody'), /no open transaction nobody.*recheck" reopens a parked/);
     const { transactions, store } = server.broker.internals;

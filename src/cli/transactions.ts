@@ -15,14 +15,26 @@ export async function transactions(
   ids: readonly string[],
   onlyParked: boolean,
 ): Promise<void> {
+  const brokers = (await cluster.addresses()).map((broker) => new BrokerTransactions(cluster, broker));
   const found: OpenTransaction[] = [];
-  for (const broker of await cluster.addresses()) {
-    const onBroker = new BrokerTransactions(cluster, broker);
-    if (!onlyParked) found.push(...(await onBroker.open()));
-    if (onlyParked || action === 'recheck') found.push(...(await onBroker.parked()));
+  if (action === 'list') {
+    for (const broker of brokers)
+      for (const one of await (onlyParked ? broker.parked() : broker.open())) found.push(one);
+    for (const one of found) printFound(one, cluster.options.json === true);
+    return;
   }
-  if (action === 'list') for (const one of found) printFound(one, cluster.options.json === true);
-  else for (const id of ids) await act(cluster, action, id, found);
+  for (const broker of brokers) found.push(...(await broker.openInIndex(new Set(ids))));
+  // Only for an id that the index lacks are all half messages read.
+  const missing = new Set(ids.filter((id) => !found.some((one) => hasId(one, id))));
+  for (const broker of missing.size > 0 ? brokers : []) {
+    found.push(...(await broker.open(missing)));
+    if (action === 'recheck') found.push(...(await broker.parked(missing)));
+  }
+  for (const id of ids) await act(cluster, action, id, found);
+}
+
+function hasId({ message }: OpenTransaction, id: string): boolean {
+  return message.messageId === id || message.offsetMessageId === id;
 }
 
 async function act(
@@ -33,7 +45,7 @@ async function act(
 ): Promise<void> {
   const { broker, message } = await cluster.findToRemove(async () => {
     // A checked message may have several copies. The last one is the newest.
-    const one = found.findLast((half) => half.message.messageId === id || half.message.offsetMessageId === id);
+    const one = found.findLast((half) => hasId(half, id));
     if (one !== undefined) return one;
     const hint = action === 'recheck' ? '' : ', and "gantry transactions recheck" reopens a parked transaction';
     throw new CommandFailure(`no open transaction ${id}; "gantry transactions list" shows them${hint}`);

@@ -2,7 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PullConsumer, UnrecoverableError } from '../../src/entry/client.ts';
+import { silentLogger } from '../../src/common/index.ts';
+import { PullConsumer, UnrecoverableError, Worker } from '../../src/entry/client.ts';
+import { startCluster } from '../../src/testing/index.ts';
 import { PATIENT, withClients } from '../../src/testing/with-clients.test.support.ts';
 import { Gantry } from './gantry.ts';
 
@@ -24,4 +26,22 @@ test('the last error of a dead letter is printed as text', async (t) => {
   for (const words of ['dead-letters read G', 'trace k']) {
     assert.match(await gantry.run(words), /last error:? +UnrecoverableError: no\\n\\u001b\[2Jcard/);
   }
+});
+
+test('the newest dead letters of two brokers are printed in the order of their times', async (t) => {
+  const cluster = await startCluster({ brokers: 2, topics: ['T'] });
+  const handler = () => Promise.reject(new UnrecoverableError('no'));
+  const worker = new Worker({ namesrvAddr: cluster.namesrvAddress, group: 'G', handler, logger: silentLogger });
+  t.after(() => worker.close().then(() => cluster.stop()));
+  worker.subscribe('T');
+  await worker.start();
+  for (let n = 0; n < 12; n++) {
+    await cluster.publish('T', { body: `m${n}` });
+    await cluster.waitUntilConsumed('G', PATIENT);
+    await cluster.advance('1s');
+  }
+  const gantry = new Gantry(cluster.namesrvAddress);
+  const letters: Array<{ body: string }> = await gantry.json('dead-letters read G --count 9');
+  assert.equal(letters.map(({ body }) => body).join(), 'm3,m4,m5,m6,m7,m8,m9,m10,m11');
+  assert.match(await gantry.run('dead-letters read G --count 2'), /^id .*body +m10\n\nid .*body +m11\n$/s);
 });

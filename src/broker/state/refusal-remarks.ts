@@ -1,6 +1,7 @@
 // The remarks for requests that are refused because of a setting. Each begins with RocketMQ's text, which tools and
 // people search for, and goes on with the setting that would allow the request.
 
+import { shellWord } from '../../common/index.ts';
 import { groupNameFault } from '../../protocol/index.ts';
 import type { BrokerConfig } from '../base/broker-config.ts';
 import type { TopicConfig } from './topic/topic-config.ts';
@@ -16,7 +17,8 @@ export function byTopicPermission(text: string, { perm }: TopicConfig): string {
 /** Adds the reason to the refusal of a group that does not exist and was not created by the request. */
 export function byMissingGroup(text: string, group: string): string {
   const why =
-    groupNameFault(group) ?? `autoCreateSubscriptionGroup is false; create it with "gantry groups create ${group}"`;
+    groupNameFault(group) ??
+    `autoCreateSubscriptionGroup is false; create it with "gantry groups create ${shellWord(group)}"`;
   return `${text} (${why})`;
 }
 

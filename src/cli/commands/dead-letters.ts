@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import type { QueueRange, ReceivedMessage } from '../../client/index.ts';
 import { countText, sumBy, timeText } from '../../common/index.ts';
 import {
   DLQ_GROUP_TOPIC_PREFIX,
@@ -9,7 +10,7 @@ import {
 } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { quietLogger } from '../client-side.ts';
-import { printMessages } from '../messages.ts';
+import { printEachMessage } from '../messages.ts';
 import { type Cluster, clusterCommand, figure, onCluster, printRows } from './cluster-command.ts';
 import { clientCommand, command, type Ends, wholeNumber } from './frame.ts';
 import { addMove } from './one-message.ts';
@@ -82,13 +83,28 @@ async function notReplayed(cluster: Cluster, group: string): Promise<number> {
 async function read(cluster: Cluster, group: string, { count }: { count: number }): Promise<void> {
   const queues = await cluster.fromMasters((address) => cluster.queuesAt(address, dlqTopic(group)));
   if (queues.length === 0) await cluster.mastersOf(group);
-  const ends = await Promise.all(
-    queues.map((queue) => cluster.read(queue, Math.max(queue.minOffset, queue.maxOffset - count), queue.maxOffset)),
-  );
-  const messages = ends.flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp);
-  printMessages(messages.slice(-count), cluster.options.json);
+  const startOf = ({ maxOffset, minOffset }: QueueRange): number => Math.max(minOffset, maxOffset - count);
+  const ends = queues.map((queue) => cluster.messagesOf(queue, startOf(queue), queue.maxOffset));
+  const surplus = sumBy(queues, (queue) => queue.maxOffset - startOf(queue)) - count;
+  await printEachMessage(inStoreOrder(ends, surplus), cluster.options.json);
   const all = sumBy(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset);
   if (all > count) {
     quietLogger.warn(`these are the newest ${count} of ${countText(all)} dead letters; --count shows more`);
+  }
+}
+
+/** Merges the messages of several queues by their store time, and leaves out the first `skipped`. */
+async function* inStoreOrder(
+  queues: ReadonlyArray<AsyncGenerator<ReceivedMessage, undefined>>,
+  skipped: number,
+): AsyncGenerator<ReceivedMessage> {
+  const heads = await Promise.all(queues.map(async (queue) => (await queue.next()).value));
+  for (let index = 0; ; index++) {
+    const times = heads.map((head) => head?.storeTimestamp ?? Number.POSITIVE_INFINITY);
+    const at = times.indexOf(Math.min(...times));
+    const oldest = heads[at];
+    if (oldest === undefined) return;
+    if (index >= skipped) yield oldest;
+    heads[at] = (await queues[at]!.next()).value;
   }
 }

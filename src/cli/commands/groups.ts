@@ -1,5 +1,5 @@
 import { Argument, type Command, InvalidArgumentError } from 'commander';
-import { countOf, durationText, nearestName } from '../../common/index.ts';
+import { countOf, durationText, nearestName, shellWord } from '../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
 import { CommandFailure, facts, print, printJson, table } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
@@ -199,7 +199,9 @@ async function set(cluster: Cluster, group: string, options: Record<string, unkn
     names.filter((name) => name !== group),
   );
   const hint =
-    nearest === undefined ? '' : `; did you mean ${nearest}? "gantry groups delete ${group}" removes the new one`;
+    nearest === undefined
+      ? ''
+      : `; did you mean ${nearest}? "gantry groups delete ${shellWord(group)}" removes the new one`;
   warn(`there was no group ${group}, so it is created${hint}`);
 }
 
@@ -230,7 +232,7 @@ async function unsubscribe(cluster: Cluster, group: string, topic: string): Prom
     if (count !== undefined) unread.set(address, count);
   });
   if (unread.size === 0) {
-    throw new CommandFailure(`group ${group} has no subscription to ${topic}; see "gantry lag ${group}"`);
+    throw new CommandFailure(`group ${group} has no subscription to ${topic}; see "gantry lag ${shellWord(group)}"`);
   }
 }
 

@@ -1,6 +1,6 @@
 // Sends one dead letter again, to where its group reads.
 
-import { GantryError, getOrCreate } from '../../common/index.ts';
+import { GantryError, getOrCreate, shellWord } from '../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../message/index.ts';
 import {
   INNER_PRODUCER_GROUP,
@@ -64,9 +64,9 @@ export class ReplaySender {
     const origin = normalTopicOf(message.properties.get(PropertyName.RETRY_TOPIC) ?? '', this.#group);
     if (topic !== origin && !isRetryTopic(topic) && !this.#warnedOf.has(queueKey(queue))) {
       this.#warnedOf.add(queueKey(queue));
-      const place = `${queue.topic} -b ${queue.brokerName} --queue ${queue.queueId} --offset ${queueOffset}`;
+      const place = `${shellWord(queue.topic)} -b ${shellWord(queue.brokerName)} --queue ${queue.queueId} --offset ${queueOffset}`;
       this.#client.logger.warn(
-        `the dead letters did not come from ${topic}, so ${this.#group} may not get them there; to replay them once more, first run: gantry reset ${REPLAY_GROUP_PREFIX}${this.#group} ${place} --yes`,
+        `the dead letters did not come from ${topic}, so ${this.#group} may not get them there; to replay them once more, first run: gantry reset ${shellWord(REPLAY_GROUP_PREFIX + this.#group)} ${place} --yes`,
       );
     }
     return result;

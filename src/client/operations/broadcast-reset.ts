@@ -1,7 +1,7 @@
 // Finds out what a reset does to a broadcasting group. Each of its members keeps its own offsets, so the broker's
 // offsets of the group say nothing, and only the members that hear of the reset are moved.
 
-import { listText } from '../../common/index.ts';
+import { listText, shellWord } from '../../common/index.ts';
 import { BROADCAST_SUFFIX } from '../../protocol/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 import type { ResetPlan, ResetSpec } from './reset.ts';
@@ -94,7 +94,7 @@ function broadcastText(
   hasTable: boolean,
 ): string {
   const counts = `FROM and the counts ${offsets.size > 0 ? 'are those of the slowest in each queue, as last known' : "don't apply, as no member's offsets are known"}`;
-  const again = `To move them all, reset when "gantry groups show ${group} -b ${brokerName}" lists all members, which can take 30 s after a change of master`;
+  const again = `To move them all, reset when "gantry groups show ${shellWord(group)} -b ${shellWord(brokerName)}" lists all members, which can take 30 s after a change of master`;
   const seek = `Java pull consumers are not moved at all: call seek() in each, with the ${hasTable ? 'offsets under TO' : 'new offsets'}`;
   const who =
     moved === 'first'

@@ -1,5 +1,6 @@
 // Drains a broker. The broker itself records that, and counts what it has yet to deliver (src/broker/operate/drain).
 
+import { shellWord } from '../../common/index.ts';
 import type { DrainState } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { type ClusterAccess, masterOf, refusal } from './cluster-access.ts';
@@ -45,7 +46,7 @@ export async function drainStateOf(cluster: ClusterAccess, broker: string, route
   if (code !== ResponseCode.SUCCESS) {
     throw refusal(
       `${address} is RocketMQ's broker or an older Gantry, which cannot be drained. "gantry config set ` +
-        `brokerPermission 4 -b ${broker}" moves producers off it, and "gantry lag" shows what is unread, ` +
+        `brokerPermission 4 -b ${shellWord(broker)}" moves producers off it, and "gantry lag" shows what is unread, ` +
         'but not its timers, pops or transactions',
     );
   }

@@ -1,7 +1,7 @@
 // Says which groups lose their order when the writable queues of a topic change, since producers then give most keys
 // another queue. Order by key holds across the queues of one broker. Order by queue doesn't, and no order spans brokers.
 
-import { errorText, listText } from '../../common/index.ts';
+import { errorText, listText, shellWord } from '../../common/index.ts';
 import { type GroupOrderKind, isRetryOrDeadLetterTopic, isSystemTopic, Perm } from '../../protocol/index.ts';
 import { type AdminRequests, ANSWER_MS, type Members } from './admin-requests.ts';
 import { orderOfGroup } from './group.ts';
@@ -80,7 +80,7 @@ export async function keyRisks(
   if (reasons.length === 0) return [];
   return [
     `The keys of ${topic} move to other ${used.length > 1 ? 'brokers' : 'queues'}, so new messages can overtake those that wait: ${listText(reasons, MAX_NAMED)}. ` +
-      `To keep the order, pause the producers until "gantry lag --topic ${topic}" shows 0, and for 30 s after the change.`,
+      `To keep the order, pause the producers until "gantry lag --topic ${shellWord(topic)}" shows 0, and for 30 s after the change.`,
   ];
 }
 

@@ -1,7 +1,7 @@
 // Keeps the record of a topic's latest move in the key-value table of the name servers, where it outlives any broker.
 // RocketMQ's name servers show that table to everybody, so a record holds nothing that is derived from a secret.
 
-import { attempt, errorText, GantryError, isRecord } from '../../common/index.ts';
+import { attempt, errorText, GantryError, isRecord, shellWord } from '../../common/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 import { topicRouteAt } from './cluster-view.ts';
 
@@ -91,8 +91,10 @@ export async function forgetMove(
 export function moveCommand(topic: string, { before, from, goal, isBack, stage }: MoveRecord): string {
   const [to, ...more] = Object.keys(goal);
   const isWhole = isBack && more.length + 1 === Object.keys(before).length;
-  const way = isWhole ? '--back' : `--to ${to}${from.length > 0 ? ` --from ${from.join()}` : ''}`;
-  return `gantry topics move ${topic} ${stage === 'moved' ? '--finish' : way} --yes`;
+  const way = isWhole
+    ? '--back'
+    : `--to ${shellWord(to!)}${from.length > 0 ? ` --from ${shellWord(from.join())}` : ''}`;
+  return `gantry topics move ${shellWord(topic)} ${stage === 'moved' ? '--finish' : way} --yes`;
 }
 
 async function onAny(

@@ -25,13 +25,17 @@ export async function deleteQuota(requests: AdminRequests, address: string, reso
   return body.length > 0 && (parseJson(body) as { existed?: boolean }).existed === true;
 }
 
-/** Reads the quotas back after a change, since a misspelt name limits nobody. A broker that does not tell is left out. */
+/**
+ * Reads a quota back after a change, since a misspelt name limits nobody. A broker that does not tell is left out. One
+ * that runs version 0.10.0 or earlier returns all its quotas.
+ */
 export async function reviewQuota(
   requests: AdminRequests,
   addresses: readonly string[],
   resource: string,
 ): Promise<{ found: BrokerQuotas[]; risks: string[] }> {
-  const ask = (address: string) => requests.json<BrokerQuotas>(address, 'GANTRY_GET_QUOTAS').catch(() => undefined);
+  const ask = (address: string) =>
+    requests.json<BrokerQuotas>(address, 'GANTRY_GET_QUOTAS', { resource }).catch(() => undefined);
   const found = (await Promise.all(addresses.map(ask))).filter((answer) => answer !== undefined);
   const own = found.flatMap(({ quotas }) => quotas.filter((quota) => quota.resource === resource));
   const isAbsent = own.length > 0 && own.every((quota) => quota.isAbsent);

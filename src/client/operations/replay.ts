@@ -7,7 +7,7 @@
 //   reads no retry topic, and shares the topic          nowhere, unless the caller names a topic
 
 import { types } from 'node:util';
-import { checkArgument, GantryError, is, isRecord, type Rule } from '../../common/index.ts';
+import { checkArgument, GantryError, is, isRecord, type Rule, shellWord } from '../../common/index.ts';
 import { DELIVERY_PROPERTIES, decodeOffsetMessageId, normalTopicOf, PropertyName } from '../../message/index.ts';
 import { isRetryTopic, type ReplayTarget, retryTopic } from '../../protocol/index.ts';
 import { type ExtFields, RequestCode } from '../../remoting/index.ts';
@@ -52,7 +52,7 @@ export async function planReplay(
   if (refusal === undefined) return { topic: origin === last ? retryTopic(group) : last };
   if (await facts.isOnlyReader(origin)) return { topic: origin };
   return {
-    refusal: `the group ${group} gets no dead letter by way of a retry topic, because ${refusal}, and other groups may read ${origin} too; to send them there for all groups, run: gantry dead-letters replay ${group} --to ${origin}`,
+    refusal: `the group ${group} gets no dead letter by way of a retry topic, because ${refusal}, and other groups may read ${origin} too; to send them there for all groups, run: gantry dead-letters replay ${shellWord(group)} --to ${shellWord(origin)}`,
   };
 }
 

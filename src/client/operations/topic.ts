@@ -1,6 +1,6 @@
 // Creates or changes a topic.
 
-import { countText, GantryError, sumBy } from '../../common/index.ts';
+import { countText, GantryError, shellWord, sumBy } from '../../common/index.ts';
 import { KEEP_ATTRIBUTE, Perm } from '../../protocol/index.ts';
 import { BrokerError } from '../../remoting/index.ts';
 import { type AdminRequests, type TopicShape, topicFields } from './admin-requests.ts';
@@ -144,11 +144,11 @@ async function strandingRisks(requests: AdminRequests, change: TopicChange): Pro
     .catch(() => []);
   const waiting = byGroup.length > 0 ? byGroup.flat().join(', ') : `up to ${countText(stored)}`;
   if (waiting === '') return [];
-  const set = `gantry topics set ${topic}`;
+  const set = `gantry topics set ${shellWord(topic)}`;
   return [
     `${address}: nobody reads the queues from ${first} on any more, where messages wait: ${waiting}. ` +
       'Later messages of their keys overtake them, even in an ordered group. ' +
       `To drain them, run "${set} --read-queues ${old} --write-queues ${first}", wait 30 s and until ` +
-      `"gantry lag --topic ${topic}" shows 0, then run "${set} --queues ${first}"`,
+      `"gantry lag --topic ${shellWord(topic)}" shows 0, then run "${set} --queues ${first}"`,
   ];
 }

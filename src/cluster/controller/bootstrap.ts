@@ -1,7 +1,7 @@
 // Keeps controllers with empty logs from forming a second group beside one that exists. Raft alone can't: two new
 // members of a list of three are a majority of that list. So they ask their listed peers before their first vote.
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { type Clock, GantryError, type Logger, shellWord } from '../../common/index.ts';
 import { type RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { differingMembers, type Members } from '../raft/index.ts';
 import type { GroupMember } from './group-member.ts';
@@ -106,5 +106,5 @@ async function askPeer({ client, plan }: Dependencies, id: string): Promise<Peer
 }
 
 function waitingText({ peers, selfId }: GroupPlan, members: Members): string {
-  return `the group of controllers consists of ${namesOf(members)}, so this one waits for "gantry controllers add ${selfId} ${peers[selfId]}"`;
+  return `the group of controllers consists of ${namesOf(members)}, so this one waits for "gantry controllers add ${shellWord(selfId)} ${peers[selfId]}"`;
 }

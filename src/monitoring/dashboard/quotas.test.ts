@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { QuotaTable } from '../../broker/state/quota/quota-table.ts';
 import { AdminClient, Producer } from '../../client/index.ts';
 import { FakeClock, silentLogger } from '../../common/index.ts';
 import { startCluster } from '../../testing/index.ts';
@@ -23,6 +24,10 @@ test('quotas are set on all masters, summed over them, and survive a failover', 
 
   await admin.setQuota('topic:orders', { sendMessages: 5, sendBytes: 100 });
   await cluster.setQuota('Group:*', { deliverMessages: 1 });
+  // A change reads back only its own quota, so its cost does not grow with the table.
+  const lists = t.mock.method(QuotaTable.prototype, 'list');
+  await admin.setQuota('Topic:orders', { sendMessages: 5 });
+  assert.deepEqual(new Set(lists.mock.calls.map(({ result }) => result!.length)), new Set([1]));
   await api.post('setQuota', { resource: 'Topic:orders', sendMessages: '20', deliverBytes: 'unlimited' });
   await api.post('setQuota', { resource: 'Group:*' });
   await assert.rejects(api.post('setQuota', { resource: 'Group:g', sendBytes: 1 }), /a group has no limit sendBytes/);

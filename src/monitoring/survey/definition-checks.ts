@@ -3,7 +3,7 @@
 import type { Finding } from '../../broker/index.ts';
 import { type BrokerDefinitions, differences, readDefinitions } from '../../client/definitions/index.ts';
 import type { AdminRequests, BrokerPlace } from '../../client/index.ts';
-import { errorText, firstFindings } from '../../common/index.ts';
+import { errorText, firstFindings, shellWord } from '../../common/index.ts';
 import { Perm } from '../../protocol/index.ts';
 import { byKey } from './cluster-lag.ts';
 
@@ -63,8 +63,8 @@ function* unfinishedMoves(brokers: readonly BrokerDefinitions[]): Iterable<Findi
           `${name} is write-only on ${target.brokerName}, as it is during "gantry ` +
           'topics move", so nobody can read its messages there.',
         advice:
-          `Unless the move is still running, finish it with "gantry topics move ${name} ` +
-          `--to ${target.brokerName} --yes", or undo it with --back.`,
+          `Unless the move is still running, finish it with "gantry topics move ${shellWord(name)} ` +
+          `--to ${shellWord(target.brokerName)} --yes", or undo it with --back.`,
       };
     }
   }

@@ -1,7 +1,15 @@
 // Says what is wrong with a cluster, from its survey alone.
 
 import type { Finding } from '../../broker/index.ts';
-import { type Build, bytesText, countOf, durationText, firstFindings, NOT_READ_MS } from '../../common/index.ts';
+import {
+  type Build,
+  bytesText,
+  countOf,
+  durationText,
+  firstFindings,
+  NOT_READ_MS,
+  shellWord,
+} from '../../common/index.ts';
 import { expiryFinding, silenceOf } from '../../remoting/index.ts';
 import { byKey, mergeGroups } from './cluster-lag.ts';
 import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
@@ -153,7 +161,7 @@ function incompleteMember(member: MemberState, { bytes, holder }: { bytes: numbe
       'messages, and the timed messages among them are not delivered.',
     advice: isMaster
       ? `Keep the store of ${holder}, and make it the master: run "gantry cluster handover -b ` +
-        `${brokerName} --to ${holder} --yes", or promote it if roles are fixed. ` +
+        `${shellWord(brokerName)} --to ${holder} --yes", or promote it if roles are fixed. ` +
         'Then use "gantry reset" to rewind the groups that have skipped messages. ' +
         'Old timed messages that were due meanwhile must be sent again, except those from before an ' +
         'upgrade to DLedger.'

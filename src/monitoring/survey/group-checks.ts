@@ -1,7 +1,7 @@
 // Checks a broker group as a whole: its members, its master, and whether it would survive one more failure.
 
 import type { Finding } from '../../broker/index.ts';
-import { countOf, timeText } from '../../common/index.ts';
+import { countOf, shellWord, timeText } from '../../common/index.ts';
 import { MASTER_ID, silenceOf } from '../../remoting/index.ts';
 import { differingSettings } from './setting-checks.ts';
 import { advertised, isElected, isRefused, type MemberState, nameServersOf, type Survey } from './survey.ts';
@@ -90,7 +90,7 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
     );
     const step =
       isNoneInSync && present.length === members.length
-        ? `All known members run, but none is known to be in sync. After a restore, run "gantry replicas elect -b ${brokerName} ID" with the id that "gantry replicas" shows for the restored member.`
+        ? `All known members run, but none is known to be in sync. After a restore, run "gantry replicas elect -b ${shellWord(brokerName)} ID" with the id that "gantry replicas" shows for the restored member.`
         : (awaitedMembers(survey, brokerName) ??
           'Start any member that is down. An election needs a quorum of a DLedger group, or a controller and a replica in sync.');
     const elected =
@@ -251,9 +251,9 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
         'skip no new messages.',
       advice:
         'If the new master is RocketMQ or an earlier Gantry, rewind each consumer group with "gantry reset GROUP ' +
-        `TOPIC -b ${name} --to ${timeText(atMs - CLOCK_SKEW_MS)}". ` +
+        `TOPIC -b ${shellWord(name)} --to ${timeText(atMs - CLOCK_SKEW_MS)}". ` +
         'If the preview shows that messages would be skipped, choose an earlier time. ' +
-        `Then run "gantry replicas acknowledge -b ${name}".`,
+        `Then run "gantry replicas acknowledge -b ${shellWord(name)}".`,
     };
   }
   for (const brokerId of sets[name]?.gantryAddressReused ?? []) {
@@ -262,7 +262,7 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       severity: 'warning',
       figures: { brokerId },
       text: `The controller still lists replica ${brokerId}, which is down. Another replica now uses its last known address.`,
-      advice: `Start it. If it is gone for good, run "gantry replicas delete -b ${name} ${brokerId}".`,
+      advice: `Start it. If it is gone for good, run "gantry replicas delete -b ${shellWord(name)} ${brokerId}".`,
     };
   }
   for (const member of present) {

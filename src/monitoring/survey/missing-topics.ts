@@ -2,7 +2,7 @@
 
 import type { Finding } from '../../broker/index.ts';
 import { withoutMaster } from '../../client/index.ts';
-import { firstFindings } from '../../common/index.ts';
+import { firstFindings, shellWord } from '../../common/index.ts';
 import type { Survey } from './survey.ts';
 
 const MAX_FINDINGS = 10;
@@ -20,7 +20,7 @@ export function missingTopics({ nameServers }: Survey): Finding[] {
         severity: 'note',
         figures: { topic, group, client },
         text: `A consumer of ${group} at ${client} asks for the topic ${topic}, which does not exist${doubt}.`,
-        advice: `Correct the name in the consumer, or run "gantry topics create ${topic}". Consumers create no topics.`,
+        advice: `Correct the name in the consumer, or run "gantry topics create ${shellWord(topic)}". Consumers create no topics.`,
       });
     }
   }

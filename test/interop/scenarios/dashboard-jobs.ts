@@ -156,6 +156,38 @@ async function firstScreen(visit: Visit): Promise<void> {
   }
 }
 
+/** Each of two brokers has some of the dead letters of a group whose name a shell would split. */
+async function deadLettersOfTwoBrokers(visit: Visit): Promise<void> {
+  const cluster = await startCluster({ brokers: 2, topics: [topic] });
+  visit.after(() => cluster.stop());
+  for (const { broker } of cluster.members) visit.after(serveParts(broker, systemClock));
+  const api = await serveInFront(visit, cluster.namesrvAddress);
+  const group = 'eu|billing';
+  const handler = () => Promise.reject(new Error('no card'));
+  const options = { namesrvAddr: cluster.namesrvAddress, group, maxReconsumeTimes: 0, logger: silentLogger };
+  const worker = new Worker({ ...options, handler });
+  visit.after(() => worker.close());
+  worker.subscribe(topic);
+  await worker.start();
+  for (let id = 0; id < 16; id++) await cluster.publish(topic, { json: { id } });
+  await until('both brokers report', async () => {
+    const { problems } = await api.get('overview');
+    const counts = problems.flatMap(({ figures, id }) =>
+      id === 'dead-letters-waiting' ? Number(figures.waiting) : [],
+    );
+    return counts.length === 2 && counts[0]! + counts[1]! === 16;
+  });
+  for (const [locale, total] of [
+    ['en-US', /broker-a, broker-b: eu\|billing has 16 dead letters/],
+    ['zh-CN', /broker-a, broker-b: eu\|billing 有 16 条死信/],
+  ] as const) {
+    const page = await visit.open(`${api.url}/#/cluster`, { locale });
+    const text = await shownIn(page.locator('.notice').filter({ hasText: total }));
+    assert.match(text, /gantry dead-letters replay 'eu\|billing'/);
+    await page.close();
+  }
+}
+
 async function freeKey(visit: Visit): Promise<void> {
   const { mq, api } = await world(visit);
   const runs: string[] = [];
@@ -300,6 +332,7 @@ export const jobScenarios: Scenario[] = [
     inBrowser(`an incident is ended by ${device}`, (visit) => endIncident(visit, use)),
   ),
   inBrowser('the first screen of a group has its counts, errors and jobs, and each finding once', firstScreen),
+  inBrowser('a finding of two brokers counts the dead letters of both', deadLettersOfTwoBrokers),
   inBrowser('a row is one job, and a blocked key is freed without a reset', freeKey),
   inBrowser('after an outage: find, retry and drop among 5,000 waiting jobs', afterAnOutage),
 ];

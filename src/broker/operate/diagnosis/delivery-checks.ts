@@ -1,6 +1,14 @@
 // Checks of messages that should have reached a consumer by now.
 
-import { countOf, durationText, findingsOfFirst, listText, rateText, totalLag } from '../../../common/index.ts';
+import {
+  countOf,
+  durationText,
+  findingsOfFirst,
+  listText,
+  rateText,
+  shellWord,
+  totalLag,
+} from '../../../common/index.ts';
 import { BEHIND_MS, isLate } from './group-state.ts';
 import { isReported } from './stuck-checks.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot, PopLimit, TopicLag } from './types.ts';
@@ -111,7 +119,7 @@ export function queuesNotReadable(_: BrokerSnapshot, groups: readonly GroupSnaps
           `${topic.topic}, in queues beyond the topic's readQueueNums.`,
         advice:
           'Raise readQueueNums with "gantry topics set --read-queues" until it covers all queues that ' +
-          `"gantry lag ${group.group}" lists. Lower it only when the lag is 0.`,
+          `"gantry lag ${shellWord(group.group)}" lists. Lower it only when the lag is 0.`,
       };
     },
   );
@@ -229,7 +237,7 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
   if (group.clients.length === 0) {
     return [
       'no consumer is connected',
-      `Start a consumer, or run "gantry groups silence ${group.group}" if the group is abandoned.`,
+      `Start a consumer, or run "gantry groups silence ${shellWord(group.group)}" if the group is abandoned.`,
     ];
   }
   if (topic.isUnattended && topic.isRetry && topic.retryOf === undefined) {
@@ -242,7 +250,7 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
     return [
       'none of its connected consumers subscribes to that topic',
       'Start a consumer that subscribes to the topic, or run "gantry groups ' +
-        `unsubscribe ${group.group} ${topic.retryOf ?? topic.topic}".`,
+        `unsubscribe ${shellWord(group.group)} ${shellWord(topic.retryOf ?? topic.topic)}".`,
     ];
   }
   if (group.silentMs !== undefined) {

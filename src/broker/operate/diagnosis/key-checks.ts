@@ -1,6 +1,6 @@
 // Checks of groups that are ordered.
 
-import { countOf, durationText, firstFindings, listText, sumBy, timeText } from '../../../common/index.ts';
+import { countOf, durationText, firstFindings, listText, shellWord, sumBy, timeText } from '../../../common/index.ts';
 import { isKeyStuck } from './group-state.ts';
 import { isReported, word } from './stuck-checks.ts';
 import type { BlockedKey, BrokerSnapshot, Finding, GroupSnapshot, TopicLag } from './types.ts';
@@ -26,7 +26,7 @@ export function keysBlocked(_: BrokerSnapshot, groups: readonly GroupSnapshot[])
         `${JSON.stringify(key)} in ${topic}, because ${message} ${whyBlocked(first)}.${more}`,
       advice:
         "Read the consumer's log. To skip that message and unblock the key, run " +
-        `"gantry dead-letters move ${group} ${word(msgId)}".`,
+        `"gantry dead-letters move ${shellWord(group)} ${word(msgId)}".`,
     };
   });
 }
@@ -69,7 +69,7 @@ export function successorsExpire(_: BrokerSnapshot, groups: readonly GroupSnapsh
         `${group} consumes in order, and queue ${queueId} of ${topic} has a failed message that ` +
         'is waiting for its retry. The broker keeps that message, but the messages behind it ' +
         `may expire unconsumed from ${timeText(expiresAtMs)} on.`,
-      advice: `Raise the retention time, or skip the failed message with "gantry dead-letters move ${group} ID".`,
+      advice: `Raise the retention time, or skip the failed message with "gantry dead-letters move ${shellWord(group)} ID".`,
     };
   });
 }

@@ -1,7 +1,7 @@
 // Checks of single messages that a group does not get past: one that blocks a queue, one that keeps failing, and dead
 // letters.
 
-import { countOf, durationText, firstFindings, timeText } from '../../../common/index.ts';
+import { countOf, durationText, firstFindings, shellWord, timeText } from '../../../common/index.ts';
 import { FLOW_MS } from './dead-letter-state.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot, QueueLag, Standstill, TopicLag } from './types.ts';
 
@@ -77,7 +77,7 @@ export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot
         canMove && later > 0 && cause !== 'crash-loop'
           ? ` If the listener takes batches, the cause may be among the ${countOf(later, 'later message')} that it holds.`
           : '';
-      const move = ` To skip the message and unblock the queue, run "gantry dead-letters move ${group} ${word(msgId)}".`;
+      const move = ` To skip the message and unblock the queue, run "gantry dead-letters move ${shellWord(group)} ${word(msgId)}".`;
       return [
         {
           id: 'consumer-stuck',
@@ -149,7 +149,7 @@ export function deadLettersGrowing(_: BrokerSnapshot, groups: readonly GroupSnap
         text:
           `${group} keeps giving up on messages: its dead-letter queue has received ` +
           `${countOf(count, 'dead letter')} in the last ${durationText(FLOW_MS)}.`,
-        advice: `"gantry dead-letters read ${group}" shows them. Fix the handler or the sender, and run "gantry dead-letters replay ${group}".`,
+        advice: `"gantry dead-letters read ${shellWord(group)}" shows them. Fix the handler or the sender, and run "gantry dead-letters replay ${shellWord(group)}".`,
       }),
     );
   return firstFindings(findings, MAX_GROUPS);
@@ -165,7 +165,7 @@ export function deadLettersWaiting(_: BrokerSnapshot, groups: readonly GroupSnap
         severity: 'note',
         figures: { group, waiting },
         text: `${group} has ${countOf(waiting, 'dead letter')} in its dead-letter queue that nobody has replayed.`,
-        advice: `"gantry dead-letters read ${group}" shows them, and "gantry dead-letters replay ${group}" sends them again.`,
+        advice: `"gantry dead-letters read ${shellWord(group)}" shows them, and "gantry dead-letters replay ${shellWord(group)}" sends them again.`,
       }),
     );
   return firstFindings(findings, MAX_GROUPS);

@@ -4,7 +4,7 @@
 //     skipped, filtered, │ skipped, filtered │  waiting
 //     popped or passed   │ or in flight      │
 
-import { timeText } from '../../../common/index.ts';
+import { shellWord, timeText } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName, propertiesText } from '../../../message/index.ts';
 import { buildSubscription } from '../../../protocol/filter/index.ts';
 import {
@@ -67,9 +67,14 @@ function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Verdic
   const config = groups.find(group);
   if (copy.group !== undefined && isDeadLetterTopic(topic)) {
     const pops = context.subscriptions.find(group, sentTo)?.mode === 'ordered-pop' && !bindTopicOf(config);
-    const to = (config?.consumeMessageOrderly && !pops) || locks.hasLiveLock(group) ? ` --to ${sentTo}` : '';
+    const to = (config?.consumeMessageOrderly && !pops) || locks.hasLiveLock(group) ? ` --to ${shellWord(sentTo)}` : '';
     const retry = Math.max(0, copy.reconsumeTimes - 1);
-    return { state: 'dead-letter', atMs: storeTimestamp, retry, replay: `gantry dead-letters replay ${group}${to}` };
+    return {
+      state: 'dead-letter',
+      atMs: storeTimestamp,
+      retry,
+      replay: `gantry dead-letters replay ${shellWord(group)}${to}`,
+    };
   }
   if (topic === SCHEDULE_TOPIC) return { state: 'retrying', atMs: storeTimestamp + schedule.delayOf(queueId + 1) };
   if (topic === TIMER_TOPIC) {

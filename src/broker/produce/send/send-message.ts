@@ -13,7 +13,7 @@
 // holds for every send. A normal message allocates no objects: the processor reuses its header, properties, request and
 // result.
 
-import { bufferOf, viewOf } from '../../../common/index.ts';
+import { bufferOf, shellWord, viewOf } from '../../../common/index.ts';
 import {
   BatchMember,
   delayFault,
@@ -398,7 +398,7 @@ export class SendMessageProcessor {
         request,
         ResponseCode.TOPIC_NOT_EXIST,
         `topic[${topic.name}] not exist, apply first please! (it is not created by a send: ${why}; ` +
-          `create it with "gantry topics create ${topic.name}")`,
+          `create it with "gantry topics create ${shellWord(topic.name)}")`,
       );
     }
     if (header.queueId >= topic.queueNums) {

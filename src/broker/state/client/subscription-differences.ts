@@ -9,6 +9,7 @@ import {
   type Findings,
   type RecordEvent,
   removeInner,
+  shellWord,
   type Timer,
 } from '../../../common/index.ts';
 import type { SubscriptionData } from '../../../protocol/filter/index.ts';
@@ -174,7 +175,7 @@ export class SubscriptionDifferences {
       text: `The members of group ${group} differ in their subscriptions to ${topic}: ${variantsText(difference)}. ${effect}`,
       advice:
         'Finish the rollout so that all members subscribe alike, or give each subscription a ' +
-        `group of its own. "gantry groups show ${group}" lists the members.`,
+        `group of its own. "gantry groups show ${shellWord(group)}" lists the members.`,
     });
   }
 

@@ -1,6 +1,6 @@
 // Names the groups that may have skipped messages, each with the commands that reset it.
 
-import { type Findings, type Logger, listText, MAX_SUBJECTS } from '../../../common/index.ts';
+import { type Findings, type Logger, listText, MAX_SUBJECTS, shellWord } from '../../../common/index.ts';
 
 export interface Skip {
   readonly group: string;
@@ -36,7 +36,7 @@ export class SkippingGroups {
   name(subject: string, { forMs, group, queues, reason, topic }: Skip): void {
     const commands = queues.map(
       ({ offset, queueId }) =>
-        `"gantry reset ${group} ${topic} -b ${this.#brokerName()} --queue ${queueId} --offset ${offset} --yes"`,
+        `"gantry reset ${shellWord(group)} ${shellWord(topic)} -b ${shellWord(this.#brokerName())} --queue ${queueId} --offset ${offset} --yes"`,
     );
     const text =
       `Group ${group} may have skipped messages of topic ${topic}. ` +

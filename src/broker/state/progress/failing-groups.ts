@@ -6,6 +6,8 @@
 //
 // An ordered group tries nothing behind a failed message, so an outage may cause only one failure for each key or queue.
 // Such a group is also judged by the messages that its failures hold back.
+//
+// A new master has counted nothing yet, so it begins with what the tables of jobs tell (`inherit`).
 
 import {
   type BaseDependencies,
@@ -160,6 +162,29 @@ export class FailingGroups {
     const failures = this.#of(topic, group, this.#deps.clock.now(), 'reported');
     this.#count(topic, group, failures, 'reported', earlier === 0);
     this.#returned(topic, group);
+  }
+
+  /**
+   * Counts what has become of a group's last messages before this broker became master. Those failures count as old, so
+   * they add nothing to the rate, and the group's next success shows that it has recovered.
+   */
+  inherit(topic: string, group: string, failed: number, finished: number): void {
+    if (!this.#deps.isWatched(group, topic)) return;
+    const atMs = this.#deps.clock.now() - WINDOW_MS - BUCKET_MS;
+    const known = this.#groups.get(group)?.get(topic);
+    const failures = known ?? this.#of(topic, group, atMs, 'reported');
+    const total = this.#successesSince(topic, group, 0);
+    if (known === undefined) Object.assign(failures, { lastMs: atMs, totalAtLast: total });
+    failures.sinceMs = Math.min(failures.sinceMs, atMs);
+    failures.messages += failed;
+    // If most of the last messages have succeeded, any number before them may have too. And the group has at least one
+    // failed job, although that may be older than its last messages.
+    const recent = finished > failed ? Number.POSITIVE_INFINITY : 0;
+    failures.buckets.unshift({ atMs, total: total - finished, recent, count: Math.max(1, failed) });
+    this.#judge(topic, group, failures);
+    if (failures.findingId !== undefined) return;
+    if (known === undefined) removeInner(this.#groups, group, topic);
+    else failures.buckets.shift();
   }
 
   #returned(topic: string, group: string): void {

@@ -35,17 +35,20 @@ export function registerQuotaAdmin(registry: HandlerRegistry, context: Context):
     if (existed) record(request, 'GANTRY_DELETE_QUOTA');
     answerJson(request, { existed });
   });
-  registry.register(RequestCode.GANTRY_GET_QUOTAS, (request) => answerJson(request, brokerQuotas(context)));
+  registry.register(RequestCode.GANTRY_GET_QUOTAS, (request) =>
+    answerJson(request, brokerQuotas(context, request.header.get('resource'))),
+  );
 }
 
-export function brokerQuotas({ config, groups, quotas, rights, topics }: Context): BrokerQuotas {
+/** If `only` names a resource, the other quotas are left out. */
+export function brokerQuotas({ config, groups, quotas, rights, topics }: Context, only?: string): BrokerQuotas {
   const isAbsent = (resource: string): boolean => {
     const { kind, name } = quotaResource(resource);
     return name !== '*' && !(kind === 'User' ? rights.hasUser(name) : (kind === 'Topic' ? topics : groups).has(name));
   };
   return {
     brokerName: config.brokerName,
-    quotas: quotas.table.list().map((quota) => (isAbsent(quota.resource) ? { ...quota, isAbsent: true } : quota)),
+    quotas: quotas.table.list(only).map((quota) => (isAbsent(quota.resource) ? { ...quota, isAbsent: true } : quota)),
     uses: quotas.uses(),
   };
 }

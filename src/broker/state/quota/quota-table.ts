@@ -15,8 +15,9 @@ export class QuotaTable extends EntryTable {
     this.#isExempt = isExempt;
   }
 
-  list(): Quota[] {
-    return [...this.keys()].sort().map((resource) => ({ ...this.entry(resource), resource }));
+  list(only?: string): Quota[] {
+    const resources = only === undefined ? [...this.keys()].sort() : this.entry(only) === undefined ? [] : [only];
+    return resources.map((resource) => ({ ...this.entry(resource), resource }));
   }
 
   /** Returns the resource's own limit, or else the default one. Infinity stands for none. */

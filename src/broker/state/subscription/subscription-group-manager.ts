@@ -13,6 +13,7 @@ import {
   type PrettyDocument,
   PrettyTable,
   removeInner,
+  shellWord,
   toJson,
 } from '../../../common/index.ts';
 import { ANY_NAME, holdsAnyName, nameFault } from '../../../io/index.ts';
@@ -148,7 +149,7 @@ export class SubscriptionGroupManager extends KeyedManager {
     const missing = {
       id: 'group-missing',
       text: `Consumers of the group ${group} get no messages: it does not exist, and autoCreateSubscriptionGroup is false.`,
-      advice: `Run "gantry groups create ${group}", or correct the name in the consumers.`,
+      advice: `Run "gantry groups create ${shellWord(group)}", or correct the name in the consumers.`,
     };
     const isFull = fault !== undefined && fault === this.#limitFault(group);
     const refused = isFull
@@ -167,7 +168,7 @@ export class SubscriptionGroupManager extends KeyedManager {
       severity: 'warning',
       forMs: REFUSED_MS,
       text: `Consumers of the group ${group} get no messages: they broadcast, and the group's consumeBroadcastEnable is false.`,
-      advice: `Run "gantry groups set ${group} --broadcast true". Correct the script that creates the group too, so that it allows broadcasting.`,
+      advice: `Run "gantry groups set ${shellWord(group)} --broadcast true". Correct the script that creates the group too, so that it allows broadcasting.`,
     });
   }
 

@@ -1,7 +1,7 @@
 // Warns where an order has no effect: a group that is not orderly reads a FIFO topic, or the clients of an ordered group
 // don't do their part. RocketMQ gives no warning.
 
-import { type BaseDependencies, durationText, type Findings, setNewest } from '../../../common/index.ts';
+import { type BaseDependencies, durationText, type Findings, setNewest, shellWord } from '../../../common/index.ts';
 import { topicTypeOf } from '../../../message/index.ts';
 import { isOrderedByKey, isRetryTopic, ORDER_ATTRIBUTE } from '../../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
@@ -74,7 +74,7 @@ export class UnorderedReaders {
       subject,
       severity: 'warning',
       text: `Group ${group} is not orderly, so it may handle the messages of the FIFO topic ${topic.topicName} out of order.`,
-      advice: `Run "gantry groups set ${group} --orderly true", and start its consumers again.`,
+      advice: `Run "gantry groups set ${shellWord(group)} --orderly true", and start its consumers again.`,
       forMs: FINDING_MS,
     });
   }
@@ -130,7 +130,7 @@ export class UnorderedReaders {
       severity: 'warning',
       text: `Group ${group} is no longer ordered by key, because an update of the group did not set consumeMessageOrderly.`,
       advice:
-        `To restore the order, run "gantry groups set ${group} --orderly key". ` +
+        `To restore the order, run "gantry groups set ${shellWord(group)} --orderly key". ` +
         'If the change was intended, run that command with "false" in place of "key". ' +
         'Other tools must repeat consumeMessageOrderly (-o true) in each update.',
     });

@@ -1,5 +1,6 @@
 // Says what a move can't promise, and why a target would refuse clients.
 
+import { shellWord } from '../../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../../protocol/index.ts';
 import { checksUsers, isTrial } from '../../definitions/index.ts';
 import { type MoveRecord, writableIn } from '../../index.ts';
@@ -77,7 +78,7 @@ export function adviceBeforeStop({ from, goal }: MoveRecord, brokers: readonly M
   return [...new Set([...from, ...retired.map(({ brokerName }) => brokerName)])].map((name) => {
     const { product = 'Gantry' } = brokers.find(({ brokerName }) => brokerName === name) ?? {};
     return product === 'Gantry'
-      ? `Retries may still wait on ${name}. Before you stop it for good, run "gantry cluster drain -b ${name} --yes".`
+      ? `Retries may still wait on ${name}. Before you stop it for good, run "gantry cluster drain -b ${shellWord(name)} --yes".`
       : `Retries may still wait on ${name}. Keep it running until they have ended, which by default can take five hours.`;
   });
 }

@@ -1,6 +1,6 @@
 // Decides from the options and the topic's record where it goes: on with the recorded move, back, or to a new broker.
 
-import { assert } from '../../../common/index.ts';
+import { assert, shellWord } from '../../../common/index.ts';
 import { Perm } from '../../../protocol/index.ts';
 import type { WaitOptions } from '../../index.ts';
 import { type MoveRecord, moveCommand, type Placement, refusal } from '../../index.ts';
@@ -94,7 +94,8 @@ function requestedMove(found: Found, namedTarget: string, namedSources: string[]
   const others = Object.keys(placement).filter((name) => name !== to);
   const possibleSources = saved === undefined ? others : [...others, ...saved.from, saved.to];
   const wrongSource = namedSources?.find((name) => name === to || !possibleSources.includes(name));
-  if (wrongSource !== undefined) fail(`${topic} cannot move from ${wrongSource}; see "gantry topics route ${topic}"`);
+  if (wrongSource !== undefined)
+    fail(`${topic} cannot move from ${wrongSource}; see "gantry topics route ${shellWord(topic)}"`);
 
   const from = [...new Set(namedSources ?? others.sort())];
   assert(!from.includes(to), 'the target of a move is among its sources');

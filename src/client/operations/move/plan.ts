@@ -1,6 +1,6 @@
 // Reads how far a topic has moved, what its targets lack, and what can't be promised. It changes nothing.
 
-import { errorText } from '../../../common/index.ts';
+import { errorText, shellWord } from '../../../common/index.ts';
 import { Perm } from '../../../protocol/index.ts';
 import { ATTRIBUTE } from '../../definitions/index.ts';
 import {
@@ -113,7 +113,7 @@ async function survey(
   const saved = all.get(topic);
   if (saved === null) {
     throw refusal(
-      `the record of the move is unreadable; remove it with "gantry kv delete ${MOVES_NAMESPACE} ${topic}"`,
+      `the record of the move is unreadable; remove it with "gantry kv delete ${MOVES_NAMESPACE} ${shellWord(topic)}"`,
     );
   }
   if (route === undefined) throw refusal(`there is no topic ${topic}; see "gantry topics"`);
@@ -189,7 +189,7 @@ function refuseUnsafe(
     );
   }
   if (sources.length === 0 && targets.some(({ topics }) => !topics.has(topic))) {
-    throw refusal(`no broker that answers has ${topic} in use; see "gantry topics route ${topic}"`);
+    throw refusal(`no broker that answers has ${topic} in use; see "gantry topics route ${shellWord(topic)}"`);
   }
   if (record.isBack || options.force || !isUnderWay(record)) return;
   let [away] = parties.away;
@@ -264,7 +264,7 @@ function awayText({ placement, topic }: Found, record: MoveRecord, name: string)
     `${name} is away. Its unread and delayed messages, open transactions, retries and changed definitions are stranded there. ` +
     `When it returns it may take sends again, so then ${again}, which delivers them.` +
     (isRouted
-      ? ` The route still names it; "gantry writes stop -b ${name}" keeps the producers of all its topics away.`
+      ? ` The route still names it; "gantry writes stop -b ${shellWord(name)}" keeps the producers of all its topics away.`
       : '')
   );
 }

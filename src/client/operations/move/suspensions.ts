@@ -1,6 +1,7 @@
 // Checks on the brokers themselves that a move leaves no group suspended. Its record says which groups it has suspended,
 // but a record can be lost with its name servers.
 
+import { shellWord } from '../../../common/index.ts';
 import { named, refusal } from '../../index.ts';
 import type { MoveAccess } from './access.ts';
 import type { MovePlan } from './plan.ts';
@@ -17,7 +18,7 @@ export async function expectGroupsRead(cluster: MoveAccess, plan: MovePlan, igno
     if (!(brokerName in record.goal) && brokerName !== record.to) continue;
     for (const group of await cluster.readersOf(address, topic)) {
       if (groups.get(group)?.['consume'] !== false) continue;
-      const command = `"gantry groups set ${group} --consume true -b ${brokerName}"`;
+      const command = `"gantry groups set ${shellWord(group)} --consume true -b ${shellWord(brokerName)}"`;
       const readsElsewhere = brokers.some((other) => other.groups.get(group)?.['consume'] === true);
       if (readsElsewhere && brokerName in record.goal && !ignore.includes(group)) {
         commands.push(command);

@@ -3,7 +3,7 @@
 
 import { MAX_SINGLE_REPLAYS, replayTarget, replayToPops } from '../../../broker/index.ts';
 import { applyReplay, deadLetterTopic, planReplay, ReceivedMessage } from '../../../client/index.ts';
-import { GantryError, groupBy, nextTurn } from '../../../common/index.ts';
+import { GantryError, groupBy, nextTurn, shellWord } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic, matcherOfKind } from '../../../protocol/index.ts';
 import type { DeadLetterRow, MessageDetail, Replayed, Sent } from '../api.ts';
@@ -90,7 +90,7 @@ async function recording<T>(call: Call, group: string, work: (done: StoredMessag
   if (queueIdsOf(call, deadLetterTopic(group)).some((id) => replayed.singles(group, id).size >= MAX_SINGLE_REPLAYS)) {
     throw new Refusal(
       409,
-      `${MAX_SINGLE_REPLAYS} were replayed out of order. Run: gantry dead-letters replay ${group}`,
+      `${MAX_SINGLE_REPLAYS} were replayed out of order. Run: gantry dead-letters replay ${shellWord(group)}`,
     );
   }
   const done: StoredMessage[] = [];

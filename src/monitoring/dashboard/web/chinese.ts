@@ -203,6 +203,7 @@ export const CHINESE = {
   'A dropped job leaves no dead letter. This cannot be undone.': '丢弃的任务不产生死信，且无法撤销。',
   'Dropped {0}.': '已丢弃 {0}。',
   'Findings: {0}': '{0} 条诊断',
+  'On each of {0}: {1}': '{0} 各自报告：{1}',
   'Also on {0}, with other figures': '同样出现在 {0}，数字不同',
   'A Worker starts the next message only when its handler has ended. If the handler ignores its abort signal, restart that Worker afterwards.':
     'Worker 要等当前处理函数结束后才会开始下一条消息。如果处理函数不响应中止信号，请随后重启该 Worker。',
@@ -501,7 +502,7 @@ export const CHINESE = {
     '此消费组不读取重试主题，请将消息发到原主题。',
 };
 
-/** What is wrong and what helps, by the id of a finding. Names in braces stand for the finding's figures. */
+/** What is wrong and what helps, by the id of a finding. Names in braces stand for its figures, or its command to replay. */
 export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = {
   'sends-refused': ['发送被拒绝：{reason}。', '请检查磁盘和 brokerPermission。刷盘失败后需要重启 Broker。'],
   'slow-sync': [
@@ -536,12 +537,9 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
   ],
   'dead-letters-growing': [
     '{group} 在最近 {ms} 内新增 {count} 条死信。',
-    '请修复消费逻辑或发送方，再用 gantry dead-letters replay {group} 重新投递。',
+    '请修复消费逻辑或发送方，再用 {replay} 重新投递。',
   ],
-  'dead-letters-waiting': [
-    '{group} 有 {waiting} 条死信尚未重新投递。',
-    '可用 gantry dead-letters replay {group} 重新投递。',
-  ],
+  'dead-letters-waiting': ['{group} 有 {waiting} 条死信尚未重新投递。', '可用 {replay} 重新投递。'],
   'message-keeps-failing': [
     '{group} 消费 {topic} 的消息 {msgId} 已失败 {times} 次。',
     '可用 gantry trace 查看它是否仍在重试。请在消费者日志中查找该消息 ID。',

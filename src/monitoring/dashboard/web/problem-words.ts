@@ -13,8 +13,17 @@ const UNITS: Record<string, (value: number) => string> = {
   fullAt: percent,
 };
 
-/** The first of some equal findings. `reports` has all of them, each from another server. */
-export type MergedProblem = Problem & { identity: string; reports: Problem[] };
+/** These findings count a group's dead letters in this figure. Each broker has its own, so the counts add up. */
+const DEAD_LETTER_FIGURES: Record<string, string> = {
+  'dead-letters-waiting': 'waiting',
+  'dead-letters-growing': 'count',
+};
+
+/**
+ * The first of some equal findings. `reports` has all of them, each from another server. If `isTotal` is set, the text
+ * and the figures are about all of those servers together.
+ */
+export type MergedProblem = Problem & { identity: string; reports: Problem[]; isTotal?: true };
 
 /** Returns a finding's figures, with the topic and group that a subject of the form `topic@group` names. */
 export function figuresOf({ figures }: Problem): Problem['figures'] {
@@ -37,7 +46,16 @@ export function merged(problems: Problem[]): MergedProblem[] {
     if (first !== undefined) first.reports.push(problem);
     else result.push({ ...problem, identity: sameness + equal.length, reports: [problem] });
   }
-  return result;
+  return result.map(withTotal);
+}
+
+function withTotal(problem: MergedProblem): MergedProblem {
+  const { figures, id, reports } = problem;
+  const name = DEAD_LETTER_FIGURES[id];
+  if (name === undefined || reports.length === 1 || figures[name] === undefined) return problem;
+  const total = reports.reduce((sum, report) => sum + Number(report.figures[name]), 0);
+  const text = problem.text.replace(/[\d,]+ dead letters?/, `${total.toLocaleString('en-US')} dead letters`);
+  return { ...problem, text, figures: { ...figures, [name]: total }, isTotal: true };
 }
 
 /** Returns what is wrong and what helps. A finding without a Chinese text gets its Chinese name, and no advice. */
@@ -46,6 +64,8 @@ export function wordsOf(problem: Problem): { text: string; advice: string } {
   const title = CHINESE_FINDINGS[problem.id];
   if (!isChinese() || title === undefined) return { text: visible(problem.text), advice: visible(problem.advice) };
   const figure = (_: string, name: string) => {
+    // The English advice has the command, in which the server has quoted the name for a shell.
+    if (name === 'replay') return /gantry dead-letters replay [^"]*/.exec(problem.advice)?.[0] ?? '';
     const value = figures[name];
     return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '');
   };

@@ -81,7 +81,7 @@ export function GroupProblems({ counts, problems }: { counts: JobCounts | undefi
       <summary class={`notice line ${TONES[worst.severity]}`}>
         <b>{t('Findings: {0}', all.length)}</b>{' '}
         <span>
-          {wordsOf(worst).text} {worst.reports.length > 1 && `(${visible(worst.place ?? home)})`}
+          {wordsOf(worst).text} {worst.reports.length > 1 && !worst.isTotal && `(${visible(worst.place ?? home)})`}
         </span>
       </summary>
       {notices}
@@ -129,13 +129,16 @@ export function Notice({ problem, advice, children }: { problem: MergedProblem; 
   const { reports } = problem;
   const words = wordsOf(problem);
   const placeOf = ({ place = home }: Problem) => visible(place);
-  const same = reports.filter((report) => wordsOf(report).text === words.text);
+  const same = reports.filter((report) => problem.isTotal || wordsOf(report).text === words.text);
   const others = reports.filter((report) => !same.includes(report));
   const linksToGroup = ABOUT_GROUPS.includes(problem.id) && currentRoute().page !== 'group';
+  const places = same.map(placeOf).join(', ');
+  const isOfEach = same.length > 1 && !problem.isTotal;
+  const placed = isOfEach ? t('On each of {0}: {1}', places, words.text) : `${places}: ${words.text}`;
   const isOnlyHere = reports.length === 1 && problem.place === undefined;
   return (
     <div class={`notice ${TONES[problem.severity]}`}>
-      <b>{isOnlyHere ? words.text : `${same.map(placeOf).join(', ')}: ${words.text}`}</b>
+      <b>{isOnlyHere ? words.text : placed}</b>
       {children}
       <p>
         {advice ?? words.advice} {linksToGroup && <Name of="group" name={`${problem.figures.group}`} />}
