@@ -19,7 +19,8 @@ const GROUP = 'mailer';
 const BATCH = 250;
 /** The producer waits when it is this far ahead of the failures, so that the log stays in the page cache. */
 const MAX_AHEAD = 20_000;
-const SIZES = [50_000, 100_000, 300_000, 1_000_000];
+/** The first size only warms the broker up, and fills its buffers. */
+const SIZES = [20_000, 50_000, 100_000, 300_000, 1_000_000];
 const REPEATS = 3;
 /** The broker loads this, and then answers each message with its CPU time, and with its memory after a collection. */
 const PROBE = `process.on('message', (collects) => {
@@ -116,7 +117,7 @@ async function failJobs(server: Server, total: number, print: (line: string) => 
     await admin.createTopic(TOPIC, { readQueueNums: 8, writeQueueNums: 8 });
     worker.subscribe(TOPIC);
     await worker.start();
-    let before = { jobs: 0, bytes: (await server.probe(true)).bytes };
+    let before = { jobs: 0, bytes: 0 };
     for (const jobs of [...SIZES.filter((size) => size < total), total]) {
       while (failed < jobs) {
         const count = sent - failed < MAX_AHEAD ? Math.min(BATCH, jobs - sent) : 0;
@@ -128,7 +129,8 @@ async function failJobs(server: Server, total: number, print: (line: string) => 
       const keyMs = await server.cpuMsOf(() => admin.listJobs(GROUP, { key: 'order-4711' }));
       const { bytes } = await server.probe(true);
       const each = Math.round((bytes - before.bytes) / (jobs - before.jobs));
-      print(`${jobs} jobs: ${each} bytes for each further job, ${countMs} ms to count, ${keyMs} ms to select by key`);
+      const costs = `${each} bytes for each further job, ${countMs} ms to count, ${keyMs} ms to select by key`;
+      if (before.jobs > 0) print(`${jobs} jobs: ${costs}`);
       before = { jobs, bytes };
     }
   } catch (error) {

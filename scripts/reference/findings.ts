@@ -81,7 +81,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'too-many-open-keys':
     'a queue has unfinished messages for 10,000 sharding keys, and later messages wait (a note unless half of the keys are blocked)',
   'too-many-jobs':
-    'a group has more than a million unfinished jobs in one queue, so its lag is unknown and `gantry jobs` is refused for it',
+    'the unfinished jobs exceed their [budget of memory](jobs.md#limits) and this group has the largest share, so its lag is unknown and `gantry jobs` is refused for it',
   'consumer-stuck':
     'a consumer has had one message for a minute without finishing it, or the message was delivered three times; the text names the message and [the cause](monitoring.md#stuck-consumers)',
   'messages-failing': 'a group has failed more than half of its deliveries in a topic, and at least three messages',

@@ -418,6 +418,25 @@ for (const delayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
   });
 }
 
+test('dropped retries count towards the budget until their time, and a rebuild does not count them twice', async (t) => {
+  const { admin, mq, send, waiting, work } = await start(t);
+  const usedBytes = (): number => mq.broker.internals.pop.queues.budget.usedBytes;
+  await work('G', AS_DELAYED_RETRY);
+  await send(...Array.from({ length: 100 }, (_, n) => `k${n} bad`));
+  await waiting('G', 100);
+  const ofTables = usedBytes();
+  t.mock.getter(JobBudget.prototype, 'limitBytes', () => 1.5 * ofTables);
+  assert.equal((await admin.dropJobs('G')).changed, 100);
+  const ofCancellations = usedBytes();
+  assert.ok(ofCancellations > 0.8 * ofTables && ofCancellations < ofTables);
+  await mq.advance('1m');
+  await mq.restart();
+  await until(() => mq.broker.internals.pop.rebuild.isKnown);
+  assert.deepEqual([mq.broker.internals.pop.rebuild.knows('G'), usedBytes()], [true, ofCancellations]);
+  await mq.advance('3h');
+  await until(() => usedBytes() === 0);
+});
+
 for (const place of ['the timer', 'a delay level']) {
   test(`with enableRetryTopicV2, a job that waits as a delayed retry in ${place} runs when it is due`, async (t) => {
     const { mq, send, waiting, work } = await start(t, { config: { enableRetryTopicV2: true } });

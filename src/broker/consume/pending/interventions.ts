@@ -8,6 +8,7 @@ import type { DelayedRetry, Job } from '../unordered/job.ts';
 import { Step } from '../unordered/job-table.ts';
 import type { Durability, JobTracker } from '../unordered/job-tracker.ts';
 import type { Reset } from '../unordered/recent-resets.ts';
+import type { Recall } from '../unordered/retry-recall.ts';
 import { changeOrdered, type OrderedDependencies, orderedTrackerOf, readLockOf } from './ordered-trackers.ts';
 import type { PendingQueries } from './queries.ts';
 
@@ -42,8 +43,9 @@ export class Interventions {
     this.#deps.jobs.resets.add(group, topic, reset);
   }
 
-  /** Stops tracking a retry that was waiting in the timer and has been cancelled. */
-  endDelayedRetry({ group, queueId, topic }: GroupQueue, retry: DelayedRetry): void {
+  /** Ends a retry that was waiting in the timer. The caller must have just appended its cancellation to the log. */
+  endDelayedRetry({ group, queueId, topic }: GroupQueue, retry: DelayedRetry, recall: Recall): void {
+    this.#deps.queues.recalled(recall);
     this.#deps.queues.find(topic, group, queueId)?.jobs.changeRetry(Step.RECALL, retry, undefined);
   }
 

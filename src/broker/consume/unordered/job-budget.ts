@@ -6,15 +6,27 @@ const MIB = 1024 * 1024;
 const RESERVED_BYTES = 64 * MIB;
 const MIN_LIMIT_BYTES = 4 * MIB;
 const MAX_HEAP_SHARE = 5 / 8;
+/** In a small container the heap's limit is beyond reach, and garbage takes as much memory again as the tables do. */
+const MAX_MEMORY_SHARE = 1 / 4;
 
-/** Returns how many bytes the tables of jobs may take in a heap of `heapBytes`. */
-export function jobBytesFor(heapBytes: number): number {
-  return Math.max(MIN_LIMIT_BYTES, Math.min(heapBytes - RESERVED_BYTES, heapBytes * MAX_HEAP_SHARE));
+/** The timer keeps this much for each cancelled retry, until the time at which that retry would have been due. */
+const CANCELLATION_BYTES = 120;
+/** The tables keep this share of the limit, however many retries have been cancelled. */
+const MIN_TABLE_SHARE = 1 / 8;
+const MINUTE_MS = 60_000;
+
+/** Returns how many bytes the jobs may take in a heap of `heapBytes`, in a process that may use `memoryBytes`. */
+export function jobBytesFor(heapBytes: number, memoryBytes: number): number {
+  const inHeap = Math.min(heapBytes - RESERVED_BYTES, heapBytes * MAX_HEAP_SHARE);
+  return Math.max(MIN_LIMIT_BYTES, Math.min(inHeap, memoryBytes * MAX_MEMORY_SHARE));
 }
 
 export class JobBudget {
   readonly #limitBytes: number;
   #usedBytes = 0;
+  /** The number of cancelled retries, by the minute after which the timer has forgotten them. */
+  readonly #cancellations = new Map<number, number>();
+  #cancellationBytes = 0;
   #onExceeded: (() => void) | undefined;
 
   constructor(limitBytes: number) {
@@ -25,8 +37,9 @@ export class JobBudget {
     return this.#limitBytes;
   }
 
+  /** What the tables and the cancelled retries take. */
   get usedBytes(): number {
-    return this.#usedBytes;
+    return this.#usedBytes + Math.min(this.#cancellationBytes, this.limitBytes * (1 - MIN_TABLE_SHARE));
   }
 
   /** `listener` is called at the end of each change of a table that has grown beyond the limit. */
@@ -37,6 +50,21 @@ export class JobBudget {
   /** `bytes` is negative if a table has shrunk. */
   charge(bytes: number): void {
     this.#usedBytes += bytes;
-    if (bytes > 0 && this.#usedBytes > this.limitBytes) this.#onExceeded?.();
+    if (bytes > 0 && this.usedBytes > this.limitBytes) this.#onExceeded?.();
+  }
+
+  chargeCancellation(slotMs: number): void {
+    const minute = Math.ceil(slotMs / MINUTE_MS);
+    this.#cancellations.set(minute, (this.#cancellations.get(minute) ?? 0) + 1);
+    this.#cancellationBytes += CANCELLATION_BYTES;
+  }
+
+  /** Stops counting the cancelled retries that would have been due before a time. */
+  releaseCancellations(beforeMs: number): void {
+    for (const [minute, count] of this.#cancellations) {
+      if (minute * MINUTE_MS >= beforeMs) continue;
+      this.#cancellations.delete(minute);
+      this.#cancellationBytes -= count * CANCELLATION_BYTES;
+    }
   }
 }

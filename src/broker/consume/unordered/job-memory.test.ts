@@ -101,7 +101,8 @@ test('a retry that the timer has stored again replaces its earlier record, and k
 test('the budget follows the limit for long-lived objects, and holds a million jobs in a heap of 256 MiB', () => {
   const heapBytes = oldSpaceLimit(448 * MIB, '--max-old-space-size=4096 --inspect --max_old_space_size=256');
   assert.equal(heapBytes, 256 * MIB);
-  assert.ok(jobBytesFor(heapBytes) > 1_000_000 * Math.max(JOB_BYTES, RETRY_BYTES));
-  assert.equal(jobBytesFor(128 * MIB), 64 * MIB);
+  assert.ok(jobBytesFor(heapBytes, 1024 * MIB) > 1_000_000 * Math.max(JOB_BYTES, RETRY_BYTES));
+  assert.equal(jobBytesFor(128 * MIB, 1024 * MIB), 64 * MIB);
+  assert.equal(jobBytesFor(heapBytes, 256 * MIB), 64 * MIB);
   assert.ok(oldSpaceLimit(4144 * MIB, '') < 4096 * MIB);
 });

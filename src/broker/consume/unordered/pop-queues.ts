@@ -10,6 +10,8 @@ import {
   InTurns,
   innerList,
   innerMap,
+  memoryLimit,
+  ownText,
   type Timer,
 } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
@@ -22,6 +24,7 @@ import { Place } from './job.ts';
 import { JobBudget, jobBytesFor } from './job-budget.ts';
 import { isStored, JobTable, Step } from './job-table.ts';
 import { type PoppedRange, PopQueue } from './pop-queue.ts';
+import type { Recall } from './retry-recall.ts';
 
 /** As in RocketMQ, the state of a queue is removed when no pop has used it for this long. */
 const UNUSED_MS = 300_000;
@@ -51,7 +54,7 @@ export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables, D
 export class PopQueues {
   /** The wall-clock time up to which the revive service has handled all pops whose invisible time has ended. */
   revivedToMs = 0;
-  readonly budget: JobBudget = new JobBudget(jobBytesFor(heapLimit()));
+  readonly budget: JobBudget = new JobBudget(jobBytesFor(heapLimit(), memoryLimit()));
   readonly #clock: Clock;
   readonly #log: OwnLog;
   readonly #options: PopQueuesOptions;
@@ -87,6 +90,7 @@ export class PopQueues {
   stop(): void {
     this.#timer?.cancel();
     this.#upkeep.stop();
+    this.budget.releaseCancellations(Number.POSITIVE_INFINITY);
     // A slave that acts as master sends its check points to other brokers. Pops whose check points have not arrived
     // there are undone.
     if (this.#isActing) this.cut(this.#safeEnd);
@@ -155,6 +159,17 @@ export class PopQueues {
 
   ofGroup(group: string): PopQueue[] {
     return Array.from(this.#topics.values(), (groups) => groups.get(group) ?? []).flat();
+  }
+
+  ofTopic(topic: string): PopQueue[] {
+    return [...(this.#topics.get(topic)?.values() ?? [])].flat();
+  }
+
+  /** Makes the stored cancellation of a delayed retry take effect in the timer, and counts the memory that this takes. */
+  recalled({ key, slotMs }: Recall): void {
+    const { timer } = this.#options;
+    if (timer.mayRecall(slotMs) && !timer.isRecalled(slotMs, key)) this.budget.chargeCancellation(slotMs);
+    timer.recalled(slotMs, ownText(key));
   }
 
   *all(): Generator<PopQueue> {
@@ -244,6 +259,7 @@ export class PopQueues {
   *#sweep(): Generator<undefined, void> {
     this.#synced();
     this.#options.failing.sweep();
+    this.budget.releaseCancellations(this.#clock.now());
     const before = this.#clock.now() - UNUSED_MS;
     for (const [topic, groups] of this.#topics) {
       for (const [group, queues] of groups) {

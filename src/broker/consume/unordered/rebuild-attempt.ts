@@ -34,12 +34,13 @@ import { deliveryKey } from '../popped/tracker.ts';
 import { type DelayServices, delayedEntryOf } from './delayed-retries.ts';
 import { deletionAfter, isForeign, type PopTables, whyDropped } from './dropped-pops.ts';
 import { acknowledgeFound, type FoundPops, type PopPlace } from './found-pops.ts';
-import { Job, type JobHandle, Place } from './job.ts';
+import { type DelayedRetry, Job, type JobHandle, Place } from './job.ts';
 import { JobTable, Step } from './job-table.ts';
 import { checkPointOf, decodeRow } from './kv/pop-row.ts';
 import type { PopRows } from './kv/pop-rows.ts';
 import { decodePopRecord, makesSense, messagesOf } from './matcher.ts';
 import type { PopQueues } from './pop-queues.ts';
+import type { Recall } from './retry-recall.ts';
 import type { RevivePut } from './revive-put.ts';
 import { reviveTopicsOf } from './revive-topics.ts';
 
@@ -162,16 +163,13 @@ export class RebuildAttempt {
   }
 
   /**
-   * Removes the delayed retries that have been cancelled. This is a separate step, because a cancellation may be read
-   * before or after its retry.
+   * Removes the remaining delayed retries that have been cancelled: those without a timer id, and those whose
+   * cancellations were stored during the rebuild.
    */
   async #endCancelledRetries(): Promise<void> {
-    const { queues, timer } = this.#deps;
-    for (const { jobs, topic } of queues.all()) {
+    for (const { jobs, topic } of this.#deps.queues.all()) {
       for (const retry of jobs.retries.from(0, () => false)) {
-        const keys = deleteKeys(topic, retry.recordId ?? '');
-        const isRecalled = retry.level === 0 && keys.some((key) => timer.isRecalled(retry.slotMs, key));
-        if (isRecalled) jobs.changeRetry(Step.RECALL, retry, undefined);
+        if (this.#isRecalled(topic, retry)) jobs.changeRetry(Step.RECALL, retry, undefined);
         if (this.#slice.step()) await this.#slice.next();
       }
     }
@@ -207,19 +205,38 @@ export class RebuildAttempt {
   }
 
   #take(record: StoredMessage): void {
-    const { queues, store, timer } = this.#deps;
+    const { queues, store } = this.#deps;
     const { physicalOffset, properties, topic } = record;
     if (isReviveTopic(topic)) return this.#match(record.queueId, record);
     const realTopic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
     if (isReviveTopic(realTopic)) return this.#match(Number(properties.get(PropertyName.REAL_QID)), record);
     if (!isRetryTopic(realTopic)) return;
     const recalled = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
-    if (recalled !== undefined) return timer.recalled(Number(properties.get(PropertyName.TIMER_OUT_MS)), recalled);
+    if (recalled !== undefined)
+      return this.#takeCancellation(realTopic, {
+        key: recalled,
+        slotMs: Number(properties.get(PropertyName.TIMER_OUT_MS)),
+      });
     if (isDeletedRetry(store, realTopic, physicalOffset)) return;
     const entry = delayedEntryOf(this.#deps, record);
-    if (entry === undefined || !this.covers(entry.queue.group)) return;
+    if (entry === undefined || !this.covers(entry.queue.group) || this.#isRecalled(realTopic, entry.retry)) return;
     const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);
     jobs.changeRetry(Step.FIND, undefined, entry.retry);
+  }
+
+  /** The cancelled retry is removed at once, so that a million retries and their cancellations never add up. */
+  #takeCancellation(topic: string, recall: Recall): void {
+    const { queues } = this.#deps;
+    queues.recalled(recall);
+    for (const { jobs } of queues.ofTopic(topic)) {
+      for (const retry of jobs.retries.withTimerId(recall.key.slice(recall.key.lastIndexOf('+') + 1))) {
+        if (this.#isRecalled(topic, retry)) jobs.changeRetry(Step.RECALL, retry, undefined);
+      }
+    }
+  }
+
+  #isRecalled(topic: string, { level, recordId = '', slotMs }: DelayedRetry): boolean {
+    return level === 0 && deleteKeys(topic, recordId).some((key) => this.#deps.timer.isRecalled(slotMs, key));
   }
 
   /**

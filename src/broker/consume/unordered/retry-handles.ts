@@ -93,10 +93,9 @@ export class RetryHandles {
   }
 
   #append(waiting: WaitingRetry): boolean {
-    const { revive, timer } = this.#deps;
-    const { key, slotMs } = recallOf(this.#deps, waiting);
+    const { queues, revive } = this.#deps;
     if (!revive.cancellation(cancellationOfRetry(this.#deps, waiting))) return false;
-    timer.recalled(slotMs, key);
+    queues.recalled(recallOf(this.#deps, waiting));
     return true;
   }
 

@@ -236,15 +236,14 @@ export class JobActionRun {
     const successors = await this.#successorsOf(job, message, 0, undefined);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, msgId);
     // There is no `await` below, so the timer can't begin to deliver the retry between the check and the cancellation.
-    const { key, slotMs } = recallOf(context, job);
+    const recall = recallOf(context, job);
     this.#expectKnownJobs();
-    if (!timer.mayRecall(slotMs) || !pop.pending.queries.hasDelayedRetry(queue, retry)) {
+    if (!timer.mayRecall(recall.slotMs) || !pop.pending.queries.hasDelayedRetry(queue, retry)) {
       return this.#tally.leave(Left.DUE, msgId);
     }
     if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, msgId);
     this.#append(cancellationOfRetry(context, job, msgId));
-    timer.recalled(slotMs, key);
-    pop.pending.interventions.endDelayedRetry(queue, retry);
+    pop.pending.interventions.endDelayedRetry(queue, retry, recall);
     this.#count(job, msgId);
     const failedPop = message && failedPopOf(message.properties);
     if (failedPop !== undefined) this.#countIfRepeated({ ...failedPop, group: queue.group }, failedPop.offset);
