@@ -338,6 +338,11 @@ test('the jobs of a topic that is denied to the user are neither listed nor chan
     ROCKETMQ_ACCESS_KEY: SHOP.accessKey,
     ROCKETMQ_SECRET_KEY: SHOP.secretKey,
   });
+  await grant(root, `Topic:${topic}`, 'All', { decision: 'Deny' });
+  await assert.rejects(shop.run(`jobs list ${group}`), /no permission to access Topic:orders/);
+  // From here on, the group also reads a topic that the user may see.
+  await grant(root, 'Topic:secret', 'Get');
+  brokers[0]!.internals.offsets.commit('test', group, 'secret', 0, 0);
   const expectNoChange = async (): Promise<void> => {
     const { changed, notes } = await shop.json(`jobs drop ${group} --yes`);
     assert.deepEqual({ changed, notes: notes.length }, { changed: 0, notes: 1 });
