@@ -30,10 +30,10 @@ export class SortedRows<V> {
   }
 
   get(key: number): V | undefined {
-    const chunk = this.#chunks[this.#chunkOf(key)];
-    if (chunk === undefined) return undefined;
+    if (this.#size === 0) return undefined;
+    const chunk = this.#chunks[this.#chunkOf(key)]!;
     const row = this.#rowFrom(chunk, key);
-    return chunk.numbers[row * this.#width] === key ? chunk.values[row] : undefined;
+    return row < chunk.values.length && chunk.numbers[row * this.#width] === key ? chunk.values[row] : undefined;
   }
 
   /** Adds or replaces a row. `others` are its numbers after the key. */
@@ -43,7 +43,7 @@ export class SortedRows<V> {
     const chunk = this.#chunks[index] ?? this.#addChunk(0, [], []);
     const { numbers, values } = chunk;
     const row = this.#rowFrom(chunk, key);
-    if (numbers[row * width] !== key) {
+    if (row === values.length || numbers[row * width] !== key) {
       if (values.length === MAX_CHUNK_ROWS) {
         this.#split(index, key, value, others);
         return;
@@ -87,10 +87,14 @@ export class SortedRows<V> {
     const { numbers, values } = chunk;
     const row = this.#rowFrom(chunk, key);
     if (numbers[row * width] !== key) return;
-    for (let i = (row + 1) * width; i < numbers.length; i++) numbers[i - width] = numbers[i]!;
-    for (let i = row + 1; i < values.length; i++) values[i - 1] = values[i]!;
-    for (let i = 0; i < width; i++) numbers.pop();
-    values.pop();
+    if (row === 0 && width === 1) {
+      // Most jobs end in the order of their offsets, and `shift` is much faster than a loop.
+      numbers.shift();
+      values.shift();
+    } else {
+      numbers.splice(row * width, width);
+      values.splice(row, 1);
+    }
     this.#size--;
     if (values.length === 0) this.#chunks.splice(index, 1);
     else if (!this.#joinWithNext(index - 1)) this.#joinWithNext(index);
@@ -142,6 +146,9 @@ export class SortedRows<V> {
     const chunks = this.#chunks;
     let low = 0;
     let high = chunks.length - 1;
+    // Most rows are added at the end, and removed at the beginning.
+    if (high <= 0 || key < chunks[1]!.numbers[0]!) return 0;
+    if (key >= chunks[high]!.numbers[0]!) return high;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
       if (chunks[middle]!.numbers[0]! <= key) low = middle;
@@ -154,6 +161,11 @@ export class SortedRows<V> {
   #rowFrom({ numbers, values }: Chunk<V>, key: number): number {
     let low = 0;
     let high = values.length;
+    if (high === 0 || key <= numbers[0]!) return 0;
+    if (key > numbers[numbers.length - this.#width]!) return high;
+    // The offsets of a pop follow each other, so the distance from the first key is a good guess.
+    const guess = key - numbers[0]!;
+    if (guess < high && numbers[guess * this.#width] === key) return guess;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (numbers[middle * this.#width]! < key) low = middle + 1;
