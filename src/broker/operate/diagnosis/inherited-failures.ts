@@ -2,21 +2,29 @@
 // failed jobs are in the log. So for each group with such jobs, this looks up what has become of the last messages that
 // the group was given. A few bad jobs among many good ones are then no more reported than before the restart.
 
-import { errorText, sumBy, TimeSlice } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, sumBy, TimeSlice } from '../../../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
 import { recordsWithId, selectLater, splitMessagesOf } from '../../base/store-reads.ts';
-import type { BrokerContext } from '../../broker-context.ts';
+import type { PopState } from '../../consume/pop/pop-state.ts';
 import { idHashOf } from '../../consume/popped/key-names.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
 import { retryTopicsToRead } from '../../consume/popped/retry-topics.ts';
-import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { FailingGroups } from '../../state/progress/failing-groups.ts';
+import type { GroupQueue, UnconsumedMessages } from '../../state/unconsumed/unconsumed-messages.ts';
 import { blockageOf } from './blockage.ts';
 
-type Context = Pick<
-  BrokerContext,
-  'clock' | 'config' | 'failing' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'unconsumed'
->;
+interface Dependencies extends BaseDependencies, Pick<ConsumptionTables, 'offsets' | 'topics'> {
+  readonly config: BrokerConfig;
+  readonly failing: FailingGroups;
+  readonly pop: PopState;
+  readonly store: MessageStore;
+  readonly unconsumed: UnconsumedMessages;
+}
+
 type GroupTopic = Omit<GroupQueue, 'queueId'>;
 /** A message that still runs, or waits behind another, has no outcome. */
 type Outcome = 'failed' | 'finished' | undefined;
@@ -28,16 +36,16 @@ const MAX_FILTERED_OFFSETS = 1000;
 const READ_BYTES = 256 * 1024;
 
 export class InheritedFailures {
-  readonly #context: Context;
+  readonly #deps: Dependencies;
   /** Stops waiting for the tables of jobs. It is replaced at each start, and undefined while this broker is no master. */
   #run: { stopWaiting(): void } | undefined;
 
-  constructor(context: Context) {
-    this.#context = context;
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
   }
 
   start(): void {
-    const { logger, pop } = this.#context;
+    const { logger, pop } = this.#deps;
     const run = { stopWaiting: (): void => {} };
     this.#run = run;
     const review = (): void => {
@@ -56,34 +64,34 @@ export class InheritedFailures {
   }
 
   async #reviewAll(isCurrent: () => boolean): Promise<void> {
-    const context = this.#context;
-    const slice = new TimeSlice(context.clock);
-    for (const { group, topic } of [...context.offsets.entries()]) {
+    const deps = this.#deps;
+    const slice = new TimeSlice(deps.clock);
+    for (const { group, topic } of [...deps.offsets.entries()]) {
       if (slice.step()) await slice.next();
       if (!isCurrent()) return;
-      if (isRetryTopic(topic) || !hasFailedJobs(context, { group, topic })) continue;
-      const outcomes = await lastOutcomes(context, { group, topic }, slice);
+      if (isRetryTopic(topic) || !hasFailedJobs(deps, { group, topic })) continue;
+      const outcomes = await lastOutcomes(deps, { group, topic }, slice);
       const countOf = (outcome: Outcome): number => sumBy(outcomes, (one) => Number(one === outcome));
-      if (isCurrent()) context.failing.inherit(topic, group, countOf('failed'), countOf('finished'));
+      if (isCurrent()) deps.failing.inherit(topic, group, countOf('failed'), countOf('finished'));
     }
   }
 }
 
-function queuesOf({ topics }: Context, { group, topic }: GroupTopic): GroupQueue[] {
+function queuesOf({ topics }: Dependencies, { group, topic }: GroupTopic): GroupQueue[] {
   return Array.from({ length: topics.select(topic)?.readQueueNums ?? 0 }, (_, queueId) => ({ group, topic, queueId }));
 }
 
-function retryQueuesOf(context: Context, { group, topic }: GroupTopic): GroupQueue[] {
-  return retryTopicsToRead(context.config, topic, group).flatMap((name) => queuesOf(context, { group, topic: name }));
+function retryQueuesOf(deps: Dependencies, { group, topic }: GroupTopic): GroupQueue[] {
+  return retryTopicsToRead(deps.config, topic, group).flatMap((name) => queuesOf(deps, { group, topic: name }));
 }
 
-function hasFailedJobs(context: Context, place: GroupTopic): boolean {
-  const { pending } = context.pop;
+function hasFailedJobs(deps: Dependencies, place: GroupTopic): boolean {
+  const { pending } = deps.pop;
   if (!pending.queries.knows(place.group)) return false;
   const hasFailed = (queue: GroupQueue): boolean =>
     pending.queries.outstanding(queue, Number.POSITIVE_INFINITY).retrying > 0;
-  if (queuesOf(context, place).some(hasFailed) || retryQueuesOf(context, place).some(hasFailed)) return true;
-  return blockageOf({ ...context, pending }, place.group, place.topic) !== undefined;
+  if (queuesOf(deps, place).some(hasFailed) || retryQueuesOf(deps, place).some(hasFailed)) return true;
+  return blockageOf({ ...deps, pending }, place.group, place.topic) !== undefined;
 }
 
 /** A message without its body and properties. */
@@ -93,27 +101,27 @@ interface Sampled extends Pick<StoredMessage, 'messageId' | 'physicalOffset' | '
   readonly isFinishedByKey: boolean;
 }
 
-async function lastOutcomes(context: Context, place: GroupTopic, slice: TimeSlice): Promise<Outcome[]> {
-  const { queries } = context.pop.pending;
+async function lastOutcomes(deps: Dependencies, place: GroupTopic, slice: TimeSlice): Promise<Outcome[]> {
+  const { queries } = deps.pop.pending;
   let sample: Sampled[] = [];
-  for (const queue of queuesOf(context, place)) {
-    sample = [...sample, ...(await lastGiven(context, queue))]
+  for (const queue of queuesOf(deps, place)) {
+    sample = [...sample, ...(await lastGiven(deps, queue))]
       .sort((a, b) => a.physicalOffset - b.physicalOffset)
       .slice(-SAMPLE_MESSAGES);
     if (slice.step()) await slice.next();
   }
   const ids = sample.map(({ messageId }) => messageId);
-  const delayed = retryQueuesOf(context, place).flatMap((queue) => queries.delayedRetriesOf(queue, ids));
+  const delayed = retryQueuesOf(deps, place).flatMap((queue) => queries.delayedRetriesOf(queue, ids));
   const outcomes: Outcome[] = [];
   for (const message of sample) {
     const isDelayed = delayed.some(({ idHash }) => idHash === idHashOf(message.messageId));
-    outcomes.push(isDelayed || (await isInRetryTopic(context, message)) ? 'failed' : outcomeInQueue(context, message));
+    outcomes.push(isDelayed || (await isInRetryTopic(deps, message)) ? 'failed' : outcomeInQueue(deps, message));
   }
   return outcomes;
 }
 
 /** Returns the last messages of a queue that the group's pops have read, and that its filter of tags accepts. */
-async function lastGiven({ pop, store, unconsumed }: Context, queue: GroupQueue): Promise<Sampled[]> {
+async function lastGiven({ pop, store, unconsumed }: Dependencies, queue: GroupQueue): Promise<Sampled[]> {
   const { queries } = pop.pending;
   const { group, queueId, topic } = queue;
   const readTo = Math.max(pop.nextOffset(topic, group, queueId), queries.of(queue)?.readTo ?? 0);
@@ -141,7 +149,7 @@ async function lastGiven({ pop, store, unconsumed }: Context, queue: GroupQueue)
   return given.slice(-SAMPLE_MESSAGES);
 }
 
-function outcomeInQueue({ offsets, pop }: Context, { isFinishedByKey, queue, queueOffset }: Sampled): Outcome {
+function outcomeInQueue({ offsets, pop }: Dependencies, { isFinishedByKey, queue, queueOffset }: Sampled): Outcome {
   const { queries } = pop.pending;
   const isOrdered = (queries.orderOf(queue) ?? 'none') !== 'none';
   const job = isOrdered ? queries.orderedAt(queue, queueOffset) : queries.jobAt(queue, queueOffset);
@@ -152,7 +160,7 @@ function outcomeInQueue({ offsets, pop }: Context, { isFinishedByKey, queue, que
 
 /** Returns whether the message has an unfinished retry in a retry topic. That is found only if the index is on. */
 async function isInRetryTopic(
-  { config, pop, store, topics }: Context,
+  { config, pop, store, topics }: Dependencies,
   { messageId, queue }: Sampled,
 ): Promise<boolean> {
   const { group } = queue;
