@@ -23,14 +23,14 @@ for (const [where, delayMs, order, attempts] of [
   test(`after a restart, only a group whose last jobs have failed is failing, if they wait ${where}`, async (t) => {
     const world = await start(t);
     const { admin, mq, send, stopWork, waiting, work } = world;
-    // The broker judges the groups in this order. The first has as many failed jobs, but has gone on after them.
-    const fails = { recovered: 'early', scattered: '7', broken: 'late' };
+    // The broker judges the groups in this order. Only the last messages of the third have mostly failed.
+    const fails = { recovered: /early/, scattered: /late1[0-3]/, broken: /late/ };
     let handled = 0;
     const workAll = async (): Promise<void> => {
-      for (const [group, word] of Object.entries(fails)) {
+      for (const [group, pattern] of Object.entries(fails)) {
         const handler = (message: { text(): string }): void => {
           handled++;
-          if (message.text().includes(word)) throw new Error('away');
+          if (pattern.test(message.text())) throw new Error('away');
         };
         await work(group, 0, { order, retryDelayMs: delayMs, handler });
       }
