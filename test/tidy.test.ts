@@ -17,6 +17,7 @@ const LAYERS = [
   'protocol',
   'protocol/quotas',
   'protocol/filter',
+  'protocol/heartbeat',
   'message',
   'store/log-history',
   'store',

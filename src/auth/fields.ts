@@ -9,6 +9,7 @@ import {
   readList,
   readText,
 } from '../common/index.ts';
+import { type HeartbeatData, readHeartbeat } from '../protocol/heartbeat/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -23,7 +24,7 @@ function readOrRefuse<T>(read: (json: JsonObject, name: string) => T, fields: Fi
   try {
     return read(fields as JsonObject, name);
   } catch (error) {
-    if (error instanceof FieldError) refuse(`${name} is not ${error.expected}`);
+    if (error instanceof FieldError) refuse(`${error.field} is not ${error.expected}`);
     throw error;
   }
 }
@@ -52,4 +53,8 @@ export function textIn(fields: Fields, name: string): string {
 
 export function textsIn(fields: Fields, name: string): string[] {
   return listIn(fields, name).map((value) => textIn({ [name]: value }, name));
+}
+
+export function heartbeatIn(fields: Fields): HeartbeatData {
+  return readOrRefuse(readHeartbeat, fields, 'the heartbeat');
 }

@@ -2,9 +2,10 @@
 // annotations of its headers. A request code without a rule doesn't compile. An unknown code needs Update on the
 // cluster; unlike us, RocketMQ lets every user send a request for which it has no rule.
 
+import type { ConsumerData } from '../protocol/heartbeat/index.ts';
 import { groupOfOwner, isRetryTopic, replyTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
 import { type RequestName, requestName } from '../remoting/index.ts';
-import { type Fields, objectsIn, textIn, textsIn } from './fields.ts';
+import { type Fields, heartbeatIn, objectsIn, textIn, textsIn } from './fields.ts';
 import type { Action, Need } from './model.ts';
 
 /** The parts of a request from which a rule works out the permissions that it needs. */
@@ -105,6 +106,11 @@ function topicsIn(json: Fields, list: string): string[] {
   return objectsIn(json, list).map((item) => textIn(item, 'topic'));
 }
 
+function memberNeeds({ groupName, subscriptions }: ConsumerData): Need[] {
+  const topics = subscriptions.map((subscription) => subscription.topic);
+  return consumingNeeds(groupName, topics);
+}
+
 function pairIn(json: Fields, groupField: string, actions: Actions = SUB): Need[] {
   return consumingNeeds(textIn(json, groupField), [textIn(json, 'topic')], actions);
 }
@@ -152,9 +158,7 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   GET_MAX_OFFSET: topic(SUB_OR_GET),
   GET_MIN_OFFSET: topic(SUB_OR_GET),
   SEARCH_OFFSET_BY_TIMESTAMP: topic(SUB_OR_GET),
-  HEART_BEAT: inBody('consumerDataSet', (data) =>
-    consumingNeeds(textIn(data, 'groupName'), topicsIn(data, 'subscriptionDataSet')),
-  ),
+  HEART_BEAT: ({ body }) => heartbeatIn(body()).consumers.flatMap(memberNeeds),
   LOCK_BATCH_MQ: ({ body }) => consumingNeeds(textIn(body(), 'consumerGroup'), topicsIn(body(), 'mqSet')),
   UNLOCK_BATCH_MQ: ({ body }) => consumingNeeds(textIn(body(), 'consumerGroup'), topicsIn(body(), 'mqSet')),
   QUERY_ASSIGNMENT: ({ body }) => pairIn(body(), 'consumerGroup'),

@@ -335,3 +335,19 @@ for (const way of ['broker', 'local proxy', 'cluster proxy'] as const) {
     assert.equal((await route).messages[0]!.status.code, 42900);
   });
 }
+
+for (const way of ['broker', 'local proxy', 'cluster proxy'] as const) {
+  test(`a heartbeat with capitalised names joins only a permitted group (${way})`, async (t) => {
+    const { connect, context } = await setUp(t, way);
+    const shop = connect(SHOP);
+    await shop('GET_ROUTEINFO_BY_TOPIC', { topic: 'orders' });
+    const beat = async (GroupName: string, Topic: string): Promise<number> => {
+      const ConsumerDataSet = [{ GroupName, SubscriptionDataSet: [{ Topic }] }];
+      return (await shop('HEART_BEAT', {}, { ClientID: 'dotnet', ConsumerDataSet })).code;
+    };
+    assert.deepEqual([await beat('payroll', 'orders'), await beat('shop', 'secret')], [NO_PERMISSION, NO_PERMISSION]);
+    assert.equal(await beat('shop', 'orders'), 0);
+    await until(() => context.consumers.find('shop')?.clientIds().includes('dotnet'));
+    assert.equal(context.consumers.find('payroll'), undefined);
+  });
+}

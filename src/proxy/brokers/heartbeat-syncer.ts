@@ -9,11 +9,11 @@
 // Unlike RocketMQ, the proxy creates the topic only if heartbeatSyncerTopicClusterName is set. Otherwise it joins the
 // exchange as soon as a Java proxy has created the topic.
 
-import { errorText, GantryError, innerMap, removeInner, type Timer } from '../../common/index.ts';
+import { errorText, innerMap, removeInner, type Timer } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
-import { parseJson } from '../../remoting/index.ts';
 import { briefly } from './briefly.ts';
-import { type ConsumerData, joinRecord, leaveRecord, OWN_KIND, readRecord, type SyncedPeer } from './syncer-records.ts';
+import { heartbeatIn } from './heartbeat.ts';
+import { joinRecord, leaveRecord, OWN_KIND, readRecord, type SyncedPeer } from './syncer-records.ts';
 import { type SyncerDependencies, SyncerTopic } from './syncer-topic.ts';
 
 /** The topic is looked up, and silent members are removed, at this interval. */
@@ -73,11 +73,12 @@ export class HeartbeatSyncer {
     const groups = new Map<string, string>();
     return {
       heard: (heartbeat, settings) => {
-        const { clientID, consumerDataSet } = consumersIn(heartbeat);
-        for (const data of consumerDataSet) {
+        const { clientId = '', consumers = [] } = heartbeatIn(heartbeat) ?? {};
+        for (const data of consumers) {
+          if (clientId === '' || data.groupName === '') continue;
           if (groups.size >= MAX_GROUPS_OF_CLIENT && !groups.has(data.groupName)) continue;
-          groups.set(data.groupName, clientID);
-          this.#send(joinRecord(this.#proxyId, peer, clientID, data, settings));
+          groups.set(data.groupName, clientId);
+          this.#send(joinRecord(this.#proxyId, peer, clientId, data, settings));
         }
       },
       left: (only) => {
@@ -139,17 +140,4 @@ export class HeartbeatSyncer {
   #remove(group: string, channelKey: string): void {
     if (removeInner(this.#groups, group, channelKey)) this.#members--;
   }
-}
-
-/** A heartbeat that can't be read names no consumers. The brokers refuse it, and tell the client why. */
-function consumersIn(heartbeat: Uint8Array): { clientID: string; consumerDataSet: ConsumerData[] } {
-  try {
-    const { clientID, consumerDataSet } = parseJson(heartbeat) as Record<string, unknown>;
-    if (typeof clientID === 'string' && Array.isArray(consumerDataSet)) {
-      return { clientID, consumerDataSet: consumerDataSet.filter((data) => typeof data?.groupName === 'string') };
-    }
-  } catch (error) {
-    if (!(error instanceof GantryError)) throw error;
-  }
-  return { clientID: '', consumerDataSet: [] };
 }

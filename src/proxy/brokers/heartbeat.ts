@@ -1,6 +1,9 @@
-// Builds the body of a HEART_BEAT request for a client of the proxy. RocketMQ calls this HeartbeatData.
+// Builds the body of a HEART_BEAT request for a gRPC client of the proxy, and decodes those of other clients. RocketMQ
+// calls this HeartbeatData.
 
+import { attempt, type JsonObject, parseJson } from '../../common/index.ts';
 import { buildSubscription } from '../../protocol/filter/index.ts';
+import { type HeartbeatData, readHeartbeat } from '../../protocol/heartbeat/index.ts';
 import type { Membership } from './brokers.ts';
 
 /**
@@ -31,4 +34,9 @@ export function heartbeatBody(clientId: string, { producers, consumer, propertie
       })),
     }),
   );
+}
+
+/** Returns undefined if the heartbeat can't be read. The brokers refuse it then, and tell the client why. */
+export function heartbeatIn(body: Uint8Array): HeartbeatData | undefined {
+  return attempt(() => readHeartbeat(parseJson(body) as JsonObject));
 }

@@ -2,6 +2,7 @@
 // client in one group. RocketMQ calls this HeartbeatSyncerData.
 
 import { GantryError } from '../../common/index.ts';
+import type { ConsumerData } from '../../protocol/heartbeat/index.ts';
 import { parseJson } from '../../remoting/index.ts';
 import { ClientType, FilterType } from '../protocol/codes.ts';
 import type { ConsumerMembership } from './brokers.ts';
@@ -16,15 +17,6 @@ export interface SyncedPeer {
   readonly localAddress: string;
   readonly language: string;
   readonly version: number;
-}
-
-/** One entry of `consumerDataSet` in a heartbeat. */
-export interface ConsumerData {
-  readonly groupName: string;
-  readonly consumeType?: string;
-  readonly messageModel?: string;
-  readonly consumeFromWhere?: string;
-  readonly subscriptionDataSet?: readonly object[];
 }
 
 /** Holds what this proxy needs to know of a member behind another proxy. */
@@ -42,11 +34,11 @@ export function joinRecord(
   proxyId: string,
   peer: SyncedPeer,
   clientId: string,
-  { groupName, consumeType, messageModel, consumeFromWhere, subscriptionDataSet = [] }: ConsumerData,
+  { behaviour, groupName, subscriptions: subscriptionDataSet }: ConsumerData,
   settings: string | undefined,
 ): object {
   const common = commonFields(proxyId, peer, clientId, groupName, settings ?? JSON.stringify(subscriptionDataSet));
-  return { heartbeatType: 'REGISTER', ...common, consumeType, messageModel, consumeFromWhere, subscriptionDataSet };
+  return { heartbeatType: 'REGISTER', ...common, ...behaviour, subscriptionDataSet };
 }
 
 export function leaveRecord(proxyId: string, peer: SyncedPeer, clientId: string, group: string): object {

@@ -9,9 +9,11 @@ import type { Socket } from 'node:net';
 import { type Caller, callerFields, RemotingGuard, topicNeed } from '../../auth/index.ts';
 import { attempt, errorText, GantryError } from '../../common/index.ts';
 import { decodeMessages, messageTypeOf, parseProperties } from '../../message/index.ts';
+import { withoutGroups } from '../../protocol/heartbeat/index.ts';
 import { isRetryOrDeadLetterTopic, isRetryTopic, LOGIC_BROKER_PREFIX, retryTopic } from '../../protocol/index.ts';
 import {
   type Channel,
+  type JsonObject,
   parseJson,
   type RemotingResponse,
   RemotingServer,
@@ -27,6 +29,7 @@ import { askWithRoom } from '../brokers/answer-room.ts';
 import { briefly } from '../brokers/briefly.ts';
 import { answerOf } from '../brokers/brokers.ts';
 import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
+import { heartbeatIn } from '../brokers/heartbeat.ts';
 import type { Announcer } from '../brokers/heartbeat-syncer.ts';
 import { OwnLink } from '../brokers/own-broker.ts';
 import type { RelayDependencies } from '../brokers/proxy-brokers.ts';
@@ -306,7 +309,7 @@ export class RemotingRelay {
     const { clock, logger } = this.#deps;
     let refusal: RemotingResponse | undefined;
     if (request.code === RequestCode.HEART_BEAT) client.heartbeat = request;
-    else client.heartbeat &&= attempt(() => withoutGroups(client.heartbeat!, request));
+    else client.heartbeat &&= attempt(() => afterLeaving(client.heartbeat!, request));
     const requests = this.#otherBrokers().map(async (name) => {
       try {
         const answer = await this.#ask(client, request, name);
@@ -331,12 +334,9 @@ export class RemotingRelay {
 }
 
 /** Returns a heartbeat without the groups that an UNREGISTER_CLIENT request names. Throws if it is malformed. */
-function withoutGroups(heartbeat: KeptRequest, { ext }: KeptRequest): KeptRequest {
-  const data = parseJson(heartbeat.body) as Record<string, Array<{ groupName?: string }>>;
-  for (const role of ['consumer', 'producer']) {
-    data[`${role}DataSet`] &&= data[`${role}DataSet`]!.filter(({ groupName }) => groupName !== ext[`${role}Group`]);
-  }
-  return { ...heartbeat, body: toJsonBytes(data) };
+function afterLeaving(heartbeat: KeptRequest, { ext }: KeptRequest): KeptRequest {
+  const rest = withoutGroups(parseJson(heartbeat.body) as JsonObject, ext['consumerGroup'], ext['producerGroup']);
+  return { ...heartbeat, body: toJsonBytes(rest) };
 }
 
 /** Returns the fields of a JSON body that say which broker it is for. */
@@ -353,11 +353,8 @@ function topicsOfGroup({ heartbeat }: Client, { ext }: KeptRequest): string[] {
 
 /** Returns the topics that a group subscribes to in a heartbeat, without its retry topic. */
 function topicsIn(heartbeat: Uint8Array, group: string): string[] {
-  const { consumerDataSet } = parseJson(heartbeat) as {
-    consumerDataSet?: Array<{ groupName?: string; subscriptionDataSet?: Array<{ topic?: string }> }>;
-  };
-  const subscriptions = consumerDataSet?.find(({ groupName }) => groupName === group)?.subscriptionDataSet ?? [];
-  return subscriptions.map(({ topic }) => String(topic)).filter((topic) => !isRetryTopic(topic));
+  const consumer = heartbeatIn(heartbeat)?.consumers.find(({ groupName }) => groupName === group);
+  return consumer?.subscriptions.map(({ topic }) => topic).filter((topic) => !isRetryTopic(topic)) ?? [];
 }
 
 function respondError(responder: Responder, error: unknown): void {

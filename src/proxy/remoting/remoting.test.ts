@@ -99,36 +99,40 @@ test("the proxy's regionId and traceOn replace the broker's in the answer to a s
   assert.deepEqual([ext['MSG_REGION'], ext['TRACE_ON']], ['north', 'false']);
 });
 
-test('a client that has left one group is announced to a new broker with its other groups', async (t) => {
-  const nameServer = await nameServerOf(t);
-  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
-  await world.createTopic('orders');
-  const { port } = await clusterProxyOf(t, nameServer);
-  const client = new RemotingClient(deps);
-  t.after(() => client.close());
-  const ask = async (code: number, ext: Record<string, string>, body = ''): Promise<void> =>
-    assert.equal((await client.invoke(`${HOST}:${port}`, code, ext, Buffer.from(body), 30_000)).code, 0);
-  for (const malformed of ['{', 'null', '{"consumerDataSet":[null]}']) {
-    await client.invoke(`${HOST}:${port}`, RequestCode.HEART_BEAT, {}, Buffer.from(malformed), 30_000);
+for (const spelling of ['as in Java', 'capitalised']) {
+  test(`a client that has left one group is announced to a new broker with its other groups (${spelling})`, async (t) => {
+    const nameServer = await nameServerOf(t);
+    const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+    await world.createTopic('orders');
+    const { port } = await clusterProxyOf(t, nameServer);
+    const client = new RemotingClient(deps);
+    t.after(() => client.close());
+    const ask = async (code: number, ext: Record<string, string>, body = ''): Promise<void> =>
+      assert.equal((await client.invoke(`${HOST}:${port}`, code, ext, Buffer.from(body), 30_000)).code, 0);
+    for (const malformed of ['{', 'null', '{"consumerDataSet":[null]}']) {
+      await client.invoke(`${HOST}:${port}`, RequestCode.HEART_BEAT, {}, Buffer.from(malformed), 30_000);
+      await ask(RequestCode.UNREGISTER_CLIENT, { clientID: 'c', consumerGroup: 'leaves' });
+    }
+    const groups = ['stays', 'leaves'];
+    const consumerDataSet = groups.map((groupName) => ({
+      groupName,
+      consumeType: 'CONSUME_PASSIVELY',
+      messageModel: 'CLUSTERING',
+      consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET',
+      subscriptionDataSet: [],
+    }));
+    const body = JSON.stringify({ clientID: 'c', consumerDataSet });
+    const capitalised = body.replace(/"\w(?=\w*":)/g, (start) => start.toUpperCase());
+    await ask(RequestCode.HEART_BEAT, {}, spelling === 'capitalised' ? capitalised : body);
     await ask(RequestCode.UNREGISTER_CLIENT, { clientID: 'c', consumerGroup: 'leaves' });
-  }
-  const groups = ['stays', 'leaves'];
-  const consumerDataSet = groups.map((groupName) => ({
-    groupName,
-    consumeType: 'CONSUME_PASSIVELY',
-    messageModel: 'CLUSTERING',
-    consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET',
-    subscriptionDataSet: [],
-  }));
-  await ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID: 'c', consumerDataSet }));
-  await ask(RequestCode.UNREGISTER_CLIENT, { clientID: 'c', consumerGroup: 'leaves' });
-  await ask(RequestCode.UNREGISTER_CLIENT, { clientID: 'c', producerGroup: 'stays' });
-  await ask(RequestCode.GET_MAX_OFFSET, { topic: 'orders', queueId: '0', bname: 'broker-a' });
-  assert.deepEqual(
-    groups.map((group) => world.broker.internals.consumers.find(group)?.clientIds()),
-    [['c'], undefined],
-  );
-});
+    await ask(RequestCode.UNREGISTER_CLIENT, { clientID: 'c', producerGroup: 'stays' });
+    await ask(RequestCode.GET_MAX_OFFSET, { topic: 'orders', queueId: '0', bname: 'broker-a' });
+    assert.deepEqual(
+      groups.map((group) => world.broker.internals.consumers.find(group)?.clientIds()),
+      [['c'], undefined],
+    );
+  });
+}
 
 for (const mode of ['local', 'cluster']) {
   for (const isKnown of [true, false]) {

@@ -6,7 +6,7 @@ import { type JsonObject, type Request, RequestCode, type Responder, ResponseCod
 import { readInteger, readList, readObject, readText } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { bodyObject, objects } from '../../state/client/heartbeat-data.ts';
+import { bodyObject, objects } from '../../state/client/request-bodies.ts';
 import { liteTopicFault } from '../../state/topic/lite-names.ts';
 import { bindTopicOf, isWildcardGroup } from './lite-metadata.ts';
 import type { ClientGroup, OffsetOption } from './lite-subscriptions.ts';

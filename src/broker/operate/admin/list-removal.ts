@@ -6,7 +6,7 @@ import { type Request, RequestCode, ResponseCode } from '../../../remoting/index
 import { readBoolean, readList, readText } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { bodyObject } from '../../state/client/heartbeat-data.ts';
+import { bodyObject } from '../../state/client/request-bodies.ts';
 import { type GroupRemovalContext, journalRemoval, removeGroup, removeTopic } from './removal.ts';
 import { deletionFault, refuseIfInvalid } from './topic-admin.ts';
 

@@ -6,7 +6,7 @@ import { bytesInTurns, mapPieces } from '../../base/in-turns.ts';
 import { readText } from '../../base/json-fields.ts';
 import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { bodyObject, objectsOf } from '../../state/client/heartbeat-data.ts';
+import { bodyObject, objectsOf } from '../../state/client/request-bodies.ts';
 import {
   groupFields,
   readGroupConfig,

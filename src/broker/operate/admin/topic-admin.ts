@@ -14,7 +14,7 @@ import {
   refuse,
 } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { bodyObject, objectsOf } from '../../state/client/heartbeat-data.ts';
+import { bodyObject, objectsOf } from '../../state/client/request-bodies.ts';
 import { detailFields, type TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import { queueNumsFault, TopicConfig, type TopicConfigFields } from '../../state/topic/topic-config.ts';
 import type { TopicSpec } from '../../state/topic/topic-config-manager.ts';

@@ -19,7 +19,7 @@ import {
   refuse,
 } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { bodyObject } from '../client/heartbeat-data.ts';
+import { bodyObject } from '../client/request-bodies.ts';
 import { type RequestModeSetting, readRequestMode } from './message-request-mode-manager.ts';
 import type { TopicRoutes } from './topic-routes.ts';
 

@@ -1,8 +1,9 @@
 // Handles heartbeats, unregistration, and the subscription check before a consumer starts. RocketMQ calls this
 // ClientManageProcessor.
 
-import { errorText } from '../../../common/index.ts';
+import { errorText, RateLimitedWarning } from '../../../common/index.ts';
 import { isTagType } from '../../../protocol/filter/index.ts';
+import { type ConsumerData, type HeartbeatData, readHeartbeat } from '../../../protocol/heartbeat/index.ts';
 import { isSystemPullGroup, retryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { readObject, readText } from '../../base/json-fields.ts';
@@ -13,8 +14,8 @@ import { heavyExpressions, prepareInTurns, restAfter } from '../filter/heavy-exp
 import { noPropertyFilter } from '../refusal-remarks.ts';
 import { Perm, TopicSysFlag } from '../topic/topic-config.ts';
 import type { ClientChannelInfo, ConsumerGroupInfo } from './consumer-group-info.ts';
-import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
 import { takeHeartbeatFindings } from './heartbeat-findings.ts';
+import { bodyObject } from './request-bodies.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -59,15 +60,17 @@ class ClientManageProcessor {
    * last member.
    */
   readonly #fingerprints = new WeakMap<ConsumerGroupInfo, number>();
+  readonly #warnings: RateLimitedWarning;
 
   constructor(context: Context) {
     this.#context = context;
+    this.#warnings = new RateLimitedWarning(context.clock, context.logger);
   }
 
   heartbeat(request: Request): void {
     const { clock, filters, peerClock } = this.#context;
     const { channel } = request;
-    const heartbeat = readHeartbeat(request.bodyCopy());
+    const heartbeat = this.#read(request);
     const groups = heartbeat.consumers.map(({ groupName }) => groupName);
     if (this.#context.definitions.holdsForGroups(request, groups)) return;
     const client: ClientChannelInfo = {
@@ -96,6 +99,26 @@ class ClientManageProcessor {
         channel.resumeInput();
       }
     });
+  }
+
+  /** Clients rarely show the answer to a heartbeat, so the log names the sender of one that registers nobody. */
+  #read(request: Request): HeartbeatData {
+    try {
+      const heartbeat = readHeartbeat(bodyObject(request.bodyCopy()));
+      const { clientId, consumers, producerGroups } = heartbeat;
+      const namesGroup = producerGroups.length > 0 || consumers.some(({ groupName }) => groupName !== '');
+      // A client that is in no group yet still sends its id.
+      if (!namesGroup && (clientId === '' || consumers.length > 0)) this.#warnUnread(request, 'it names no group');
+      return heartbeat;
+    } catch (error) {
+      this.#warnUnread(request, errorText(error));
+      throw error;
+    }
+  }
+
+  #warnUnread({ channel, header }: Request, reason: string): void {
+    const sender = `${channel.remoteAddress} (language ${header.language}, version ${header.version})`;
+    this.#warnings.warn('unread', `a heartbeat from ${sender} cannot be read, and registers no client: ${reason}`);
   }
 
   #take(request: Responder, heartbeat: HeartbeatData, client: ClientChannelInfo): void {

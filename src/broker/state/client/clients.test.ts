@@ -2,15 +2,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, loggedFindings, noHistory } from '../../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../../protocol/filter/index.ts';
+import { type ConsumeBehaviour, readHeartbeat as readFields } from '../../../protocol/heartbeat/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from '../../base/broker-config.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
-import type { ClientChannelInfo, ConsumeBehaviour } from './consumer-group-info.ts';
+import type { ClientChannelInfo } from './consumer-group-info.ts';
 import { ConsumerManager } from './consumer-manager.ts';
-import { readHeartbeat } from './heartbeat-data.ts';
 import { ProducerManager } from './producer-manager.ts';
 import { RebalanceLockManager } from './rebalance-lock-manager.ts';
+import { bodyObject } from './request-bodies.ts';
+
+const readHeartbeat = (body: Uint8Array) => readFields(bodyObject(body));
 
 const CLUSTERING: ConsumeBehaviour = {
   consumeType: 'CONSUME_PASSIVELY',

@@ -4,6 +4,7 @@
 import type { Caller } from '../../../auth/index.ts';
 import type { Findings, Logger } from '../../../common/index.ts';
 import { type SubscriptionData, type TagFilter, tagFilterOf } from '../../../protocol/filter/index.ts';
+import type { ConsumeBehaviour } from '../../../protocol/heartbeat/index.ts';
 import { retryTopic, SUB_ALL } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import { filterKey } from '../filter/member-filters.ts';
@@ -11,25 +12,6 @@ import { NOT_SUBSCRIBED, type Variant } from './subscription-difference.ts';
 
 /** A finding is kept for three heartbeat intervals. */
 const FINDING_MS = 90_000;
-
-/** The values are RocketMQ's, and so is their order, since some clients send the index instead of the name. */
-export const CONSUME_TYPES = ['CONSUME_ACTIVELY', 'CONSUME_PASSIVELY', 'CONSUME_POP'] as const;
-export const MESSAGE_MODELS = ['BROADCASTING', 'CLUSTERING', 'LITE_SELECTIVE'] as const;
-export const CONSUME_FROM = [
-  'CONSUME_FROM_LAST_OFFSET',
-  'CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST',
-  'CONSUME_FROM_MIN_OFFSET',
-  'CONSUME_FROM_MAX_OFFSET',
-  'CONSUME_FROM_FIRST_OFFSET',
-  'CONSUME_FROM_TIMESTAMP',
-] as const;
-
-/** How a group's clients consume. A field is undefined if the client sent an unknown name. */
-export interface ConsumeBehaviour {
-  readonly consumeType: (typeof CONSUME_TYPES)[number] | undefined;
-  readonly messageModel: (typeof MESSAGE_MODELS)[number] | undefined;
-  readonly consumeFromWhere: (typeof CONSUME_FROM)[number] | undefined;
-}
 
 /** A client on one connection. The name is RocketMQ's. */
 export interface ClientChannelInfo {

@@ -15,15 +15,11 @@ import {
 } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import type { SubscriptionData } from '../../../protocol/filter/index.ts';
+import type { ConsumeBehaviour } from '../../../protocol/heartbeat/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { ChannelGroups, CLIENT_SCAN_INTERVAL_MS } from './channel-groups.ts';
-import {
-  type ClientChannelInfo,
-  type ConsumeBehaviour,
-  ConsumerGroupInfo,
-  type LiveSubscription,
-} from './consumer-group-info.ts';
+import { type ClientChannelInfo, ConsumerGroupInfo, type LiveSubscription } from './consumer-group-info.ts';
 import { MemberNotices } from './member-notices.ts';
 import { NOT_SUBSCRIBED } from './subscription-difference.ts';
 import { RECONNECT_MS, SubscriptionDifferences } from './subscription-differences.ts';

@@ -7,8 +7,8 @@ import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../../r
 import { readBoolean, readText } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { bodyObject } from './heartbeat-data.ts';
 import { readMessageQueues } from './message-queues.ts';
+import { bodyObject } from './request-bodies.ts';
 
 type Dependencies = Pick<BrokerContext, 'config' | 'locks' | 'reach' | 'role'>;
 

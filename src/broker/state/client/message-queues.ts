@@ -4,7 +4,7 @@
 import type { MessageQueue } from '../../../protocol/index.ts';
 import type { JsonObject } from '../../../remoting/index.ts';
 import { readInteger, readText } from '../../base/json-fields.ts';
-import { objects } from './heartbeat-data.ts';
+import { objects } from './request-bodies.ts';
 
 export function messageQueue(topic: string, brokerName: string, queueId: number): MessageQueue {
   return { brokerName, queueId, topic };

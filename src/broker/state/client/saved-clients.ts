@@ -4,14 +4,15 @@
 // RocketMQ saves neither.
 
 import { type Clock, errorText, InTurns, type JsonObject, type Logger, type Timer } from '../../../common/index.ts';
+import { readSubscription } from '../../../protocol/heartbeat/index.ts';
 import { groupAt } from '../../../store/tables/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { EntryTable } from '../../base/entry-table.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import { readInteger, readObject, readText } from '../../base/json-fields.ts';
 import type { ConsumerManager } from './consumer-manager.ts';
-import { objects, readSubscription } from './heartbeat-data.ts';
 import type { RebalanceLockManager } from './rebalance-lock-manager.ts';
+import { objects } from './request-bodies.ts';
 import type { Variant } from './subscription-difference.ts';
 
 /** A new owner of a lock is saved at once, and renewals at this interval. */

@@ -6,7 +6,7 @@ import { type Request, RequestCode, ResponseCode } from '../../../remoting/index
 import { answerJson, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { bodyObject } from '../client/heartbeat-data.ts';
+import { bodyObject } from '../client/request-bodies.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'groups' | 'logger' | 'quotas' | 'rights' | 'topics' | 'recordEvent'>;
 

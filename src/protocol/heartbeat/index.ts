@@ -1,0 +1,8 @@
+export {
+  type ConsumeBehaviour,
+  type ConsumerData,
+  type HeartbeatData,
+  readHeartbeat,
+  readSubscription,
+  withoutGroups,
+} from './heartbeat-data.ts';
