@@ -7,7 +7,8 @@ import { type MessageQueue, plainQueue } from './queues.ts';
 
 function asQueue(value: JsonValue): MessageQueue | undefined {
   if (!isJsonObject(value)) return undefined;
-  const { topic, brokerName, queueId } = value;
+  // As in Java, a missing number is 0.
+  const { topic, brokerName, queueId = 0 } = value;
   if (typeof topic !== 'string' || typeof brokerName !== 'string' || !Number.isInteger(Number(queueId))) {
     return undefined;
   }

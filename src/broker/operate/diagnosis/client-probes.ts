@@ -74,13 +74,13 @@ function objectOf(value: unknown): JsonObject {
   return isJsonObject(value as JsonObject) ? (value as JsonObject) : {};
 }
 
-/** Java writes the keys of `mqTable` as objects, and some clients as strings that hold one. */
+/** Java writes the keys of `mqTable` as objects, and some clients as strings that hold one. A missing id is 0. */
 function reportIn(info: JsonObject, queue: Record<string, string | number>): QueueReport | undefined {
   const table = info['mqTable'];
   const entries: Array<[unknown, unknown]> = table instanceof Map ? [...table] : Object.entries(objectOf(table));
   const found = entries.find(([key]) => {
     const fields = objectOf(typeof key === 'string' ? attempt(() => parseJson(key)) : key);
-    return Object.entries(queue).every(([name, value]) => String(fields[name]) === String(value));
+    return Object.entries(queue).every(([name, value]) => String(fields[name] ?? 0) === String(value));
   });
   if (found === undefined) return undefined;
   const figure = (of: unknown, name: string): number => Number(objectOf(of)[name]) || 0;

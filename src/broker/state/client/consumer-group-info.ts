@@ -175,12 +175,15 @@ export class ConsumerGroupInfo {
   /**
    * Whether the subscription to a topic says nothing of the filter. The pull consumers of Java and C++ register `*`, and
    * name their filter in each pull. Java's has the version 0 then, unlike a lite pull consumer that wants everything.
+   * The .NET client NewLife.RocketMQ does the same, although it calls itself a push consumer.
    */
   hasPlaceholder(topic: string): boolean {
     const data = this.subscriptions.get(topic)?.data;
-    if (data?.subString !== SUB_ALL || this.behaviour.consumeType !== 'CONSUME_ACTIVELY') return false;
+    if (data?.subString !== SUB_ALL) return false;
     const [client] = this.channels.values();
-    return client !== undefined && !client.isGrpc && (data.subVersion === 0 || client.language === 'CPP');
+    if (client === undefined || client.isGrpc) return false;
+    if (client.language === 'DOTNET') return true;
+    return this.behaviour.consumeType === 'CONSUME_ACTIVELY' && (data.subVersion === 0 || client.language === 'CPP');
   }
 
   subscriptionsOf(channel: Channel): MemberSubscriptions | undefined {

@@ -41,6 +41,16 @@ test('the answer is the queues that the client holds, each once, by the names th
   assert.deepEqual(held(await lock(body('b', [Q0, Q1]))), { lockOKMQSet: [Q0] });
 });
 
+test('a queue without an id is queue 0, in a lock and in its release', async () => {
+  const broker = await open();
+  const withoutId = body('a', [], { mqSet: [{ topic: 'T', brokerName: 'broker-a' }] });
+  const lock = (text: string): Promise<Answer> => broker.ask(RequestCode.LOCK_BATCH_MQ, {}, text);
+  assert.deepEqual(held(await lock(withoutId)), { lockOKMQSet: [Q0] });
+  assert.deepEqual(held(await lock(body('b', [Q0]))), { lockOKMQSet: [] });
+  await broker.ask(RequestCode.UNLOCK_BATCH_MQ, {}, withoutId);
+  assert.deepEqual(held(await lock(body('b', [Q0]))), { lockOKMQSet: [Q0] });
+});
+
 test('a lock that is not renewed is free after gantryRebalanceLockMaxLiveTime', async () => {
   const broker = await open();
   const lock = (text: string): Promise<Answer> => broker.ask(RequestCode.LOCK_BATCH_MQ, {}, text);

@@ -10,13 +10,16 @@ export function messageQueue(topic: string, brokerName: string, queueId: number)
   return { brokerName, queueId, topic };
 }
 
-/** Reads a list field as a set of queues. Skips duplicates, and entries without a name or id. */
+/**
+ * Reads a list field as a set of queues. Skips duplicates, and entries without a topic. As in RocketMQ, a missing id is
+ * 0: the .NET client NewLife.RocketMQ leaves out every number that is 0.
+ */
 export function readMessageQueues(json: JsonObject, field: string): MessageQueue[] {
   const queues = new Map<string, MessageQueue>();
   for (const one of objects(json, field)) {
     const topic = readText(one, 'topic');
-    const queueId = readInteger(one, 'queueId');
-    if (topic !== undefined && queueId !== undefined) {
+    const queueId = readInteger(one, 'queueId') ?? 0;
+    if (topic !== undefined) {
       const queue = messageQueue(topic, readText(one, 'brokerName') ?? '', queueId);
       queues.set(`${queue.topic}@${queue.brokerName}@${queueId}`, queue);
     }

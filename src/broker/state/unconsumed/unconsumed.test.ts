@@ -327,12 +327,13 @@ test('a broadcasting member begins at 0 only in a young queue, and only before i
 });
 
 /** The heartbeat of a pull consumer says `*`, whatever its pulls ask for. */
-const PULL_CONSUMERS = { JAVA: 0, CPP: 1.8e12 } as const;
+const PULL_CONSUMERS = { JAVA: 0, CPP: 1.8e12, DOTNET: 6.4e17 } as const;
 
 async function joinToPull(w: PopWorld, clientID: string, language: keyof typeof PULL_CONSUMERS) {
   const channel = Object.assign(new FakeChannel(), { language });
   const subscriptionDataSet = [buildSubscription('T', '*', 'TAG', PULL_CONSUMERS[language])];
-  const consumerDataSet = [{ groupName: 'G', consumeType: 'CONSUME_ACTIVELY', subscriptionDataSet }];
+  const consumeType = language === 'DOTNET' ? 'CONSUME_PASSIVELY' : 'CONSUME_ACTIVELY';
+  const consumerDataSet = [{ groupName: 'G', consumeType, subscriptionDataSet }];
   await w.broker.ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID, consumerDataSet }), channel);
   return (subscription: string) => pullWith(w, subscription, channel);
 }
@@ -351,7 +352,7 @@ function filterSteps(w: PopWorld): string[][] {
   return w.context.offsets.history.of('T@G').steps.map(({ filters }) => filters.map(({ subString }) => subString));
 }
 
-for (const language of ['JAVA', 'CPP'] as const) {
+for (const language of ['JAVA', 'CPP', 'DOTNET'] as const) {
   test(`the unconsumed messages of a pull consumer are what its pulls ask for, although its heartbeat says * (${language})`, async () => {
     const w = await open();
     const pull = await joinToPull(w, 'one', language);
