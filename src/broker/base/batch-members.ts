@@ -1,8 +1,9 @@
 // A topic of the type BatchCQ stores a batch as one record, which takes one queue offset for each member. Consumers
 // acknowledge, fail and renew single offsets. So whatever keeps track of deliveries reads such a record as its members:
-// ordinary records, each with its own offset, body and properties, and with the position of the batch in the log.
+// ordinary records, each with its own offset, body and properties, and with the position of the batch in the log. A client
+// that pulls, and can't unpack a batch, gets the members too.
 //
-// Unlike Gantry, RocketMQ answers a pop with the whole record and notes only its first offset.
+// Unlike Gantry, RocketMQ answers every pull and pop with the whole record, and a pop notes only its first offset.
 
 import { decompressBody } from '../../client/index.ts';
 import { attempt, crc32, queueOffset, readI64, viewOf, writeI64 } from '../../common/index.ts';

@@ -1,13 +1,14 @@
-// Pops from a topic with batch queues: each member of a batch record is a job of its own.
+// Pops from a topic with batch queues: each member of a batch record is a job of its own. Also the pulls of clients that
+// can't unpack such a record.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deflateSync } from 'node:zlib';
 import { crc32, type JsonObject } from '../../../common/index.ts';
-import { encodeBatch, propertiesText, SysFlag } from '../../../message/index.ts';
+import { decodeMessages, encodeBatch, propertiesText, SysFlag } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
-import { messageWith } from '../../broker-fixture.test.support.ts';
+import { FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { registerSendBack } from '../../produce/send/send-back.ts';
 import { registerConsumerManage } from '../../state/offset/consumer-manage.ts';
@@ -306,4 +307,77 @@ test('the least offset of a batch queue is -1 until it has a message, and that o
   await world.broker.put(messageWith({ topic: 'B' }));
   await world.broker.dispatched();
   assert.equal(await least('B'), '0');
+});
+
+async function pull(w: PopWorld, sender: { language: string; version: number }, fields: Fields) {
+  const asked = {
+    consumerGroup: 'G',
+    topic: 'B',
+    queueId: 0,
+    maxMsgNums: 32,
+    sysFlag: 4,
+    subscription: '*',
+    ...fields,
+  };
+  const { body, ext } = await w.broker.ask(
+    RequestCode.PULL_MESSAGE,
+    asked,
+    '',
+    Object.assign(new FakeChannel(), sender),
+  );
+  return { messages: decodeMessages(body), next: Number(ext['nextBeginOffset']) };
+}
+
+async function openedForPulls(): Promise<PopWorld> {
+  const w = await opened();
+  w.broker.registerRest();
+  return w;
+}
+
+for (const [name, language, version, fields] of [
+  ['Python', 'CPP', 63, {}],
+  ['Go', 'GO', 317, {}],
+  ['Java 4.9', 'JAVA', 407, {}],
+  ['an old client behind a proxy', 'JAVA', 513, {}],
+  ['an unknown client', 'RUST', 513, { maxMsgBytes: 1 << 20 }],
+] as const) {
+  test(`a pull gets the members of a batch as ordinary messages (${name})`, async () => {
+    const w = await openedForPulls();
+    await send(w, ['a']);
+    await send(w, ['b', 'c', 'd'], true);
+    await w.send(['single'], { topic: 'B' });
+    const { messages, next } = await pull(w, { language, version }, { ...fields, queueOffset: 0 });
+    assert.deepEqual(
+      messages.map(({ body, queueOffset }) => `${queueOffset} ${Buffer.from(body)}`),
+      ['0 a', '1 b', '2 c', '3 d', '4 single'],
+    );
+    assert.equal(next, 5);
+  });
+}
+
+test('a pull continues inside a long batch, and only what it got counts as pulled', async () => {
+  const w = await openedForPulls();
+  await send(w, numbered(70));
+  const bodies: string[] = [];
+  for (const [queueOffset, end] of [
+    [0, 32],
+    [32, 64],
+    [64, 70],
+  ] as const) {
+    const { messages, next } = await pull(w, { language: 'GO', version: 317 }, { queueOffset });
+    bodies.push(...messages.map(({ body }) => Buffer.from(body).toString()));
+    assert.deepEqual([next, w.context.offsets.of('G', 'B').pulled.get(0)], [end, end]);
+  }
+  assert.deepEqual(bodies, numbered(70));
+});
+
+test("a pull of Java's client 5.x gets the batch as it is stored", async () => {
+  const w = await openedForPulls();
+  await send(w, ['a', 'b']);
+  const { messages, next } = await pull(
+    w,
+    { language: 'JAVA', version: 413 },
+    { queueOffset: 0, maxMsgBytes: 1 << 20 },
+  );
+  assert.deepEqual([messages.map(({ sysFlag }) => sysFlag), next], [[BATCH], 2]);
 });

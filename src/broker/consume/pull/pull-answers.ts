@@ -11,6 +11,7 @@ import {
   ResponseCode,
 } from '../../../remoting/index.ts';
 import { type Cursor, GetResult, getStatusName, MAX_SELECTED } from '../../../store/index.ts';
+import { splitBatches } from '../../base/batch-members.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
 import { LongCopies } from './long-copies.ts';
@@ -127,6 +128,31 @@ export class PullAnswers {
       if (copying !== undefined) channel.reserveOutput?.(-totalBytes);
       if (error !== undefined) return this.#endEarly(pull, result, error);
       if (result.count === 0) return this.#answerCorrupt(pull, result);
+      this.#endFrame(pull, result, entry, writer, at);
+      const { bytes, slab } = writer.take();
+      pull.send(bytes, slab);
+    });
+  }
+
+  /**
+   * Answers with the members of the selected batch records, as ordinary records. `noteFound` is called when the result
+   * describes those members.
+   */
+  answerSplit(pull: Pull, cursor: Cursor, noteFound: () => GroupOffsets): void {
+    const { channel } = pull;
+    const { result } = cursor;
+    const stored = Buffer.allocUnsafe(result.totalBytes);
+    const copying = cursor.copy(stored, 0);
+    if (copying !== undefined) channel.reserveOutput?.(stored.length);
+    this.#afterCopy(pull, result, copying, (error) => {
+      if (copying !== undefined) channel.reserveOutput?.(-stored.length);
+      if (error !== undefined) return this.#endEarly(pull, result, error);
+      const records = splitBatches(result, stored, 0, pull.wants) ?? stored.subarray(0, result.totalBytes);
+      const entry = noteFound();
+      if (result.count === 0) return this.#answerCorrupt(pull, result);
+      const writer = new FrameWriter(channel.slabs);
+      const at = this.#begin(writer, pull, result);
+      writer.bytes.set(records, at);
       this.#endFrame(pull, result, entry, writer, at);
       const { bytes, slab } = writer.take();
       pull.send(bytes, slab);

@@ -1,7 +1,7 @@
 // The checks that only pulls have. RocketMQ has them in PullMessageProcessor.
 
 import { isSystemPullGroup } from '../../../protocol/index.ts';
-import { type Channel, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { type Channel, type HeaderView, PeerVersion, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { Forbidden, type ReadRefusal, type ReadWay } from '../delivery/read-permissions.ts';
 
@@ -40,4 +40,15 @@ export function refusalOfNonMember(context: Context, group: string, channel: Cha
   const remark =
     "the consumer's group info not exist, or the pull consumer is rejected by server. (rejectPullConsumerEnable is true)";
   return { code: ResponseCode.SUBSCRIPTION_NOT_EXIST, remark };
+}
+
+/**
+ * Whether the sender of a pull is known to unpack the batch records of a BatchCQ topic, as Java's client 5.x and Gantry's
+ * do. Any other client hands such a record to its listener as one message, and then commits the whole batch. A pull that
+ * a proxy or a broker passes on has the language and version of that server. So the field maxMsgBytes, which came with
+ * batch records, must be there too.
+ */
+export function unpacksBatches(header: HeaderView): boolean {
+  const isJava5 = header.language === 'JAVA' && header.version >= PeerVersion.V5_0_0;
+  return isJava5 && header.get('maxMsgBytes') !== undefined;
 }

@@ -26,7 +26,7 @@ import type { ReadWay } from '../delivery/read-permissions.ts';
 import { OldBroadcasters } from './old-broadcasters.ts';
 import { Pull, type PullWants } from './pull.ts';
 import { type AnswerContext, PullAnswers } from './pull-answers.ts';
-import { LITE_PULL, PULL, refusalOfNonMember } from './pull-checks.ts';
+import { LITE_PULL, PULL, refusalOfNonMember, unpacksBatches } from './pull-checks.ts';
 import { pullCode } from './pull-code.ts';
 import { type FilterContext, PullFilters } from './pull-filters.ts';
 import { mayLackMembers, slaveCode } from './slave-reads.ts';
@@ -204,6 +204,7 @@ export class PullMessageProcessor {
       askedTopic: topic,
       broadcaster: undefined,
       fromProxy: false,
+      splitsBatches: topicConfig.isBatchQueue && !unpacksBatches(header),
       mapped,
     });
     if (!ofGroup) noteSentFilter(this.#context, pull.wants, expression, expressionType);
@@ -299,7 +300,7 @@ export class PullMessageProcessor {
 
   #step(pull: Pull, mayHold: boolean, selected: Cursor | undefined): void {
     const { wants } = pull;
-    const { config, delivery, failStop, offsets, stats } = this.#context;
+    const { delivery, failStop, offsets, stats } = this.#context;
     const cursor = selected ?? this.#answers.cursorFor(pull);
     const { result } = cursor;
     if (!pull.isWanted) {
@@ -347,10 +348,8 @@ export class PullMessageProcessor {
       // a batch record that begins before the requested offset.
       const first = Math.min(wants.offset, result.queueOffsets[0]!);
       assert(result.nextBeginOffset > first, 'a pull that finds messages moves its consumer forward', failStop);
-      const entry = this.#notePulled(pull, result);
-      if (config.disableConsumeIfConsumerReadSlowly && pull.ration === undefined) this.#noteBehind(wants, result);
-      delivery.awaitsCommit(pull, entry, wants.queueId, result);
-      this.#answers.answerFound(pull, cursor, entry);
+      if (wants.splitsBatches) this.#answerSplit(pull, cursor);
+      else this.#answers.answerFound(pull, cursor, this.#noteFound(pull, result));
       return;
     }
     pull.settle();
@@ -394,6 +393,21 @@ export class PullMessageProcessor {
     if (!delivery.isWithinQuota(pull)) return false;
     wants.maxMessages = pull.allowedMessages;
     return true;
+  }
+
+  /** Only a part of a batch may fit into the answer, so what the client gets is known only after the split. */
+  #answerSplit(pull: Pull, cursor: Cursor): void {
+    this.#answers.answerSplit(pull, cursor, () => this.#noteFound(pull, cursor.result));
+  }
+
+  #noteFound(pull: Pull, result: GetResult): GroupOffsets {
+    const { config, delivery } = this.#context;
+    const { wants } = pull;
+    const entry = this.#notePulled(pull, result);
+    if (result.count === 0) return entry;
+    if (config.disableConsumeIfConsumerReadSlowly && pull.ration === undefined) this.#noteBehind(wants, result);
+    delivery.awaitsCommit(pull, entry, wants.queueId, result);
+    return entry;
   }
 
   #notePulled({ channel, wants }: Pull, { nextBeginOffset, status }: GetResult): GroupOffsets {

@@ -35,6 +35,8 @@ export interface PullWants extends GetRequest {
   deadline: number;
   topicSysFlag: number;
   groupSysFlag: number;
+  /** True if the topic stores batches as single records, and the client may be unable to unpack them. */
+  splitsBatches: boolean;
   /** For a static topic, this is the part of the logic queue to read. */
   mapped: MappedPull | undefined;
 }
