@@ -19,7 +19,9 @@ const OF_CONTENT: readonly string[] = [
   PropertyName.TIMER_DELIVER_MS,
 ];
 /** A tracer gives each attempt a span of its own, and a proxy may note the address of its connection. */
-const OF_ATTEMPT = ['traceparent', 'tracestate', 'sw8', 'TRACE_CONTEXT', '__BORNHOST'];
+const OF_ATTEMPT = ['traceparent', 'tracestate', 'b3', 'TRACE_CONTEXT', '__BORNHOST'];
+/** The properties of B3, Jaeger, X-Ray and SkyWalking begin like this. They come from HTTP, so their case varies. */
+const TRACER_PREFIXES = ['x-b3-', 'uber-trace-id', 'uberctx-', 'x-amzn-trace-id', 'sw8'].map((one) => Buffer.from(one));
 /** A broker adds or removes the other system properties. */
 const IGNORED = new Set(
   [...Object.values(PropertyName).filter((name) => !OF_CONTENT.includes(name)), ...OF_ATTEMPT].map((name) =>
@@ -36,10 +38,24 @@ export function identityOf(id: Uint8Array, body: Uint8Array, properties: Uint8Ar
     end = properties.indexOf(PAIR_END, start);
     if (end < 0) end = properties.length;
     if (nameEnd < 0 || nameEnd + 1 >= end || IGNORED.has(hashOf(properties, start, nameEnd, 0))) continue;
+    if (isOfTracer(properties, start)) continue;
     // The store reorders the properties, which changes no sum. Two sums make 64 bits.
     for (let lane = 1; lane <= 2; lane++) numbers[lane]! += hashOf(properties, start, end, lane);
   }
   return createHash('sha256').update(numbers).update(id).update(body).digest().subarray(0, IDENTITY_BYTES);
+}
+
+function isOfTracer(properties: Uint8Array, start: number): boolean {
+  for (const prefix of TRACER_PREFIXES) {
+    let same = 0;
+    while (same < prefix.length && lowerCase(properties[start + same] ?? 0) === prefix[same]) same++;
+    if (same === prefix.length) return true;
+  }
+  return false;
+}
+
+function lowerCase(byte: number): number {
+  return byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
 }
 
 function hashOf(bytes: Uint8Array, start: number, end: number, lane: number): number {
