@@ -7,7 +7,7 @@ import { parsePropertyBytes, RecordView, readRecord, Verify } from '../../messag
 import { MessageStore } from '../message-store.ts';
 import { PutMessageStatus, PutResult } from '../put/index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
-import { GetResult, getStatusName } from '../read/get.ts';
+import { GetResult, getStatusName, type TagFilter } from '../read/get.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
 export const ROOT = '/s';
@@ -121,9 +121,13 @@ export class CompactionBench {
   }
 
   /** Does one pull and returns its status, the offset for the next pull, and the records. */
-  async pull(offset: number, maxMessages = 32): Promise<{ status: string; next: number; records: Pulled[] }> {
+  async pull(
+    offset: number,
+    maxMessages = 32,
+    filter: TagFilter = MATCH_ALL,
+  ): Promise<{ status: string; next: number; records: Pulled[] }> {
     const result = new GetResult();
-    const request = { topic: TOPIC, queueId: 0, offset, maxMessages, maxBytes: 1 << 20, filter: MATCH_ALL };
+    const request = { topic: TOPIC, queueId: 0, offset, maxMessages, maxBytes: 1 << 20, filter };
     for (;;) {
       try {
         const cursor = this.store.cursor(result);

@@ -1,16 +1,19 @@
 // Answers pulls of a compaction topic from the compaction log. If the message at an offset was compacted away, the pull
-// continues with the next one that exists. Tags are ignored, and no offset is too small. RocketMQ does this in
-// CompactionLog#getMessage and SparseConsumeQueue#iterateFromOrNext.
+// continues with the next one that exists. Tags are ignored, since clients compare them again, and no offset is too
+// small. RocketMQ does this in CompactionLog#getMessage and SparseConsumeQueue#iterateFromOrNext. Unlike RocketMQ, this
+// applies a filter on properties, which no client does.
 //
 // The offset just behind the last message gets OFFSET_OVERFLOW_ONE. A later one gets OFFSET_OVERFLOW_BADLY, with the
 // next offset 0 if the first message is 0, and otherwise that behind the last.
 
-import { type QueueOffset, viewOf } from '../../common/index.ts';
+import { type Clock, type QueueOffset, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { removed } from '../commit-log/log-reads.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere } from '../read/get.ts';
+import { judge } from '../read/record-look.ts';
 import { repeatableCopy } from '../read/repeated-calls.ts';
 import { addRecord, emptyResult, removeRecord } from '../read/result-records.ts';
+import { MAX_SCAN_MS } from '../read/scan-limit.ts';
 import { type Estimates, firstReaching } from '../read/search.ts';
 import { answer, isFull } from '../read/select-rules.ts';
 import {
@@ -28,7 +31,11 @@ import type { FilePair, PairList } from './pair-list.ts';
 
 type UnitField = 'queueOffset' | 'storeTimestamp';
 
+/** A pull ends after its filter has rejected this many records, and the client continues from there. */
+const MAX_REJECTED = 800;
+
 export interface CompactionReadsOptions {
+  readonly clock: Clock;
   readonly list: PairList;
   readonly ranges: RangeReader;
   readonly config: MessageStoreConfig;
@@ -110,9 +117,11 @@ export class CompactionReads implements RecordsElsewhere {
   /** Collects records from one pair of files, as RocketMQ's pulls never read more than one queue file. */
   *#scan(units: PairUnits, first: number, request: GetRequest, result: GetResult): Steps {
     const { pair, unit } = units;
-    const { config, list, onDamage } = this.#options;
+    const { clock, config, list, onDamage, ranges } = this.#options;
     const inMemoryBytes = this.#options.inMemoryBytes();
-    const { maxMessages, maxBytes } = request;
+    const { filter, maxMessages, maxBytes } = request;
+    const read = (records: RangeRead): Steps => ranges.read({ fileAt: () => pair.log }, records);
+    const endsAtMs = clock.monotonic() + MAX_SCAN_MS;
     const maxCount = Math.min(maxMessages, result.positions.length);
     const end = list.endPosition;
     // After a failed truncation, units from `maxOffset` on are invalid and may be zeros.
@@ -120,6 +129,7 @@ export class CompactionReads implements RecordsElsewhere {
     let status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
     let next = request.offset;
     let newest = 0;
+    let rejected = 0;
     let index = first;
     for (; index < pair.unitsWritten; index++) {
       if (!(yield* units.read(index))) {
@@ -138,6 +148,10 @@ export class CompactionReads implements RecordsElsewhere {
       if (position < pair.base || position + size > pair.base + pair.logWritten) {
         if (result.count === 0) status = GetMessageStatus.MESSAGE_WAS_REMOVING;
         onDamage(pair, position, `unit ${index} names ${size} bytes outside the log file`);
+        continue;
+      }
+      if (filter.record !== undefined && (yield* judge(filter.record, [position], [size], read)).rejected.length > 0) {
+        if (++rejected >= MAX_REJECTED || clock.monotonic() >= endsAtMs) break;
         continue;
       }
       addRecord(result, position, size, queueOffset);

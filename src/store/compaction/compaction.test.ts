@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { GantryError } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
-import { GetResult } from '../read/get.ts';
+import { GetResult, type TagFilter } from '../read/get.ts';
 import { CompactionBench, FILE_RECORDS, ROOT, TOPIC } from './compaction-bench.test.support.ts';
 import { compactionSizes } from './compaction-format.ts';
 import { verifyCompaction } from './verify-folder.ts';
@@ -58,6 +58,25 @@ test('a pull at a compacted offset returns the next remaining message, with its 
   assert.deepEqual([status, next, records.map(({ offset }) => offset)], ['FOUND', 15, [14]]);
   assert.deepEqual(await b.pull(19, 1), { status: 'OFFSET_OVERFLOW_ONE', next: 19, records: [] });
   assert.deepEqual(await b.pull(25, 1), { status: 'OFFSET_OVERFLOW_BADLY', next: 19, records: [] });
+  await b.store.close();
+});
+
+function onlyKey(key: string): TagFilter {
+  const matches = (bytes: Uint8Array, start: number, end: number): boolean =>
+    Buffer.from(bytes.subarray(start, end)).includes(`KEYS\u0001${key}\u0002`);
+  return { all: true, codes: new Set(), record: { mayMatch: () => true, matches } };
+}
+
+test('a filter on properties applies to a compacted topic, and a pull without a match moves on', async () => {
+  const b = await filled(2 * FILE_RECORDS + 3);
+  const pull = async (offset: number, key: string) => {
+    const { status, next, records } = await b.pull(offset, 32, onlyKey(key));
+    return [status, next, records.map((record) => record.offset)];
+  };
+  assert.deepEqual(await pull(0, 'k1'), ['FOUND', FILE_RECORDS, [1, 5]]);
+  assert.deepEqual(await pull(0, 'none'), ['NO_MATCHED_MESSAGE', FILE_RECORDS, []]);
+  await b.store.compaction!.compact(TOPIC, 0);
+  assert.deepEqual(await pull(0, 'k1'), ['FOUND', 18, [17]]);
   await b.store.close();
 });
 

@@ -5,7 +5,7 @@
 // offset.
 
 import { BATCH_UNIT_BYTES, type BatchQueue, BatchUnit, isBeforeByVote } from '../consume-queue/index.ts';
-import { ReadWindow, type Steps } from '../segment/index.ts';
+import { type RangeRead, ReadWindow, type Steps } from '../segment/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import type { QueueScanOptions } from './queue-scan.ts';
 import { canBeRecord, isRecordAt, judge } from './record-look.ts';
@@ -40,6 +40,7 @@ export class BatchReader {
     const { config, kinds, log, notes } = this.#options;
     const queue = this.#queue;
     const limit = new ScanLimit(this.#options);
+    const read = (ranges: RangeRead): Steps => this.#options.log.reads.candidates(ranges, limit);
     const first = yield* this.#find(offset);
     const perFile = kinds.batch.unitsPerFile;
     const { maxOffset } = queue;
@@ -80,7 +81,7 @@ export class BatchReader {
       let passes = filter.all || filter.codes.has(unit.tag);
       if (passes && !isDamaged && filter.record !== undefined && canBeRecord(log, physicalOffset, size)) {
         if (begun && limit.isReached) break;
-        passes = (yield* judge(filter.record, log, [physicalOffset], [size], limit)).rejected.length === 0;
+        passes = (yield* judge(filter.record, [physicalOffset], [size], read)).rejected.length === 0;
       }
       if (!begun) end = Math.min(end, (Math.floor(index / perFile) + 1) * perFile);
       next = base + count;

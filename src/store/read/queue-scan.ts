@@ -198,7 +198,7 @@ export class QueueScan {
       sizes.push(size);
     }
     if (candidates.length === 0) return count;
-    const judged = yield* judge(filter, log, positions, sizes, limit);
+    const judged = yield* judge(filter, positions, sizes, (ranges) => log.reads.candidates(ranges, limit));
     for (const index of judged.rejected) this.#verdicts[candidates[index]!] = Verdict.REJECTED;
     return candidates[judged.count] ?? count;
   }

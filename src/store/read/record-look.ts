@@ -6,7 +6,6 @@ import { bornHostBytes, MAGIC_V1, MAGIC_V2, SYS_FLAG_AT, storeHostBytes } from '
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { RangeRead, type RangeVisitor, type Steps } from '../segment/index.ts';
 import type { RecordFilter } from './get.ts';
-import type { ScanLimit } from './scan-limit.ts';
 
 const QUEUE_OFFSET_AT = 20;
 const BORN_HOST_AT = 48;
@@ -41,20 +40,22 @@ export interface Judgement {
   readonly rejected: readonly number[];
 }
 
-/** Applies a filter to records. `canBeRecord` must hold for each. A corrupt one passes, and its copy then reports it. */
+/**
+ * Applies a filter to records, whose ranges `read` must be able to read. A corrupt record passes, and its copy then
+ * reports it. `read` may stop early, after the first range.
+ */
 export function* judge(
   filter: RecordFilter,
-  log: CommitLog,
   positions: readonly number[],
   sizes: readonly number[],
-  limit: ScanLimit,
+  read: (ranges: RangeRead) => Steps,
 ): Steps<Judgement> {
   const rejected: number[] = [];
   const ends: Array<{ index: number; magic: number; position: number; size: number }> = [];
   const firstSizes = sizes.map((size) => (size > MAX_WHOLE_BYTES ? HEAD_BYTES : size));
   const heads = readOf(positions, firstSizes, (index, bytes, view, at) => {
     const size = sizes[index]!;
-    const bodyEnd = bodyEndOf(view, at, size);
+    const bodyEnd = size < MIN_BYTES ? -1 : bodyEndOf(view, at, size);
     if (bodyEnd < 0 || size - bodyEnd > END_BYTES) return;
     const magic = view.getInt32(at + 4);
     if (size > MAX_WHOLE_BYTES) {
@@ -63,7 +64,7 @@ export function* judge(
       rejected.push(index);
     }
   });
-  yield* log.reads.candidates(heads, limit);
+  yield* read(heads);
   if (ends.length === 0) return { count: heads.next, rejected };
   const endPositions = ends.map(({ position }) => position);
   const endSizes = ends.map(({ size }) => size);
@@ -71,7 +72,7 @@ export function* judge(
     const { index, magic, size } = ends[i]!;
     if (!passes(filter, bytes, view, at, at + size, magic)) rejected.push(index);
   });
-  yield* log.reads.candidates(tails, limit);
+  yield* read(tails);
   return { count: ends[tails.next]?.index ?? heads.next, rejected };
 }
 
