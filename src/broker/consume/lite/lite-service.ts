@@ -78,6 +78,10 @@ export class LiteService {
     this.lags = new LiteLags({ ...options, endOf, subscriptions: this.subscriptions });
     const { order, subscriptions, lags } = this;
     this.lifecycle = new LiteLifecycle({ ...options, order, subscriptions, lags });
+    options.offsets.whenReset((group, queue) => {
+      // A change of subscriptions can reset a queue too, and must be complete before a pop runs.
+      if (!subscriptions.isEmpty && isLiteQueue(queue)) clock.soon(() => this.events.dispatch(group, queue));
+    });
   }
 
   /** Returns the queue offset after the last message of a light queue, or 0 if it has none. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GantryError } from '../../../common/index.ts';
+import { lightQueueOf } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { interceptReads } from '../../../store/read/cursor.test.support.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
@@ -293,3 +294,16 @@ for (const hasLed of [false, true]) {
     assert.deepEqual([code, world.offsetOf('a')], [0, 1]);
   });
 }
+
+test('the reset of a lite topic wakes the pop that waits, without a new message', async () => {
+  const world = await LiteWorld.open();
+  await world.subscribe('c1', ['a']);
+  await world.sends('a', 'a0', 'a1');
+  for (const got of (await world.pop('c1')).got) await world.ack(got);
+  const waiting = world.pop('c1', { pollTime: 15_000 });
+  await world.pass(100);
+  world.broker.context.offsets.assignReset('G', lightQueueOf('P', 'a'), 0, 0);
+  await world.pass(100);
+  await world.pass(15_000);
+  assert.deepEqual((await waiting).bodies, ['a0', 'a1']);
+});
