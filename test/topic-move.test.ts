@@ -6,6 +6,7 @@ import type { Broker } from '../src/broker/index.ts';
 import { Run } from '../src/cli/run.test.support.ts';
 import { Worker } from '../src/client/index.ts';
 import { fingerprintOf } from '../src/client/operations/move/fingerprints.ts';
+import { GantryError } from '../src/common/index.ts';
 import { until } from '../src/common/until.test.support.ts';
 import { Gantry } from './monitoring/gantry.ts';
 import { ACL_CONF, ADMIN, createShop, createTopic, ok, SHOP, sendFields, World } from './security/world.ts';
@@ -310,6 +311,37 @@ test('the way back notes a removal only if there was one, and ends with the drai
     /a keeps what was removed from the topic.*"gantry cluster drain -b b --yes"\.\n$/s,
   );
   assert.match(await move('--back'), /already.*cluster drain -b b/s);
+});
+
+/** Lets a broker refuse each change of the topic, until the returned function is called. */
+function refuseChanges(t: TestContext, { internals }: Broker): () => void {
+  const { mock } = t.mock.method(internals.topics, 'update', () => {
+    throw new GantryError('CONFIG_VALUE', 'no changes today', { responseCode: 16 });
+  });
+  return () => mock.restore();
+}
+
+test('a refused move leaves the earlier record, unless it has opened the target', async (t) => {
+  const { a, b, doctor, gantry, move } = await shop(t);
+  let allow = refuseChanges(t, b);
+  await move('--to b', 1);
+  assert.match(gantry.stderr, /no changes today/);
+  assert.doesNotMatch(await doctor(), /topics move/);
+  allow();
+
+  allow = refuseChanges(t, a);
+  await move('--to b', 1);
+  assert.match(await doctor(), /The move of orders to b is not finished/);
+  allow();
+  await move('--to b');
+
+  allow = refuseChanges(t, a);
+  await move('--back', 1);
+  assert.deepEqual(perms(a, b), [0, 6]);
+  assert.doesNotMatch(await doctor(), /topics move/);
+  allow();
+  await move('--back');
+  assert.deepEqual(perms(a, b), [6, 0]);
 });
 
 test('a fingerprint does not depend on a password', () => {

@@ -16,6 +16,7 @@ import {
   refusal,
   remainsText,
   saveMove,
+  type TopicShape,
 } from '../../index.ts';
 import type { MoveAccess } from './access.ts';
 import { endAt } from './brokers.ts';
@@ -39,6 +40,8 @@ export class RunningMove {
   #plan: MovePlan;
   /** The name servers of whose failure the operator has been told. */
   readonly #reported = new Set<string>();
+  /** Whether this run has asked a broker to change the topic's permission. */
+  #hasSetPerms = false;
 
   constructor(cluster: MoveAccess, plan: MovePlan, options: MoveOptions) {
     this.#cluster = cluster;
@@ -73,6 +76,21 @@ export class RunningMove {
       if (this.record.isBack) await this.#set(this.#goal(false));
       throw error;
     }
+  }
+
+  /**
+   * Puts the earlier record back after a failure, if the topic has its former permissions on all brokers. Nothing has
+   * changed for clients then, so there is no move to finish or to take back.
+   */
+  async withdraw(): Promise<void> {
+    const cluster = this.#cluster;
+    const { saved, sources, targets, topic } = this.#plan;
+    if (this.record.revision === (saved?.revision ?? 0)) return;
+    for (const { address, shape } of this.#hasSetPerms ? [...targets, ...sources] : []) {
+      if (((await cluster.topicConfig<TopicShape>(address, topic))?.perm ?? 0) !== shape.perm) return;
+    }
+    if (saved !== undefined) return await this.#save({ ...saved, held: this.record.held });
+    await saveMove(cluster, await this.#nameServersIfOwn(), topic, undefined);
   }
 
   /**
@@ -227,17 +245,25 @@ export class RunningMove {
   }
 
   #set(perms: Perms): Promise<void> {
+    this.#hasSetPerms = true;
     return setPerms(this.#cluster, this.#plan.topic, perms);
   }
 
   /** A run that finds a newer record ends, so that it can't undo the way back that somebody has taken meanwhile. */
-  async #save(change: Partial<MoveRecord>): Promise<void> {
+  async #nameServersIfOwn(): Promise<readonly string[]> {
     const cluster = this.#cluster;
     const { topic } = this.#plan;
     const nameServers = await cluster.view.responsiveNameServers();
     if (((await readMoves(cluster, nameServers)).get(topic)?.revision ?? 0) > this.record.revision) {
       throw refusal(`another command has taken over the move of ${topic}`);
     }
+    return nameServers;
+  }
+
+  async #save(change: Partial<MoveRecord>): Promise<void> {
+    const cluster = this.#cluster;
+    const { topic } = this.#plan;
+    const nameServers = await this.#nameServersIfOwn();
     // With the time, a record also outranks one on a name server that was away when this move began.
     const record = { ...this.record, ...change, revision: Math.max(this.record.revision + 1, cluster.clock.now()) };
     const failures = await saveMove(cluster, nameServers, topic, record);

@@ -32,6 +32,8 @@ export interface MovePlan extends Parties {
   /** What the operator must do before a former broker of the topic is stopped. */
   readonly beforeStop: readonly string[];
   readonly copies: readonly Copies[];
+  /** The record that the name servers had when the plan was made. */
+  readonly saved: MoveRecord | undefined;
   /** Whether the name servers have the record of a finished move to the same brokers. */
   readonly isRecordedAsDone: boolean;
   /** If there is one, nobody may read the targets until the sources are consumed. */
@@ -81,6 +83,7 @@ export async function planMove(cluster: MoveAccess, topic: string, options: Move
   return {
     ...parties,
     record: { ...record, isOrdered },
+    saved: found.saved,
     isRecordedAsDone:
       found.saved?.stage === 'done' && targets.every(({ brokerName }) => brokerName in found.saved!.goal),
     orderReasons,

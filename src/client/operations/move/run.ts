@@ -1,6 +1,7 @@
 // Previews or carries out a planned move. No message is copied: producers change to the targets, and consumers finish the
 // sources. The way back is the same move towards the recorded placement.
 
+import { errorText } from '../../../common/index.ts';
 import { Perm, type Remainder } from '../../../protocol/index.ts';
 import { awaited, type MoveRecord, named, refusal, remainsText } from '../../index.ts';
 import type { MoveAccess } from './access.ts';
@@ -60,12 +61,17 @@ export async function applyMove(
   }
   const move = new RunningMove(cluster, plan, options);
   if (isUnderWay(record)) {
-    await move.prepare();
-    reached('prepared');
-    await move.openTargets();
-    reached('opened');
-    await move.closeSources();
-    reached('closed');
+    try {
+      await move.prepare();
+      reached('prepared');
+      await move.openTargets();
+      reached('opened');
+      await move.closeSources();
+      reached('closed');
+    } catch (error) {
+      await move.withdraw().catch((cause) => cluster.warn(`the record of this move stays: ${errorText(cause)}`));
+      throw error;
+    }
     const { remains, waitsFor } = await move.awaitSources();
     if (waitsFor !== undefined) {
       return { record: move.record, remains, failure: unfinishedText(move.record, targets, waitsFor) };
