@@ -109,6 +109,7 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
     ...connectionOptions(options),
     group: options.group,
     consumeFromWhere: options.fromStart === true ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
+    usesOrderOfGroup: true,
     logger: { ...quietLogger, warn },
   });
   void interrupted.then(async () => {

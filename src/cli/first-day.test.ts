@@ -5,8 +5,12 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { type AddressInfo, createServer, Server } from 'node:net';
 import { describe, test } from 'node:test';
+import { Producer, SimpleConsumer } from '../client/index.ts';
+import { silentLogger } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { ownCommand } from '../server/own-command.ts';
 import { checkPort } from '../server/preflight.ts';
+import { startBroker } from '../testing/index.ts';
 import { base, Run, startServer, succeed } from './run.test.support.ts';
 
 describe('commands', { concurrency: 2 }, () => {
@@ -139,3 +143,29 @@ test('an emptied master with its own name server copies the log back from its sl
   await Promise.all([second.run.stop(), slave.stop()]);
   assert.ok((await succeed(['store', 'export', `${base}/empty`, '--topic', 'before'])).includes(msgId));
 });
+
+for (const order of ['key', 'queue']) {
+  test(`consume --pop takes no message past a blocked ${order} of an ordered group`, async (t) => {
+    const broker = await startBroker();
+    t.after(() => broker.stop());
+    const namesrvAddr = broker.nameServer!.address;
+    const ask = (words: string) => succeed([...words.split(' '), '-n', namesrvAddr]);
+    await ask('topics create steps --queues 1');
+    await ask(`groups create shipping --orderly ${order}`);
+    await using producer = new Producer({ namesrvAddr, group: 'shop', logger: silentLogger });
+    await producer.start();
+    for (const body of ['paid', 'packed']) await producer.send({ topic: 'steps', body, shardingKey: 'order-17' });
+    const from = { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', logger: silentLogger } as const;
+    await using holder = new SimpleConsumer({ namesrvAddr, group: 'shipping', fifo: true, ...from });
+    await holder.start();
+    await holder.subscribe('steps');
+    const [paid] = await holder.receive(1, 600_000);
+
+    const consume = new Run(`consume steps --group shipping --pop --count 1 -n ${namesrvAddr}`.split(' '));
+    await until(() => consume.stdout !== '' || broker.broker.internals.pop.waiting.size > 0);
+    assert.equal(consume.stdout, '');
+    await holder.ack(paid!);
+    assert.equal(await consume.end(), 0, consume.stderr);
+    assert.equal(consume.stdout, 'packed\n');
+  });
+}

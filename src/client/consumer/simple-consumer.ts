@@ -33,6 +33,8 @@ export interface SimpleConsumerOptions extends ClosableOptions {
    * acknowledged or visible again. All members of a group should have the same value. The default is false.
    */
   fifo?: boolean;
+  /** @internal If true, the messages come in the order that the group's settings ask for, if any. */
+  usesOrderOfGroup?: boolean;
   /** `close` waits at most this many ms for the body of a `for await` loop. The default is 10000. */
   closeTimeoutMs?: number;
 }
@@ -57,6 +59,7 @@ const RULES: Rules<SimpleConsumerOptions> = {
   group: is.required(is.text),
   consumeFromWhere: is.harmless(is.oneOf('CONSUME_FROM_LAST_OFFSET', 'CONSUME_FROM_FIRST_OFFSET')),
   fifo: TRUTHY,
+  usesOrderOfGroup: TRUTHY,
   closeTimeoutMs: is.harmless(is.number()),
 };
 const RECEIVE_RULES: Rules<ReceiveOptions> = {

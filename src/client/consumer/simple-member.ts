@@ -44,6 +44,7 @@ export class SimpleMember extends PopMember {
     this.from =
       options.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET' ? options.consumeFromWhere : 'CONSUME_FROM_LAST_OFFSET';
     this.#fifo = options.fifo ?? false;
+    this.kernel.usesOrderOfGroup = options.usesOrderOfGroup ?? false;
     this.#clock = client.clock;
     this.#telemetry = new Telemetry(client, options, this.group);
     this.#calls = new ReceiveCalls(client, {

@@ -105,6 +105,8 @@ const STATUS: ReadonlyMap<number, PopStatus> = new Map([
 ]);
 
 export class PopKernel {
+  /** If true, a Gantry broker orders the pops if their group is ordered. */
+  usesOrderOfGroup = false;
   readonly #client: ClientInstance;
   readonly #group: string;
   /** Maps the unanswered pops to the addresses of their brokers. */
@@ -298,6 +300,7 @@ export class PopKernel {
       expType: subscription.expressionType,
       exp: subscription.subString,
       order: inOrder,
+      gantryOrderOfGroup: this.usesOrderOfGroup || undefined,
       bname: queue.brokerName,
     };
   }
@@ -373,7 +376,7 @@ class PopAnswer {
     this.#invisibleTime = Number(ext['invisibleTime'] ?? request.invisibleMs);
     this.#reviveQueueId = Number(ext['reviveQid'] ?? 0);
     this.#starts = parseNumberInfo(ext['startOffsetInfo']) ?? new Map();
-    this.#counts = (request.inOrder ? parseNumberInfo(ext['orderCountInfo']) : undefined) ?? new Map();
+    this.#counts = parseNumberInfo(ext['orderCountInfo']) ?? new Map();
   }
 
   message(stored: StoredMessage): ReceivedMessage | undefined {

@@ -20,6 +20,7 @@ import { retryTopicsToRead } from '../popped/retry-topics.ts';
 import type { PopWants } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
+import { isOrderedPop } from './pop-order.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -81,7 +82,7 @@ export class NotificationProcessor {
       request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "parse the consumer's subscription failed", NOTHING);
       return;
     }
-    const isOrder = header.bool('order', false);
+    const isOrder = isOrderedPop(header, this.#context.groups, group);
     const wants = { topic, group, queueId, filter, isOrder, attemptId: header.get('attemptId'), bornTime, pollTimeMs };
     const notification = new Notification(this, request, wants);
     delivery.accept(request, notification);

@@ -33,6 +33,7 @@ import { OVERTIME_MS } from '../delivery/read-permissions.ts';
 import { KeyVisit } from './key-visit.ts';
 import { MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
+import { isOrderedPop } from './pop-order.ts';
 import { stagesOf } from './pop-stages.ts';
 import { QueueVisit } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
@@ -108,7 +109,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const group = header.name('consumerGroup');
     const topic = header.name('topic');
     const filter = this.#filters.of(topic, header.get('exp'), header.get('expType'), request.channel);
-    const isOrder = header.bool('order', false);
+    const isOrder = isOrderedPop(header, this.context.groups, group);
     const order = isOrder ? header.get('gantryOrder') : undefined;
     if (order !== undefined && order !== 'key' && order !== 'queue') {
       request.respond(ResponseCode.INVALID_PARAMETER, 'gantryOrder must be key or queue', POP.noFields);
