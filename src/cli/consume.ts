@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConsumeStatus, PushConsumer, type ReceivedMessage, SimpleConsumer } from '../client/index.ts';
 import { errorText, RETRY_MS } from '../common/index.ts';
-import { ExitCode, untilSignal } from '../server/terminal/index.ts';
+import { ExitCode, safeText, untilSignal } from '../server/terminal/index.ts';
 import {
   type ClientSideOptions,
   clientAddress,
@@ -142,10 +142,15 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
   return ExitCode.OK;
 }
 
-async function print(message: ReceivedMessage, { json }: ConsumeOptions): Promise<void> {
-  const chunk =
+function lineOf(message: ReceivedMessage, { json }: ConsumeOptions): string | Buffer {
+  const line =
     json === true ? `${JSON.stringify(messageJson(message))}\n` : Buffer.concat([message.body, Buffer.from('\n')]);
+  // A body must not control the terminal. Line breaks and tabs can't.
+  return process.stdout.isTTY ? line.toString().replace(/[^\n\t]+/g, safeText) : line;
+}
+
+async function print(message: ReceivedMessage, options: ConsumeOptions): Promise<void> {
   // Wait until stdout accepts more data, so that a slow reader slows the consumer down and nothing piles up.
-  if (process.stdout.write(chunk)) return;
+  if (process.stdout.write(lineOf(message, options))) return;
   await new Promise<void>((resolve) => process.stdout.once('drain', resolve));
 }

@@ -169,3 +169,18 @@ for (const order of ['key', 'queue']) {
     assert.equal(consume.stdout, 'packed\n');
   });
 }
+
+test('consume escapes control characters on a terminal, and leaves piped output as it is', async (t) => {
+  const broker = await startBroker();
+  t.after(() => broker.stop());
+  await broker.publish('notes', 'a\u001b[2J\u009b\tb\nc');
+  const printed = async (group: string, environment: Record<string, string>): Promise<string> => {
+    const words = `consume notes --group ${group} --from-start --count 1 -n ${broker.nameServer!.address}`;
+    const consume = new Run(words.split(' '), environment);
+    assert.equal(await consume.end(), 0, consume.stderr);
+    return consume.stdout;
+  };
+  const asTerminal = { NODE_OPTIONS: '--import data:text/javascript,process.stdout.isTTY=true' };
+  assert.equal(await printed('person', asTerminal), 'a\\u001b[2J\\u009b\tb\nc\n');
+  assert.equal(await printed('script', {}), 'a\u001b[2J\u009b\tb\nc\n');
+});
