@@ -16,6 +16,7 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
     assert.match(run.stdout, /^Gantry \d+\.\d+\.\d+ is ready after/);
     assert.match(run.stdout, new RegExp(`store +${store} \\(ASYNC_FLUSH\\)`));
     assert.match(run.stdout, /name server +(\S+)\n.*remoting +configure remoting clients .* with \1\n/s);
+    assert.match(run.stdout, /^ +remoting .*^ +clients /ms, 'what a user must configure comes first');
     // Scripts find the two addresses by these words.
     assert.equal(run.stdout.match(/name server/g)!.length, 1);
     assert.match(

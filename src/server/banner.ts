@@ -56,6 +56,13 @@ export function banner(facts: ServerFacts, gantry: string): string {
   const lines = [`Gantry ${facts.version} is ready after ${facts.seconds.toFixed(2)} s${but} (${buildText(facts)})`];
   const add = (label: string, text: string): void => void lines.push(`  ${label.padEnd(14)}${text}`);
   if (namesrv !== undefined) add('name server', namesrv + listening(facts.namesrvHost));
+  // What a user must configure comes before the addresses that clients find by themselves.
+  const nameServers = namesrv ?? broker?.namesrvAddrs.join(';');
+  if (nameServers) add('remoting', `configure remoting clients and "gantry -n" with ${nameServers}`);
+  if (grpc !== undefined) {
+    const target = grpc.replace(/^(0\.0\.0\.0|\[::\]):(\d+)$/, 'port $2 of this machine');
+    add('gRPC', `RocketMQ 5 clients connect to ${target}`);
+  }
   if (facts.controller !== undefined) add('controller', facts.controller);
   if (facts.container !== undefined) add('container', facts.container);
   for (const { address, name, pid } of facts.members ?? []) add('broker', `${name} at ${address}, process ${pid}`);
@@ -66,19 +73,13 @@ export function banner(facts: ServerFacts, gantry: string): string {
     if (broker.zone !== undefined) add('zone', broker.zone);
     const advertised = isAlone ? broker.advertised : broker.address.host;
     add('clients', `connect to ${advertised}, ${broker.address.why}`);
-    add('', '(they learn that address from a route, so do not configure it)');
+    add('', "(this is the broker's address, which clients find by themselves)");
     add('store', `${broker.store} (${broker.flush})`);
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
     if (broker.whyUnregistered !== undefined) add('unregistered', broker.whyUnregistered);
   }
   const kill = process.platform === 'win32' ? 'taskkill /F /PID' : 'kill -9';
   if (facts.masterPid !== undefined) add('failover', `to see one, end the master: ${kill} ${facts.masterPid}`);
-  const nameServers = namesrv ?? broker?.namesrvAddrs.join(';');
-  if (nameServers) add('remoting', `configure remoting clients and "gantry -n" with ${nameServers}`);
-  if (grpc !== undefined) {
-    const target = grpc.replace(/^(0\.0\.0\.0|\[::\]):(\d+)$/, 'port $2 of this machine');
-    add('gRPC', `RocketMQ 5 clients connect to ${target}`);
-  }
   if (facts.dashboard !== undefined) {
     const { host, url, password } = facts.dashboard;
     add('dashboard', url + (password === undefined ? '' : ` (for changes, log in with ${password})`) + listening(host));

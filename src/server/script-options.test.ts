@@ -28,7 +28,7 @@ for (const line of [
   'broker -c broker.conf --enable-proxy -pc proxy.json',
 ]) {
   test(`${line} runs a broker with a proxy`, async () => {
-    assert.match(await banner(line), /broker +local in .*registers +with 127\.0\.0\.1:1\n.*gRPC/s);
+    assert.match(await banner(line), /gRPC .*broker +local in .*registers +with 127\.0\.0\.1:1\n/s);
   });
 }
 
