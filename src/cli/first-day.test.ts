@@ -184,3 +184,19 @@ test('consume escapes control characters on a terminal, and leaves piped output 
   assert.equal(await printed('person', asTerminal), 'a\\u001b[2J\\u009b\tb\nc\n');
   assert.equal(await printed('script', {}), 'a\u001b[2J\u009b\tb\nc\n');
 });
+
+test('the banner names ./gantry-data if a configuration file makes the start pass it over', async () => {
+  const conf = `${base}/one-setting.conf`;
+  fs.writeFileSync(conf, 'flushDiskType=SYNC_FLUSH\n');
+  const bannerOf = async (...more: string[]): Promise<string> => {
+    const run = new Run(['start', '--host', '127.0.0.1', '--port', '0', '--namesrv-port', '0', ...more]);
+    await run.until(/Ctrl-C stops it|"pid"/);
+    assert.equal(await run.stop(), 0);
+    return run.stdout;
+  };
+  assert.doesNotMatch(await bannerOf('-c', conf), /gantry-data/);
+  assert.doesNotMatch(await bannerOf(), /not in use/);
+  assert.match(await bannerOf('-c', conf), /not in use +\.\/gantry-data .* add --store \.\/gantry-data/);
+  assert.equal(JSON.parse(await bannerOf('-c', conf, '--json')).unusedStore, './gantry-data');
+  assert.doesNotMatch(await bannerOf('-c', conf, '--store', `${base}/chosen`), /gantry-data/);
+});

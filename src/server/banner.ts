@@ -47,6 +47,8 @@ export interface ServerFacts extends Build {
   /** The host:port for gRPC clients. */
   readonly grpc?: string | undefined;
   readonly dashboard?: DashboardFacts | undefined;
+  /** The store of an earlier start without a configuration file, if this start uses another by default. */
+  readonly unusedStore?: string | undefined;
 }
 
 /** Returns the banner's text. `gantry` is the command that runs this program. */
@@ -75,6 +77,9 @@ export function banner(facts: ServerFacts, gantry: string): string {
     add('clients', `connect to ${advertised}, ${broker.address.why}`);
     add('', "(this is the broker's address, which clients find by themselves)");
     add('store', `${broker.store} (${broker.flush})`);
+    const { unusedStore } = facts;
+    if (unusedStore !== undefined)
+      add('not in use', `${unusedStore} has other data; to use it, add --store ${unusedStore}`);
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
     if (broker.whyUnregistered !== undefined) add('unregistered', broker.whyUnregistered);
   }
@@ -109,6 +114,7 @@ export function readyLine(server: ServerFacts): string {
     dashboardUrl: dashboard?.url,
     dashboardPassword: dashboard?.password,
     store,
+    unusedStore: server.unusedStore,
     whyUnregistered,
     containerAddr: container,
     members,

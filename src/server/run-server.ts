@@ -13,7 +13,7 @@ import { openLogger, type ProcessLogger } from './log/pino-logger.ts';
 import { npmGone } from './npm-parent.ts';
 import { ownCommand } from './own-command.ts';
 import { Running, stopInOrder, tuneForServing } from './running.ts';
-import type { ServerOptions } from './server-settings.ts';
+import { type ServerOptions, unusedStore } from './server-settings.ts';
 import { ExitCode, untilSignal } from './terminal/index.ts';
 
 /** Failing to write stdout, as on a full disk, must not stop the server. */
@@ -37,7 +37,7 @@ function untilStop(logger: ProcessLogger): Promise<string> {
 
 export type Opened = Omit<ServerFacts, keyof typeof BUILD | 'seconds'>;
 
-/** Opens servers, prints the banner, waits for a signal, and stops cleanly. */
+/** Opens servers, prints the banner, waits for a signal, and stops cleanly. A broker's settings come first. */
 export async function run(
   options: ServerOptions,
   settings: readonly Settings[],
@@ -70,7 +70,12 @@ export async function run(
       for (const warning of warningsOfScriptOnly(jvmOptions(process.env))) logger.warn(warning);
     }
     const opened = await open(running, logger, failStop);
-    const facts = { ...BUILD, seconds: performance.now() / 1000, ...opened };
+    const facts = {
+      ...BUILD,
+      seconds: performance.now() / 1000,
+      ...opened,
+      unusedStore: opened.broker && unusedStore(settings[0]!),
+    };
     logger.release();
     if (options.json === true) printBanner(readyLine(facts));
     else if (options.logJson === true) logger.info('ready', { ...facts, dashboard: facts.dashboard?.url });

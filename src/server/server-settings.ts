@@ -1,5 +1,6 @@
 // Combines the command line, environment variables and a file into the checked settings of a server.
 
+import { existsSync } from 'node:fs';
 import { homedir, hostname } from 'node:os';
 import { resolve } from 'node:path';
 import {
@@ -180,10 +181,19 @@ function splitAdvertised(text: string, from: string): Override[] {
   return overrides;
 }
 
+const STORE_WITHOUT_FILE = './gantry-data';
+
 /** Returns the store's absolute directory. With a configuration file, RocketMQ's default applies. */
 export function storeDirectory(settings: Settings): string {
   const named = settings.text('storePathRootDir');
-  return resolve(named ?? defaultFolder(settings.file === undefined ? './gantry-data' : `${homedir()}/store`));
+  return resolve(named ?? defaultFolder(settings.file === undefined ? STORE_WITHOUT_FILE : `${homedir()}/store`));
+}
+
+/** A first configuration file changes the default store, so the messages of earlier starts seem to be gone. */
+export function unusedStore(settings: Settings): string | undefined {
+  if (settings.text('storePathRootDir') !== undefined) return undefined;
+  const isPassedOver = storeDirectory(settings) !== resolve(STORE_WITHOUT_FILE);
+  return isPassedOver && existsSync(`${STORE_WITHOUT_FILE}/config`) ? STORE_WITHOUT_FILE : undefined;
 }
 
 /** As in RocketMQ, a broker without a name takes the host's name, or else DEFAULT_BROKER. */
