@@ -270,8 +270,7 @@ test('a signal ends sends, polls, receives and loops, and closes a client', asyn
   assert.deepEqual([closed.isRunning, await broker.messages('T'), warned.mock.callCount()], [false, [], 0]);
 });
 
-test('the trace context goes from a send to a handler, and on with what that sends', async (t) => {
-  const { broker, producer, reading } = await start(t);
+function useContextManager(t: TestContext): void {
   const storage = new AsyncLocalStorage<Context>();
   context.setGlobalContextManager({
     active: () => storage.getStore() ?? ROOT_CONTEXT,
@@ -288,6 +287,11 @@ test('the trace context goes from a send to a handler, and on with what that sen
     context.disable();
     propagation.disable();
   });
+}
+
+test('the trace context goes from a send to a handler, and on with what that sends', async (t) => {
+  const { broker, producer, reading } = await start(t);
+  useContextManager(t);
   const span = { traceId: 'ab'.repeat(16), spanId: 'cd'.repeat(8), traceFlags: 1 };
   const inSpan = <T>(work: () => T): T => context.with(trace.setSpanContext(ROOT_CONTEXT, span), work);
   await using consumer = new PushConsumer({
@@ -317,6 +321,34 @@ test('the trace context goes from a send to a handler, and on with what that sen
     own!.runInTrace(() => trace.getSpanContext(context.active())?.spanId),
     span.spanId,
   );
+});
+
+test("a message without baggage does not get the baggage of its consumer's start", async (t) => {
+  const { broker, producer, reading } = await start(t);
+  useContextManager(t);
+  const withTenant = (active: Context, value: string): Context =>
+    propagation.setBaggage(active, propagation.createBaggage({ tenant: { value } }));
+  propagation.setGlobalPropagator({
+    inject() {},
+    extract(active, carrier, getter) {
+      const tenant = getter.get(carrier, 'tenant');
+      return tenant === undefined ? active : withTenant(active, String(tenant));
+    },
+    fields: () => ['tenant'],
+  });
+  const tenants: Record<string, string | undefined> = {};
+  await using consumer = new PushConsumer({
+    ...reading,
+    handler(message) {
+      tenants[message.text()] = propagation.getActiveBaggage()?.getEntry('tenant')?.value;
+    },
+  });
+  consumer.subscribe('T');
+  await context.with(withTenant(ROOT_CONTEXT, 'starter'), () => consumer.start());
+  await producer.send({ topic: 'T', body: 'with', properties: { tenant: 'sender' } });
+  await producer.send({ topic: 'T', body: 'without' });
+  await broker.waitUntilConsumed('G', WAIT);
+  assert.deepEqual(tenants, { with: 'sender', without: undefined });
 });
 
 test('a broker whose clock is ahead hides no message from a pop', async (t) => {

@@ -1,8 +1,8 @@
 // Finds what the program has registered with OpenTelemetry, without loading @opentelemetry/api.
 //
-// All copies of version 1 of the API in a process work together through one global registry and one key for the active
-// span. We use those two directly. Loading the package would cost several MB, a bundler can't follow a lazy load, and a
-// copy of our own would refuse to work with an older copy of the program's.
+// All copies of version 1 of the API in a process work together through one global registry and the keys of the active
+// span and baggage. We use those directly. Loading the package would cost several MB, a bundler can't follow a lazy
+// load, and a copy of our own would refuse to work with an older copy of the program's.
 
 import type {
   Context,
@@ -17,6 +17,7 @@ import type {
 
 const REGISTRY = Symbol.for('opentelemetry.js.api.1');
 const SPAN_KEY = Symbol.for('OpenTelemetry Context Key SPAN');
+const BAGGAGE_KEY = Symbol.for('OpenTelemetry Baggage Key');
 
 export interface Registry {
   readonly context?: ContextManager;
@@ -46,6 +47,10 @@ export function spanIn(context: Context): SpanContext | undefined {
 
 export function withSpan(context: Context, span: Span | undefined): Context {
   return span === undefined ? context.deleteValue(SPAN_KEY) : context.setValue(SPAN_KEY, span);
+}
+
+export function withoutBaggage(context: Context): Context {
+  return context.deleteValue(BAGGAGE_KEY);
 }
 
 /** Returns a span that stands for one of another process, and records nothing. */

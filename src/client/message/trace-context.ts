@@ -2,7 +2,16 @@
 // `tracestate` (W3C Trace Context), or as the program's propagator writes it.
 
 import type { Context, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
-import { activeContext, type Registry, registry, remoteSpan, runIn, spanIn, withSpan } from './open-telemetry.ts';
+import {
+  activeContext,
+  type Registry,
+  registry,
+  remoteSpan,
+  runIn,
+  spanIn,
+  withoutBaggage,
+  withSpan,
+} from './open-telemetry.ts';
 
 type Carrier = Record<string, string | undefined>;
 
@@ -38,10 +47,10 @@ export function propertiesOf({ propagation }: Registry, context: Context): Recor
   return filled.length === 0 ? undefined : Object.fromEntries(filled);
 }
 
-/** Returns the active context, with the span that the properties name in place of its own. @internal */
+/** Returns the active context, with the span and the baggage that the properties name in place of its own. @internal */
 export function contextIn(otel: Registry, properties: ReadonlyMap<string, string>): Context {
   const carrier = { traceparent: properties.get(GRPC_TRACE_CONTEXT), ...Object.fromEntries(properties) };
-  const without = withSpan(activeContext(otel), undefined);
+  const without = withoutBaggage(withSpan(activeContext(otel), undefined));
   const context = otel.propagation?.extract(without, carrier, GETTER) ?? without;
   const parent = otel.propagation?.fields().length ? null : TRACEPARENT.exec(carrier.traceparent ?? '');
   if (parent === null) return context;
