@@ -81,15 +81,14 @@ export class StockGroups {
     }
   }
 
-  async create(name: string): Promise<void> {
-    await this.admin.createTopic(name, { readQueueNums: 1, writeQueueNums: 1 });
+  async create(name: string, attributes: Record<string, string> = {}): Promise<void> {
+    await this.admin.createTopic(name, { readQueueNums: 1, writeQueueNums: 1, attributes });
     await this.admin.createSubscriptionGroup(name);
   }
 
-  /** The consumer wants the tags `wanted` and `hang`, and fails the first `failures` deliveries of each message. */
-  start(kind: Kind, failures = 0, group: string = kind): Child {
+  /** By default the consumer wants the tags `wanted` and `hang`, and fails the first `failures` deliveries of each message. */
+  start(kind: Kind, failures = 0, group: string = kind, expression = 'wanted || hang'): Child {
     const env = this.#env;
-    const expression = 'wanted || hang';
     const [client, way] = kind.split('-') as [string, string];
     if (client === 'grpc') {
       const endpoints = (way === 'local' ? this.#broker : this.#proxy).grpcAddr!;
@@ -110,6 +109,11 @@ export class StockGroups {
       ({ msgId } = await this.#producer.send({ topic, tags, body: `m${index}`, properties: { index: String(index) } }));
     }
     return msgId;
+  }
+
+  async sendBatch(topic: string, indexes: readonly number[]): Promise<void> {
+    const messages = indexes.map((index) => ({ topic, body: `m${index}`, properties: { index: String(index) } }));
+    await this.#producer.sendBatch(messages);
   }
 
   async ask(request: keyof typeof RequestCode, fields: ExtFields): Promise<string> {

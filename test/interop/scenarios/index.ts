@@ -3,6 +3,7 @@
 import type { Suite } from '../runner.ts';
 import { allKinds } from './all-kinds.ts';
 import { backup } from './backup.ts';
+import { batchTopic } from './batch-topic.ts';
 import { bun } from './bun.ts';
 import { clientJava } from './client-java.ts';
 import { coldTier } from './cold-tier.ts';
@@ -49,14 +50,11 @@ import { rollback } from './rollback.ts';
 import { rollingTags } from './rolling-tags.ts';
 import { roundTrip } from './round-trip.ts';
 import { s3Drills } from './s3-drills.ts';
-
 import { security } from './security.ts';
-
 import { severalFolders } from './several-folders.ts';
 import { sharedConsumers } from './shared-consumers.ts';
 import { storeMigrate, storeMigrateLong } from './store-migrate.ts';
 import { storeDamage, storeTools } from './store-tools.ts';
-
 import { exfat, node24, windows } from './systems.ts';
 import { tableRows } from './table-rows.ts';
 import { timers } from './timers.ts';
@@ -92,6 +90,7 @@ export const suites: readonly Suite[] = [
   rocketMqTests,
   ...troubles,
   ...topicMove,
+  batchTopic,
   rollback,
   roundTrip,
   migration,
