@@ -236,6 +236,7 @@ export async function assembleBroker(
       client,
       replicaAccess,
       (ha) => new CopyBack(context, ha, registration),
+      options.ownHosts,
     );
     await takeBackProgress(context, registration);
     await replication.listen(host, options.haPort);

@@ -52,6 +52,11 @@ export interface BrokerOptions {
   vipPort?: boolean;
   /** Slaves copy the log from this port, and 0 means any free one. Without it, the broker is alone in its group. */
   haPort?: number;
+  /**
+   * @internal Returns the addresses of this machine that a slave tries if it cannot replicate from brokerIP1. Without
+   * this, the broker neither names such addresses nor tries those of its master.
+   */
+  ownHosts?: () => readonly string[];
   /** Called before the broker serves clients and before its services start. */
   beforeServing?: (broker: Broker) => Promise<void>;
   deps?: BrokerDependencies;

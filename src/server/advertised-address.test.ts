@@ -5,6 +5,7 @@ import {
   type AdvertisedAddress,
   chooseAdvertisedAddress,
   formatAddress,
+  hostsBehind,
   type LocalAddress,
   listenAddress,
 } from './advertised-address.ts';
@@ -124,4 +125,18 @@ test('the loss of the chosen address is a finding, and a further address is none
   assert.deepEqual(await findingsWith('10.0.0.9'), ['wrong-address']);
   assert.match(watch.fault!, /10\.0\.0\.4/);
   assert.deepEqual(await findingsWith('10.0.0.9', '10.0.0.4'), []);
+});
+
+test('a broker names its own addresses to slaves only if it advertises the address of another machine', () => {
+  const own = [
+    local('lo', '127.0.0.1', { internal: true }),
+    local('eth0', '172.18.0.2'),
+    local('eth0', 'fe80::1'),
+    local('eth1', '172.19.0.2'),
+  ];
+  assert.deepEqual(hostsBehind('203.0.113.7', '0.0.0.0', own), ['172.18.0.2', '172.19.0.2']);
+  assert.deepEqual(hostsBehind('127.0.0.1', '0.0.0.0', own), ['172.18.0.2', '172.19.0.2']);
+  assert.deepEqual(hostsBehind('203.0.113.7', '172.19.0.2', own), ['172.19.0.2']);
+  assert.deepEqual(hostsBehind('172.18.0.2', '0.0.0.0', own), []);
+  assert.deepEqual(hostsBehind('127.0.0.1', '127.0.0.1', own), []);
 });

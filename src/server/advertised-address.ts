@@ -88,8 +88,27 @@ async function resolveOrRefuse(host: string, from: string, question: AddressQues
   }
 }
 
+/**
+ * Returns the addresses on which a broker listens if its advertised `ip` belongs to another machine, such as the host of
+ * its container. Otherwise the result is empty.
+ */
+export function hostsBehind(
+  ip: string,
+  listen: string,
+  local: readonly LocalAddress[] = attempt(localAddresses) ?? [],
+): string[] {
+  // In a container, brokerIP1=127.0.0.1 means the Docker host.
+  if (!isLoopback(ip) && local.some(({ address }) => address === ip)) return [];
+  const own = local.filter(isUsable).map(({ address }) => address);
+  return isWildcard(listen) ? own : own.filter((address) => address === listen);
+}
+
+function isUsable({ address, bridge, internal }: LocalAddress): boolean {
+  return !internal && !bridge && !isLinkLocal(address);
+}
+
 function chooseLocal(local: readonly LocalAddress[]): AdvertisedAddress {
-  const usable = local.filter((a) => !a.internal && !a.bridge && !isLinkLocal(a.address));
+  const usable = local.filter(isUsable);
   const v4 = usable.filter((a) => isIP(a.address) === 4);
   const candidates = v4.length > 0 ? v4 : usable;
   const chosen = candidates.find((a) => a.defaultRoute) ?? candidates[0];

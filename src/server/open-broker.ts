@@ -19,6 +19,7 @@ import {
   type AdvertisedAddress,
   chooseAdvertisedAddress,
   formatAddress,
+  hostsBehind,
   isWildcard,
   listenAddress,
   localAddresses,
@@ -188,6 +189,7 @@ export async function openBroker(
     host,
     ...(advertisedPort !== 0 && { advertisedPort }),
     ...haPortOption(settings),
+    ownHosts: () => hostsBehind(plan.address.ip, host),
     deps: {
       fs: nodeFileSystem,
       clock: systemClock,

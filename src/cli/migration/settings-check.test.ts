@@ -90,3 +90,10 @@ test('the differences in memory mapping and concurrent dispatch are named, and d
     assert.ok(isHealthy(findings));
   }
 });
+
+test('a file with brokerIP1 and without brokerIP2 gets a note on the address for replication', () => {
+  const severityFor = (text: string) => check(text).findings.find((one) => one.text.includes('Java slave'))?.severity;
+  assert.equal(severityFor('brokerIP1=203.0.113.7\n'), 'note');
+  assert.equal(severityFor('brokerIP1=203.0.113.7\nbrokerIP2=172.18.0.2\n'), undefined);
+  assert.equal(severityFor('brokerName=a\n'), undefined);
+});

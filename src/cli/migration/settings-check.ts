@@ -37,6 +37,11 @@ const STORAGE_DIFFERENCES = [
   'Concurrent dispatch (enableBuildConsumeQueueConcurrently) applies only during startup. A running broker always dispatches on its main thread.',
 ];
 
+const REPLICATION_ADDRESS =
+  "brokerIP2 is not set, so Gantry advertises brokerIP1 for replication, whereas RocketMQ advertises the machine's own " +
+  "address. A Gantry slave that cannot replicate from brokerIP1 tries the master's own address, but a Java slave does " +
+  'not. While the group has a Java member, set brokerIP2, or make haListenPort reachable at brokerIP1.';
+
 export function checkSettings({ configFile }: { configFile?: string }): SettingsCheck {
   const findings: Remark[] = [];
   const add = (severity: Remark['severity'], text: string): void => {
@@ -71,6 +76,7 @@ export function checkSettings({ configFile }: { configFile?: string }): Settings
   if (configFile !== undefined && otherDefaults.length > 0) {
     add('note', `These defaults differ: ${otherDefaults.join(', ')}`);
   }
+  if (settings.text('brokerIP1') && !settings.text('brokerIP2')) add('note', REPLICATION_ADDRESS);
   for (const difference of STORAGE_DIFFERENCES) add('note', difference);
   return { settings, verdicts, findings };
 }

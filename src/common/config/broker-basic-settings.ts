@@ -36,7 +36,7 @@ export const BASICS = {
     type: 'text',
     public: true,
     default: null,
-    text: 'Address that slaves connect to. Without a value it is brokerIP1.',
+    text: 'Address that slaves connect to. Without a value it is brokerIP1, and a Gantry slave that cannot replicate from there tries the addresses of this machine.',
   },
   namesrvAddr: {
     type: 'text',

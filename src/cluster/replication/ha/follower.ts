@@ -52,6 +52,8 @@ export interface FollowerOptions extends BaseDependencies {
   objectToCut(offset: number): Promise<Objection | undefined>;
   /** Asks a master with a fixed role where its log begins. Rejects with a GantryError if it doesn't answer. */
   masterMinimum?: (() => Promise<number | undefined>) | undefined;
+  /** Returns another address of the master that advertises `address`, after checking that it leads to that master. */
+  ownAddress?: ((address: string) => Promise<string | undefined>) | undefined;
   /** This exists only with elections. */
   election: { epochs: EpochFile; brokerId: number } | undefined;
 }
@@ -100,6 +102,10 @@ export class Follower {
   #hasBegunTogether = false;
   /** The value of `asyncLearner` in the latest handshake. */
   #isLearner: boolean | undefined;
+  /** The address that connections go to. It differs from the advertised `address` only after that has failed. */
+  #dialed: string;
+  /** The last connection that has appended. */
+  #followedOver: MasterLink | undefined;
 
   /** Begins when `ready` resolves. */
   constructor(options: FollowerOptions, address: string, ready: Promise<void>) {
@@ -108,6 +114,7 @@ export class Follower {
     this.#warnings = new RateLimitedWarning(options.clock, options.logger);
     this.#pauses = new Waiter(options.clock);
     this.address = address;
+    this.#dialed = address;
     this.#troubleSince = options.clock.monotonic();
     this.#ended = ready.then(() => this.#run());
   }
@@ -161,11 +168,30 @@ export class Follower {
       } catch (error) {
         if (!(error instanceof GantryError)) throw error;
         if (this.#isStopped) return;
-        this.#complain(error.code, `cannot follow the master ${this.address}: ${error.message}`);
+        const hasNotFollowed = this.link === undefined || this.link !== this.#followedOver;
+        this.#complain(error.code, `cannot follow the master ${this.#name}: ${error.message}`);
         search = {};
-        await this.#pauses.sleep(this.#backOff.failed());
+        this.#dialed = await this.#pause(hasNotFollowed && this.#dialed === this.address);
       }
     }
+  }
+
+  get #name(): string {
+    return this.#dialed === this.address ? this.address : `${this.address} at its own address ${this.#dialed}`;
+  }
+
+  /**
+   * Waits before the next connection, and returns its address. The master's own address counts only if it is confirmed
+   * during this pause. So a master that is down delays nothing, and an address that has changed hands is never used.
+   */
+  async #pause(seeksOwnAddress: boolean): Promise<string> {
+    let own: string | undefined;
+    const seeking = seeksOwnAddress ? this.#options.ownAddress?.(this.address) : undefined;
+    void seeking?.then((found) => {
+      own = found;
+    });
+    await this.#pauses.sleep(this.#backOff.failed());
+    return own ?? this.address;
   }
 
   #complain(kind: string, text: string): void {
@@ -182,7 +208,7 @@ export class Follower {
     const { config, replication } = this.#store;
     await replication.settle();
     if (this.#isStopped) return {};
-    const link = new MasterLink({ network, clock, config, elected: election !== undefined }, this.address);
+    const link = new MasterLink({ network, clock, config, elected: election !== undefined }, this.#dialed);
     this.link = link;
     try {
       if (election !== undefined) await this.#cutByEpoch(link, election.epochs, election.brokerId);
@@ -349,9 +375,10 @@ export class Follower {
   #append(link: MasterLink, first: Piece): Promise<never> {
     this.#take(first);
     this.#appendsSince = this.#options.clock.monotonic();
+    this.#followedOver = link;
     this.problem = undefined;
     this.#store.replication.standing.resume();
-    this.#options.logger.info(`following the master ${this.address} from offset ${first.offset}`);
+    this.#options.logger.info(`following the master ${this.#name} from offset ${first.offset}`);
     const endRead = (): void => {
       this.#store.replication.endRead();
       this.progressed();

@@ -30,6 +30,8 @@ export interface HAOptions extends BaseDependencies {
   readOlder?: ReadOlder | undefined;
   /** Without this, the empty slave of a master with a fixed role gets only the last file. */
   masterMinimum?: FollowerOptions['masterMinimum'];
+  /** Without this, a slave tries only the advertised address. */
+  ownAddress?: FollowerOptions['ownAddress'];
 }
 
 export abstract class HAService {
@@ -51,9 +53,9 @@ export abstract class HAService {
   #isClosed = false;
 
   protected constructor(options: HAOptions, epochs?: EpochFile) {
-    const { store, clock, logger, failStop, network = tcpNetwork, readOlder, masterMinimum } = options;
+    const { store, clock, logger, failStop, network = tcpNetwork, readOlder, masterMinimum, ownAddress } = options;
     this.store = store;
-    this.#options = { store, clock, logger, failStop, network, readOlder, masterMinimum };
+    this.#options = { store, clock, logger, failStop, network, readOlder, masterMinimum, ownAddress };
     this.#epochs = epochs;
     this.#warnings = new RateLimitedWarning(clock, logger);
     this.#tickedAt = clock.monotonic();

@@ -19,6 +19,7 @@ import {
 import type { MessageStoreConfig } from '../../../../store/index.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import { Broker } from '../../../broker.ts';
+import type { BrokerOptions } from '../../../broker-options.ts';
 import { type Host, hostOf } from './host.test.support.ts';
 
 export const TOPIC = 'T';
@@ -110,6 +111,7 @@ export class Group {
     config: Partial<BrokerConfig> = {},
     store: Partial<MessageStoreConfig> = {},
     before?: { readonly internals: Pick<Broker['internals'], 'fs'> },
+    more: Partial<BrokerOptions> = {},
   ): Promise<Broker> {
     const bucket = new MemoryBucket(this.bucket.objects);
     const fs = before?.internals.fs ?? this.newDisk();
@@ -120,7 +122,16 @@ export class Group {
       namesrvAddrs: (await this.#nameServer).address,
       host: '127.0.0.1',
       haPort: 0,
-      deps: { ...this.#host.deps, fs, bucket, clock: this.#clock, peerClock: this.peerClock, logger: this.logger },
+      ...more,
+      deps: {
+        ...this.#host.deps,
+        fs,
+        bucket,
+        clock: this.#clock,
+        peerClock: this.peerClock,
+        logger: this.logger,
+        ...more.deps,
+      },
     });
     this.#brokers.push(broker);
     return broker;

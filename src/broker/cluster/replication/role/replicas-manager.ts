@@ -5,6 +5,7 @@
 import {
   AutoSwitchHAService,
   type HANetwork,
+  type HAOptions,
   PASSING_TROUBLE_MS,
   type ReadOlder,
   type SyncStateSet,
@@ -102,7 +103,12 @@ export class ReplicasManager implements Elector {
    */
   #id = -1;
 
-  constructor(deps: ControllerRoleDependencies, client: RemotingClient, network: HANetwork) {
+  constructor(
+    deps: ControllerRoleDependencies,
+    client: RemotingClient,
+    network: HANetwork,
+    ownAddress?: HAOptions['ownAddress'],
+  ) {
     const { config, fs, logger, failStop, peerClock: clock, role, store } = deps;
     this.#deps = deps;
     this.#controller = new ControllerClient(deps, client);
@@ -121,6 +127,7 @@ export class ReplicasManager implements Elector {
       failStop,
       fs,
       readOlder: deps.backup?.readOlder,
+      ownAddress,
       alterSyncStateSet: (...spec) => this.#alter(...spec),
       electsUnclean: () => this.#electsUnclean(),
     });

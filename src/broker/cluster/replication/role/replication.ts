@@ -24,19 +24,23 @@ import { answerLater, type HandlerRegistry } from '../../../base/requests/handle
 import type { Elector } from './elector.ts';
 import type { Registration } from './member.ts';
 import { MemberGroup, type MemberGroupDependencies } from './member-group.ts';
+import { type OwnAddressDependencies, OwnAddresses } from './own-address.ts';
 import { PeerBroker } from './peer-broker.ts';
 import { type ControllerRoleDependencies, ReplicasManager } from './replicas-manager.ts';
 import { watchRoute } from './route-watch.ts';
 import { withdrawWhenCutOff } from './withdrawal.ts';
 
 export type ReplicationDependencies = ControllerRoleDependencies &
-  MemberGroupDependencies & {
+  MemberGroupDependencies &
+  OwnAddressDependencies & {
     readonly settings: { onChange(keys: ['lockInStrictMode'], listener: () => void): void };
     readonly topics: { readonly size: number };
   };
 
 /** Copies the log of a starting master with a fixed role back from a slave that has more. */
 export interface MasterStart {
+  /** The address of the slave whose log is being copied. */
+  readonly lender: string | undefined;
   /** Keeps the broker offline if a slave has, or may have, a longer log. */
   check(): Promise<void>;
   /** Calls `then` once the broker is master. */
@@ -62,6 +66,7 @@ export class Replication {
   #masterFlushOffset = 0;
   /** Only a master with a fixed role has this. */
   readonly #copyBack: MasterStart | undefined;
+  readonly #ownAddresses: OwnAddresses | undefined;
   readonly #search: Rounds;
   #endRouteWatch: (() => void) | undefined;
   #endCutOffWatch: (() => void) | undefined;
@@ -73,15 +78,19 @@ export class Replication {
     client: RemotingClient,
     access: ReplicaAccess,
     copyBack: (ha: DefaultHAService) => MasterStart,
+    ownHosts?: () => readonly string[],
   ) {
     const network = guardedNetwork(access, client.network);
     const { config, logger, failStop, peerClock: clock, role, store } = deps;
     const { enableSlaveActingMaster } = config;
     this.#deps = deps;
     this.#registration = registration;
-    this.#replicas = store.config.enableControllerMode ? new ReplicasManager(deps, client, network) : undefined;
+    this.#ownAddresses = ownHosts && new OwnAddresses(deps, ownHosts);
+    const ownAddress = (haAddress: string) => this.#ownAddressOf(haAddress);
+    const isElected = store.config.enableControllerMode;
+    this.#replicas = isElected ? new ReplicasManager(deps, client, network, ownAddress) : undefined;
     const master = { masterForks: () => this.#masterForks(), masterMinimum: () => this.#masterMinimum() };
-    const fixed = { store, network, clock, logger, failStop, enableSlaveActingMaster, ...master };
+    const fixed = { store, network, clock, logger, failStop, enableSlaveActingMaster, ownAddress, ...master };
     this.ha =
       this.#replicas?.ha ?? new DefaultHAService({ ...fixed, readOlder: deps.backup?.readOlder, leadsLater: true });
     if (this.ha instanceof DefaultHAService && !role.isSlave) this.#copyBack = copyBack(this.ha);
@@ -218,6 +227,11 @@ export class Replication {
     return { gantryLogEnd: store.watermarks.committed, gantryHaAddress: this.haAddress, gantryIncomplete };
   }
 
+  async #ownAddressOf(haAddress: string): Promise<string | undefined> {
+    const peer = this.#copyBack?.lender ?? this.#deps.role.masterAddr;
+    return peer === undefined ? undefined : await this.#ownAddresses?.find(peer, haAddress);
+  }
+
   async #masterForks(): Promise<number[]> {
     const { reach, role } = this.#deps;
     if (role.masterAddr === undefined) return [];
@@ -243,7 +257,8 @@ export class Replication {
         masterFlushOffset: store.watermarks.flushed,
         masterHaAddress: this.haAddress,
       };
-      return request.respond(ResponseCode.SUCCESS, null, role.isSlave ? this.#offerLog(request) : own);
+      const fields = { ...(role.isSlave ? this.#offerLog(request) : own), ...this.#ownAddresses?.fieldsFor(request) };
+      return request.respond(ResponseCode.SUCCESS, null, fields);
     }
     const masterAddr = request.header.get('masterAddress');
     answerLater(request, async (responder) => {

@@ -60,6 +60,7 @@ const POLL_INTERVAL_MS = 20;
 const FINDING = 'master-behind-slave';
 
 export class CopyBack {
+  lender: string | undefined;
   readonly #deps: CopyBackDependencies;
   readonly #ha: DefaultHAService;
   readonly #registration: NameServerRegistration;
@@ -267,6 +268,7 @@ export class CopyBack {
   async #copyLog(slave: PeerBroker, logEnd: number): Promise<void> {
     const { peerClock, store } = this.#deps;
     const { ext } = await slave.ask('EXCHANGE_BROKER_HA_INFO', { gantryLend: true });
+    this.lender = slave.address;
     this.#ha.setMaster(readText(ext, 'gantryHaAddress'));
     let reached = -1;
     let reachedAt = 0;
