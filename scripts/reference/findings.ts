@@ -96,7 +96,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'delay-level-stuck': 'delayed messages are 30 s late, or their level no longer exists',
   'timer-behind': 'timed messages are 30 s late',
   'stop-cause-unknown':
-    'within the last day, the broker has started after a kill or a power failure under `ASYNC_FLUSH`, on a [system that does not say which](servers.md#macos-and-windows)',
+    'within the last day, the broker has started after a kill or a power failure under `ASYNC_FLUSH`, and either RocketMQ ran last or the [system does not say which](servers.md#macos-and-windows)',
   'messages-lost':
     'messages have expired unread, or were deleted for space, skipped, discarded or possibly lost, and nobody has [acknowledged](events.md#losses) that',
   'transactions-parked':

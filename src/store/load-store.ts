@@ -100,6 +100,8 @@ export interface StoreParts extends DiskDependencies {
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   report: RecoveryReport;
+  /** Whether RocketMQ ran on this store last. */
+  isFromJava: boolean;
   /** Undefined if self-repair is off. */
   repairer: Repairer | undefined;
   /**
@@ -239,6 +241,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     deleted,
     dispatcher,
     report,
+    isFromJava: saved.isFromJava,
     repairer: saved.repairer,
     cutIdleIndex: async (offset) => {
       if (index === undefined) await cutIdleIndex(indexOptionsOf(saved, true), offset);

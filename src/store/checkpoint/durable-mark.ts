@@ -92,6 +92,11 @@ export class DurableMark {
     return mark;
   }
 
+  /** Whether no mark has ever been saved in this store. */
+  get isAbsent(): boolean {
+    return this.#sequence === 0;
+  }
+
   /** From now on, saves use the position and the newest store time of the running log. */
   follow(known: () => { flushed: number; newest: number }): void {
     this.#known = known;

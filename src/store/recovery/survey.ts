@@ -42,6 +42,8 @@ export interface SavedStore extends StartDependencies {
   readonly deleted: DeletedTopics;
   /** How far Gantry had synced the log; undefined if another broker wrote the checkpoint last. */
   readonly durable: Durable | undefined;
+  /** Whether RocketMQ ran on this store last. */
+  readonly isFromJava: boolean;
   readonly bounds: QueueBounds;
   /** Undefined if self-repair is off. */
   readonly repairer: Repairer | undefined;
@@ -74,6 +76,11 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
   const bounds = loadQueueBounds({ fs, root, checkpoint, isOurs: durable !== undefined, deleted, logger });
   // A Java broker may have added records without a change of the offset in the checkpoint.
   if (durable === undefined) bounds.times = undefined;
+  // Gantry saves a mark before each checkpoint. The time in a checkpoint is 0 until a message has been synced.
+  const isFromJava =
+    checkpoint.physicMsgTimestamp > 0
+      ? durable === undefined
+      : !checkpoint.isAbsent && checkpoint.mark?.isAbsent === true;
   const saved = {
     ...deps,
     clean,
@@ -81,6 +88,7 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
     checkpoint,
     deleted,
     durable,
+    isFromJava,
     bounds,
     repairer: repairerOf(deps, files, durable !== undefined && checkpoint.mark?.keepsSums === true),
   };

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock } from '../../../common/index.ts';
-import { MemoryFileSystem } from '../../../io/index.ts';
+import { MemoryFileSystem, writeWhole } from '../../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { MessageStore } from '../../../store/index.ts';
 import { GROUP, HOUR_MS, offsetOf, TOPIC } from '../../cluster/replication/role/group.test.support.ts';
@@ -36,6 +36,19 @@ test('a system without boot ids gets the note stop-cause-unknown, and only a kno
       hasBootIds,
     );
     assert.equal(await (await connect(t, broker)).nextAfter(5), 2, 'consumers are protected either way');
+  }
+});
+
+test('a store on which RocketMQ was killed gets the note stop-cause-unknown, and no report of a loss', async (t) => {
+  for (const hasSynced of [true, false]) {
+    const { fs, restart } = await diskAfter(t, committing(t));
+    fs.removeTree('/store/gantry');
+    if (!hasSynced) writeWhole(fs, '/store/checkpoint', new Uint8Array(4096));
+    const broker = await restart();
+    const { findings, history } = broker.internals;
+    assert.equal(findings.list().find(({ id }) => id === 'stop-cause-unknown')?.severity, 'note');
+    assert.ok(!history.open().some(({ kind }) => kind === 'possibly-lost'));
+    assert.equal(await (await connect(t, broker)).nextAfter(5), 2, 'consumers are protected all the same');
   }
 });
 

@@ -148,14 +148,15 @@ export class OffsetLimits {
       const text = 'The machine may have lost its power, and under ASYNC_FLUSH the last messages were not synced yet.';
       recordEvent({ kind: 'possibly-lost', text });
     } else if (cause === 'kill-or-power-failure') {
-      // This is only a note, because a kill is the ordinary way in which a Windows program stops its child process.
+      // This is only a note, because a kill is the ordinary way in which a Windows program stops its child process, and
+      // in which Docker stops RocketMQ.
       findings.raise({
         id: 'stop-cause-unknown',
         severity: 'note',
         forMs: UNKNOWN_STOP_MS,
         text:
-          'The broker did not shut down gracefully. On this operating system, Gantry cannot ' +
-          'tell whether the process was killed or the machine lost power.',
+          'The broker did not shut down gracefully. Gantry cannot tell whether the process was killed or the machine ' +
+          'lost power, because RocketMQ ran last or this operating system does not say.',
         advice:
           'If only the process was killed, no message was lost. If the machine crashed or lost power, the last ' +
           "messages may be lost under ASYNC_FLUSH: compare with the producers' records.",
