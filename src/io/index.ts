@@ -30,6 +30,7 @@ export { StateFile } from './state-file.ts';
 export { syncDescriptor } from './sync-descriptor.ts';
 export {
   makeDirectoryDurably,
+  overwriteDurably,
   readWhole,
   removeDurably,
   replaceWhole,

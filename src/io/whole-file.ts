@@ -96,6 +96,25 @@ export function replaceWhole(fs: FileSystem, path: string, content: Uint8Array |
   fs.syncDirectory(parentOf(path));
 }
 
+/**
+ * Writes and syncs an existing file in place, where it can't be replaced. This is not atomic. But the file grows before
+ * any old byte changes, so a full disk leaves the old content.
+ */
+export function overwriteDurably(fs: FileSystem, path: string, bytes: Uint8Array): void {
+  withFile(fs, path, 'create', (file) => {
+    const oldSize = file.size();
+    try {
+      if (bytes.length > oldSize) file.writeSync(bytes, oldSize, bytes.length - oldSize, oldSize);
+    } catch (error) {
+      file.truncateSync(oldSize);
+      throw error;
+    }
+    file.writeSync(bytes, 0, Math.min(oldSize, bytes.length), 0);
+    file.truncateSync(bytes.length);
+    file.syncSync();
+  });
+}
+
 /** Removes the file for good, if it exists. */
 export function removeDurably(fs: FileSystem, path: string): void {
   if (fs.stat(path) === undefined) return;

@@ -40,15 +40,23 @@ export function warningsOfUnusedStore(store: string, places: readonly string[] =
  * Does the same under the names of RocketMQ's scripts, whose store follows the user's home. In their image one of the
  * places always exists and another may be closed to the user, so only the table of mounts tells what is mounted.
  */
-export function warningsOfUnusedMount(
-  store: string,
-  mountInfo: string = attempt(() => readFileSync('/proc/self/mountinfo', 'utf8')) ?? '',
-): string[] {
+export function warningsOfUnusedMount(store: string, mountInfo?: string): string[] {
   // The default image has its own warning.
   if (process.env['GANTRY_DATA_DIR']) return [];
-  const mountPoints = mountInfo.split('\n').map((line) => line.split(' ')[4]);
-  const mounted = ROCKETMQ_STORES.filter((place) => mountPoints.includes(place));
+  const mounted = ROCKETMQ_STORES.filter((place) => isMountPoint(place, mountInfo));
   return unusedAmong(mounted, store, (place) => `mount the volume at ${store}, or set storePathRootDir=${place}`);
+}
+
+/** Only Linux tells. A device number does not, since the files of an overlay may each have that of their layer. */
+export function isMountPoint(
+  path: string,
+  mountInfo: string = attempt(() => readFileSync('/proc/self/mountinfo', 'utf8')) ?? '',
+): boolean {
+  const escaped = path.replace(
+    /[ \t\n\\]/g,
+    (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`,
+  );
+  return mountInfo.split('\n').some((line) => line.split(' ')[4] === escaped);
 }
 
 function unusedAmong(mounted: readonly string[], store: string, adviceFor: (place: string) => string): string[] {

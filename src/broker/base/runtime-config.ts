@@ -22,7 +22,7 @@ import {
   shownValue,
 } from '../../common/config/index.ts';
 import { errorText, GantryError, type Logger, lookupOf, splitEntries } from '../../common/index.ts';
-import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
+import { type FileSystem, overwriteDurably, readWhole, saveDurably } from '../../io/index.ts';
 import { DataVersion } from './data-version.ts';
 import { ADDRESS_SETTINGS } from './live-address.ts';
 
@@ -243,7 +243,8 @@ export class RuntimeConfig {
       const { text, encoding } = decodeProperties(readWhole(fs, path) ?? new Uint8Array(0));
       const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);
       const before = fs.stat(path)?.permissions;
-      saveDurably(fs, path, Buffer.from(edited, encoding));
+      const save = settings.file?.isMounted ? overwriteDurably : saveDurably;
+      save(fs, path, Buffer.from(edited, encoding));
       if (before !== undefined && !isDeepStrictEqual(fs.stat(path)?.permissions, before)) {
         logger.warn(`${path} is saved, but this process may not give it back to its owner ${before.uid}:${before.gid}`);
       }

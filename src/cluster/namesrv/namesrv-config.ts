@@ -15,7 +15,7 @@ import {
   type Settings,
 } from '../../common/config/index.ts';
 import { attempt, errorText, GantryError, type Logger } from '../../common/index.ts';
-import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
+import { type FileSystem, overwriteDurably, readWhole, saveDurably } from '../../io/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 
 /** The current values. An update changes this object. */
@@ -139,6 +139,7 @@ export class NamesrvSettings {
     }
     const { text, encoding } = decodeProperties(readWhole(this.#fs, path) ?? new Uint8Array());
     const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);
-    saveDurably(this.#fs, path.includes('/') ? path : `./${path}`, Buffer.from(edited, encoding));
+    const save = this.#settings.file?.isMounted ? overwriteDurably : saveDurably;
+    save(this.#fs, path.includes('/') ? path : `./${path}`, Buffer.from(edited, encoding));
   }
 }

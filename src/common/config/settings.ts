@@ -20,6 +20,8 @@ export interface SettingsFile {
   readonly isShared?: boolean;
   /** @internal Whether the next container gets a new file, without the changes that were saved in this one. */
   readonly isTemporary?: boolean;
+  /** @internal Whether the file is mounted by itself. It can't be renamed then, so changes are written in place. */
+  readonly isMounted?: boolean;
   /** Replaces a ~ at the start of a path with the home folder. */
   readonly expandHome?: (path: string) => string;
 }
