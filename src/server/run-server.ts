@@ -11,6 +11,7 @@ import { jvmOptions, warningsOfScriptOnly } from './jvm-options.ts';
 import { warningsOfUnknownTls } from './jvm-settings.ts';
 import { openLogger, type ProcessLogger } from './log/pino-logger.ts';
 import { npmGone } from './npm-parent.ts';
+import { abandonLookupsAtExit, exitDespiteLookups } from './open-lookups.ts';
 import { ownCommand } from './own-command.ts';
 import { Running, stopInOrder, tuneForServing } from './running.ts';
 import { type ServerOptions, unusedStore } from './server-settings.ts';
@@ -61,6 +62,7 @@ export async function run(
   let phase: string | undefined = 'starting';
   const whyNotReady = async (): Promise<string | undefined> => phase ?? running.whyNotReady();
   serveReadiness(whyNotReady, logger);
+  abandonLookupsAtExit();
   try {
     logger.info(`Gantry ${BUILD.version} is starting (${buildText(BUILD)})`);
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
@@ -87,6 +89,7 @@ export async function run(
   } catch (error) {
     await running.undo();
     logger.drop();
+    exitDespiteLookups();
     throw error;
   }
   tuneForServing();
@@ -99,5 +102,6 @@ export async function run(
   if (reason === 'SIGTERM') await running.beforeStop?.();
   await stopInOrder(running, logger);
   logger.info('stopped');
+  exitDespiteLookups();
   return ExitCode.OK;
 }

@@ -10,6 +10,7 @@ import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../monit
 import { startWatchdog } from '../health/index.ts';
 import type { LogLevel } from '../log/pino-logger.ts';
 import { listenHost, openBroker, planBroker, takeStoreOf } from '../open-broker.ts';
+import { abandonLookupsAtExit } from '../open-lookups.ts';
 import { Running, stopInOrder, tuneForServing } from '../running.ts';
 import { openDashboard } from '../start-dashboard.ts';
 import { ExitCode, failureLine } from '../terminal/index.ts';
@@ -175,6 +176,7 @@ process.once('message', async (message: ToMember) => {
     await tell({ type: 'failed', reason: failureLine(error) });
     return ExitCode.FAILED;
   });
+  abandonLookupsAtExit();
   process.exit(code);
 });
 void tell({ type: 'listening' });
