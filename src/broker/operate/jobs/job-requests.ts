@@ -1,13 +1,14 @@
 // Answers GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS, which select jobs (popped, unfinished messages) in the same way.
 // They are separate requests because listing needs neither the Update permission nor a confirmation from replicas.
 
-import { countText, errorText, pause, sumBy } from '../../../common/index.ts';
+import { whyKeysAreAmbiguous } from '../../../client/index.ts';
+import { errorText, pause, sumBy, TimeSlice } from '../../../common/index.ts';
 import { type BrokerJobs, isRetryTopic, JOB_ACTIONS, MAX_JOB_PAGE } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { MAX_TRACKED } from '../../consume/unordered/job-table.ts';
+import { idOf, originOf } from '../../consume/pending/found-job.ts';
 import {
   leaveDueRetries,
   readyRetries,
@@ -17,7 +18,6 @@ import {
   type SkipContext,
   skipDueRetries,
 } from './due-retries.ts';
-import { originOf } from './found-job.ts';
 import { type ActionContext, JobActionRun } from './job-action.ts';
 import { JobPage } from './job-page.ts';
 import { JobScan } from './job-scan.ts';
@@ -64,7 +64,8 @@ function listJobs(context: Context, request: Request): void {
         // delayed retry that an earlier release has stored. So it runs only for the preview of an action, and not for a
         // plain list.
         if (isPreview && job.kind === 'delayed') obstacle ??= await whyNotAlone(context, job);
-        if (obstacle !== undefined) tally.leave(obstacle, job.kind === 'delayed' ? job.retry.msgId : undefined);
+        if (obstacle === undefined) continue;
+        tally.leave(obstacle, job.kind === 'delayed' && tally.wantsId(obstacle) ? await idOf(context, job) : undefined);
       }
     }
     if (isPreview) await leaveReadyRetries(context, scan, tally);
@@ -75,16 +76,19 @@ function listJobs(context: Context, request: Request): void {
 /** Handles GANTRY_CHANGE_JOBS. `changing` holds the groups on which an action is currently running. */
 function changeJobs(context: Context, request: Request, changing: Set<string>): void {
   const { header } = request;
-  // If release 0.9.0 would misunderstand a request, the client sends `actionV2` instead of `action`. A broker of that
-  // release then finds no action, and refuses the request.
-  const action = JOB_ACTIONS.find((one) => one === (header.get('actionV2') ?? header.get('action')));
+  // If release 0.9.0 would misunderstand a request, the client sends `actionV2` instead of `action`, and `actionV3`
+  // if 0.10.0 would. A broker of that release then finds no action, and refuses the request.
+  const named = header.get('actionV3') ?? header.get('actionV2') ?? header.get('action');
+  const action = JOB_ACTIONS.find((one) => one === named);
   if (action === undefined) refuse(ResponseCode.INVALID_PARAMETER, `action must be one of ${JOB_ACTIONS.join(', ')}`);
   const limit = header.longOr('limit', Number.MAX_SAFE_INTEGER);
   if (limit < 0) refuse(ResponseCode.INVALID_PARAMETER, 'limit must not be negative');
   const asked = { action, by: senderOf(request), withHeld: header.bool('withHeld', false), limit };
   const selector = new JobSelector(context, request, true);
   const { group, reset, topic } = selector;
+  const checksKeys = selector.isOnlyByKey && !header.bool('hasCheckedKeys', false);
   answer(context, request, selector, async (scan, tally) => {
+    if (checksKeys && scan.isFirst) await expectUnambiguousKeys(context, selector);
     if (changing.has(scan.group)) {
       refuse(
         ResponseCode.SYSTEM_BUSY,
@@ -125,6 +129,17 @@ function changeJobs(context: Context, request: Request, changing: Set<string>): 
 }
 
 /**
+ * Refuses an action whose key names unrelated jobs. A client checks that on all brokers before it changes anything, but
+ * a client of release 0.10.0 or earlier does not. For such a client, this checks as many jobs as one request covers.
+ */
+async function expectUnambiguousKeys(context: Context, selector: JobSelector): Promise<void> {
+  // The selector notes how each key has matched.
+  for await (const _ of new JobScan(context, selector).batches());
+  const ambiguity = whyKeysAreAmbiguous([selector.keyUses]);
+  if (ambiguity !== undefined) refuse(ResponseCode.INVALID_PARAMETER, ambiguity);
+}
+
+/**
  * Counts the selected queues' retries that are due and not yet popped. For the preview of a reset, it counts all
  * retries that the reset will skip in the retry topics.
  */
@@ -140,12 +155,15 @@ function readyIn(context: Context, scan: JobScan): number {
  */
 async function leaveReadyRetries(context: Context, scan: JobScan, tally: JobTally): Promise<void> {
   const { group, selector } = scan;
-  const topics = scan.resume === undefined ? scan.queues().filter((queue) => readyRetries(context, queue) > 0) : [];
+  if (scan.resume !== undefined || selector.state === 'running') return;
+  const topics = scan.queues().filter((queue) => readyRetries(context, queue) > 0);
+  const slice = new TimeSlice(context.clock);
   for (const topic of new Set(topics.map(originOf))) {
-    for (const msgId of selector.unmatchedIds) {
+    for await (const msgId of selector.unmatchedIds()) {
+      if (slice.step()) await slice.next();
       for (const retry of await readyRetriesWithId(context, { group, topic }, msgId)) {
         // A retry that was stored after the command began is ignored, because this command may have stored it.
-        if (retry.physicalOffset >= scan.logEnd || !selector.matchesReadyRetry(retry, topic)) continue;
+        if (retry.physicalOffset >= scan.logEnd || !(await selector.matchesRecord(retry, topic))) continue;
         tally.waiting++;
         tally.leave(Left.READY, msgId);
       }
@@ -168,16 +186,19 @@ function answer(
     if (!pop.pending.queries.isKnown)
       refuse(ResponseCode.SYSTEM_BUSY, 'this broker is still counting its unfinished jobs; try again');
     if (pop.pending.queries.knows(group)) return;
-    const limit = countText(MAX_TRACKED);
     refuse(
       ResponseCode.SYSTEM_BUSY,
-      `the group has more than ${limit} unfinished jobs in one queue; see "gantry doctor"`,
+      'the group has more unfinished jobs than the broker can keep track of; see "gantry doctor"',
     );
   };
   answerLater(request, async (responder) => {
     if (isRepeat) await pause(peerClock, REPEAT_PAUSE_MS);
     await pop.pending.queries.rebuilt(peerClock, MAX_REBUILD_WAIT_MS);
     expectKnown();
+    // An answer with counts of 0 would tell a monitor that no job waits.
+    const refusal = selector.refusalOfAll(pop.pending.queries.queuesOf(group));
+    if (refusal !== undefined)
+      return responder.respond(ResponseCode.NO_PERMISSION, refusal, { areAllTopicsHidden: true });
     await selector.resolveIds();
     const scan = new JobScan(context, selector, resume);
     const modeOf = (topic: string) => subscriptions.find(group, topic)?.mode;
@@ -189,6 +210,7 @@ function answer(
     const pops = pulled.length < topics.length;
     const { hasHiddenTopics, matched } = selector;
     const body: BrokerJobs = { ...tally.counts, jobs, pulled, pops, matched, hasHiddenTopics, resume: scan.resume };
+    body.keyUses = selector.keyUses;
     if (selector.reset !== undefined) body.passing = tally.passing;
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(body)));
   });

@@ -187,10 +187,10 @@ export class Search {
     const timerIds = new Set(copies.flatMap(({ properties }) => properties.get(PropertyName.TIMER_ID) ?? []));
     const slice = new TimeSlice(peerClock);
     for (const queue of [...queries.queuesWithJobs()]) {
-      for (const [, { msgId = '', timerId }] of queries.delayedRetriesIn(queue)) {
-        if (timerId !== undefined && msgIds.has(msgId)) timerIds.add(timerId);
-        if (slice.step()) await slice.next();
+      for (const { hasTimerId, recordId } of queries.delayedRetriesOf(queue, msgIds)) {
+        if (hasTimerId) timerIds.add(recordId!);
       }
+      if (slice.step()) await slice.next();
     }
     for (const copy of copies) {
       if (copy.topic === TIMER_TOPIC && !isRecall(copy))
@@ -200,8 +200,8 @@ export class Search {
   }
 
   /**
-   * A master that was still counting its jobs has cancelled an acknowledged retry by its timer id alone. Returns such
-   * cancellations of the retries among `copies`, with the id of their message added.
+   * A retry that its consumer has acknowledged is cancelled by its timer id alone. Returns such cancellations of the
+   * retries among `copies`, with the id of their message added.
    */
   async #unnamedCancellations(copies: readonly Copy[]): Promise<StoredMessage[]> {
     const inTimer = copies.filter(({ topic }) => topic === TIMER_TOPIC);
@@ -246,13 +246,18 @@ export class Search {
  * if the text is no such id, or names no record of this broker.
  */
 export async function messagesWithOffsetId(store: SearchContext['store'], id: string): Promise<StoredMessage[]> {
-  if (!OFFSET_ID.test(id)) return [];
+  const record = await recordWithOffsetId(store, id);
+  return record === undefined ? [] : membersIn(record, { offset: 0, maxMessages: Number.POSITIVE_INFINITY });
+}
+
+/** Returns the record that an offset id names, or undefined if the text is no such id, or names no record of this broker. */
+export async function recordWithOffsetId(store: SearchContext['store'], id: string): Promise<Uint8Array | undefined> {
+  if (!OFFSET_ID.test(id)) return undefined;
   const { offset } = decodeOffsetMessageId(id);
   const record = offset < store.replication.limit ? await store.recordAt(offset) : undefined;
-  const messages = record === undefined ? [] : membersIn(record, { offset: 0, maxMessages: Number.POSITIVE_INFINITY });
-  const [first] = messages;
-  if (first?.offsetMessageId !== id.toUpperCase()) return [];
+  const [first] = record === undefined ? [] : membersIn(record, { offset: 0, maxMessages: 1 });
+  if (first?.offsetMessageId !== id.toUpperCase()) return undefined;
   // The bytes at an offset may be a body that only looks like a record, so its queue must point to it.
   const listed = await selectLater(store, first.topic, first.queueId, first.queueOffset, 1, 1);
-  return listed.count > 0 && listed.positions[0] === offset ? messages : [];
+  return listed.count > 0 && listed.positions[0] === offset ? record : undefined;
 }

@@ -138,6 +138,7 @@ export const CHINESE = {
   Filter: '筛选',
   'Clear the filter': '清除筛选',
   'Error contains': '错误包含',
+  'Whole error': '完整的错误',
   'No job found.': '未找到任务。',
   'Show fewer': '收起',
   'Others: {0}': '其他错误：{0} 个',
@@ -148,7 +149,7 @@ export const CHINESE = {
     '有 Broker 运行的是 RocketMQ 或旧版 Gantry，无法查找或更改单个任务。',
   'A broker is still counting its unfinished jobs. They appear here when it has finished.':
     '有 Broker 仍在统计未完成的任务，统计完成后会显示在这里。',
-  'You may not see all topics of this group. Choose one.': '你无权查看此消费组的全部主题，请选择一个主题。',
+  'The jobs of the topics that you may not see are left out.': '你无权查看的主题，其任务不在此列。',
   'No master answers, and only a master knows the jobs.': '没有主节点响应，而只有主节点掌握任务。',
   'Retries that are due and go to the next consumer are not included: {0}.':
     '另有 {0} 个重试已到期，将直接交给下一个消费者，不包含在内。',
@@ -188,6 +189,8 @@ export const CHINESE = {
   'the state is “{0}”': '状态为“{0}”',
   'the key is “{0}”': 'Key 为“{0}”',
   'the id is “{0}”': 'ID 为“{0}”',
+  'the sharding key is “{0}”': '分区键为“{0}”',
+  'the last error is “{0}”': '最近的错误为“{0}”',
   'the last error matches “{0}”': '最近的错误匹配“{0}”',
   'Retry {0} now': '立即重试 {0}',
   'A retried job does not run again at its old time.': '重试后的任务不会在原定时间再次运行。',
