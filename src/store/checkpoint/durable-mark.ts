@@ -92,7 +92,7 @@ export class DurableMark {
     return mark;
   }
 
-  /** Whether no mark has ever been saved in this store. */
+  /** Whether no mark has ever been saved in this store. @internal */
   get isAbsent(): boolean {
     return this.#sequence === 0;
   }
