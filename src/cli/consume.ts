@@ -109,9 +109,9 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
     ...connectionOptions(options),
     group: options.group,
     consumeFromWhere: options.fromStart === true ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
-    usesOrderOfGroup: true,
     logger: { ...quietLogger, warn },
   });
+  consumer.useOrderOfGroup();
   void interrupted.then(async () => {
     ending = true;
     await consumer.close();

@@ -33,8 +33,6 @@ export interface SimpleConsumerOptions extends ClosableOptions {
    * acknowledged or visible again. All members of a group should have the same value. The default is false.
    */
   fifo?: boolean;
-  /** @internal If true, the messages come in the order that the group's settings ask for, if any. */
-  usesOrderOfGroup?: boolean;
   /** `close` waits at most this many ms for the body of a `for await` loop. The default is 10000. */
   closeTimeoutMs?: number;
 }
@@ -59,7 +57,6 @@ const RULES: Rules<SimpleConsumerOptions> = {
   group: is.required(is.text),
   consumeFromWhere: is.harmless(is.oneOf('CONSUME_FROM_LAST_OFFSET', 'CONSUME_FROM_FIRST_OFFSET')),
   fifo: TRUTHY,
-  usesOrderOfGroup: TRUTHY,
   closeTimeoutMs: is.harmless(is.number()),
 };
 const RECEIVE_RULES: Rules<ReceiveOptions> = {
@@ -95,6 +92,11 @@ export class SimpleConsumer extends Closable {
     super(options);
     this.group = options.group;
     this.#member = new SimpleMember(this.client, options);
+  }
+
+  /** @internal Lets the messages come in the order that the group's settings ask for, if any. */
+  useOrderOfGroup(): void {
+    this.#member.useOrderOfGroup();
   }
 
   /** The topics that are subscribed to. */

@@ -44,7 +44,6 @@ export class SimpleMember extends PopMember {
     this.from =
       options.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET' ? options.consumeFromWhere : 'CONSUME_FROM_LAST_OFFSET';
     this.#fifo = options.fifo ?? false;
-    this.kernel.usesOrderOfGroup = options.usesOrderOfGroup ?? false;
     this.#clock = client.clock;
     this.#telemetry = new Telemetry(client, options, this.group);
     this.#calls = new ReceiveCalls(client, {
@@ -58,6 +57,10 @@ export class SimpleMember extends PopMember {
 
   protected get sources(): PopSources {
     return this.#calls.sources;
+  }
+
+  useOrderOfGroup(): void {
+    this.kernel.usesOrderOfGroup = true;
   }
 
   async receive(options: ReceiveOptions, isLeased = false): Promise<ReceivedMessage[]> {
