@@ -3,16 +3,15 @@
 //
 //   node dist/bench/job-outage.js [--against COMMIT_OR_BIN] [--jobs 1000000] [--heap 256] [--delay-minutes 120]
 
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient, Producer, Worker } from '../src/client/index.ts';
-import { errorText, silentLogger } from '../src/common/index.ts';
+import { errorText } from '../src/common/index.ts';
 import { build, RELEASES } from '../test/promises/releases.ts';
+import { ProbedBroker } from './probed-broker.ts';
 
 const TOPIC = 'mails';
 const GROUP = 'mailer';
@@ -21,15 +20,6 @@ const BATCH = 250;
 const MAX_AHEAD = 20_000;
 /** The first size only warms the broker up, and fills its buffers. */
 const SIZES = [20_000, 50_000, 100_000, 300_000, 1_000_000];
-const REPEATS = 3;
-/** The broker loads this, and then answers each message with its CPU time, and with its memory after a collection. */
-const PROBE = `process.on('message', (collects) => {
-  const { user, system } = process.cpuUsage();
-  if (collects) { gc(); gc(); }
-  const { heapUsed, external } = process.memoryUsage();
-  process.send({ cpuMs: (user + system) / 1000, bytes: heapUsed + external });
-});
-process.channel?.unref();`;
 
 const { values } = parseArgs({
   options: {
@@ -40,59 +30,7 @@ const { values } = parseArgs({
   },
 });
 
-class Server {
-  readonly process: ChildProcess;
-  readonly ready: Promise<string>;
-  /** It rejects when the process ends. */
-  readonly #ended: Promise<never>;
-
-  constructor(bin: string, folder: string) {
-    writeFileSync(join(folder, 'probe.cjs'), PROBE);
-    const node = [`--max-old-space-size=${values.heap}`, '--expose-gc', '--require', join(folder, 'probe.cjs')];
-    const ports = ['--port', '--namesrv-port', '--proxy-port', '--dashboard-port'].flatMap((name) => [name, '0']);
-    const words = [...node, bin, 'start', '--store', join(folder, 'store'), '--host', '127.0.0.1', ...ports, '--json'];
-    this.process = spawn(process.execPath, words, { cwd: folder, stdio: ['ignore', 'pipe', 'ignore', 'ipc'] });
-    this.#ended = once(this.process, 'exit').then(([code, signal]) => {
-      throw new Error(`the broker has ended with ${signal ?? code}`);
-    });
-    this.ready = this.whileUp(
-      new Promise((resolve) => {
-        this.process.stdout!.on('data', (text) => {
-          const address = /"namesrvAddr":"([^"]+)"/.exec(text)?.[1];
-          if (address !== undefined) resolve(address);
-        });
-      }),
-    );
-  }
-
-  whileUp<T>(work: Promise<T>): Promise<T> {
-    return Promise.race([work, this.#ended]);
-  }
-
-  async probe(collects: boolean): Promise<{ cpuMs: number; bytes: number }> {
-    this.process.send(collects);
-    return (await this.whileUp(once(this.process, 'message')))[0];
-  }
-
-  /** Returns the mean CPU time of some runs. */
-  async cpuMsOf(work: () => Promise<unknown>): Promise<number> {
-    await work();
-    const before = await this.probe(false);
-    for (let run = 0; run < REPEATS; run++) await work();
-    return Math.round(((await this.probe(false)).cpuMs - before.cpuMs) / REPEATS);
-  }
-
-  async stop(signal: NodeJS.Signals): Promise<void> {
-    this.process.kill(signal);
-    await this.#ended.catch(() => {});
-  }
-}
-
-async function clientOptions(server: Server) {
-  return { namesrvAddr: await server.ready, logger: silentLogger, requestTimeoutMs: 60_000 };
-}
-
-async function untilCounted(server: Server, admin: AdminClient, count: number): Promise<void> {
+async function untilCounted(server: ProbedBroker, admin: AdminClient, count: number): Promise<void> {
   for (;;) {
     const list = await server.whileUp(admin.listJobs(GROUP, { count: 0 }).catch(errorText));
     if (typeof list !== 'string' && list.waiting === count) return;
@@ -101,8 +39,8 @@ async function untilCounted(server: Server, admin: AdminClient, count: number): 
   }
 }
 
-async function failJobs(server: Server, total: number, print: (line: string) => void): Promise<void> {
-  const options = await clientOptions(server);
+async function failJobs(server: ProbedBroker, total: number, print: (line: string) => void): Promise<void> {
+  const options = await server.clientOptions();
   const admin = new AdminClient(options);
   const producer = new Producer({ ...options, group: 'shop', sendTimeoutMs: 60_000 });
   let [sent, failed] = [0, 0];
@@ -149,12 +87,12 @@ async function measure(name: string, bin: string): Promise<void> {
   const print = (line: string): void => void process.stdout.write(`${name}: ${line}\n`);
   const folder = mkdtempSync(join(tmpdir(), 'gantry-bench-'));
   const total = Number(values.jobs);
-  let server = new Server(bin, folder);
+  let server = new ProbedBroker(bin, folder, Number(values.heap));
   try {
     await failJobs(server, total, print);
     await server.stop('SIGTERM');
-    server = new Server(bin, folder);
-    const admin = new AdminClient(await clientOptions(server));
+    server = new ProbedBroker(bin, folder, Number(values.heap));
+    const admin = new AdminClient(await server.clientOptions());
     await admin.start();
     await untilCounted(server, admin, total).finally(() => admin.close());
     const { bytes, cpuMs } = await server.probe(true);
