@@ -338,7 +338,7 @@ for (const [name, language, version, fields] of [
   ['Python', 'CPP', 63, {}],
   ['Go', 'GO', 317, {}],
   ['Java 4.9', 'JAVA', 407, {}],
-  ['an old client behind a proxy', 'JAVA', 513, {}],
+  ['an old client behind a proxy', 'JAVA', 513, { bname: 'broker-a' }],
   ['an unknown client', 'RUST', 513, { maxMsgBytes: 1 << 20 }],
 ] as const) {
   test(`a pull gets the members of a batch as ordinary messages (${name})`, async () => {
@@ -377,7 +377,7 @@ test("a pull of Java's client 5.x gets the batch as it is stored", async () => {
   const { messages, next } = await pull(
     w,
     { language: 'JAVA', version: 413 },
-    { queueOffset: 0, maxMsgBytes: 1 << 20 },
+    { queueOffset: 0, bname: 'broker-a', maxMsgBytes: 1 << 20 },
   );
   assert.deepEqual([messages.map(({ sysFlag }) => sysFlag), next], [[BATCH], 2]);
 });

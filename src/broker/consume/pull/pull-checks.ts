@@ -45,10 +45,10 @@ export function refusalOfNonMember(context: Context, group: string, channel: Cha
 /**
  * Whether the sender of a pull is known to unpack the batch records of a BatchCQ topic, as Java's client 5.x and Gantry's
  * do. Any other client hands such a record to its listener as one message, and then commits the whole batch. A pull that
- * a proxy or a broker passes on has the language and version of that server. So the field maxMsgBytes, which came with
- * batch records, must be there too.
+ * a proxy or a broker passes on has the language and version of that server, and always names a broker in `bname`. Such
+ * a pull must also have the field maxMsgBytes, which came with batch records.
  */
 export function unpacksBatches(header: HeaderView): boolean {
   const isJava5 = header.language === 'JAVA' && header.version >= PeerVersion.V5_0_0;
-  return isJava5 && header.get('maxMsgBytes') !== undefined;
+  return isJava5 && (header.get('bname') === undefined || header.get('maxMsgBytes') !== undefined);
 }
