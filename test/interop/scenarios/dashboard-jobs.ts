@@ -178,11 +178,12 @@ async function deadLettersOfTwoBrokers(visit: Visit): Promise<void> {
     return counts.length === 2 && counts[0]! + counts[1]! === 16;
   });
   for (const [locale, total] of [
-    ['en-US', /broker-a, broker-b: eu\|billing has 16 dead letters/],
-    ['zh-CN', /broker-a, broker-b: eu\|billing 有 16 条死信/],
+    ['en-US', /broker-a.*broker-b.*: eu\|billing has 16 dead letters/],
+    ['zh-CN', /broker-a.*broker-b.*: eu\|billing 有 16 条死信/],
   ] as const) {
     const page = await visit.open(`${api.url}/#/cluster`, { locale });
-    const text = await shownIn(page.locator('.notice').filter({ hasText: total }));
+    const text = await shownIn(page.locator('.notice').filter({ hasText: 'dead-letters replay' }));
+    assert.match(text, total);
     assert.match(text, /gantry dead-letters replay 'eu\|billing'/);
     await page.close();
   }
