@@ -59,6 +59,10 @@ export class SimpleMember extends PopMember {
     return this.#calls.sources;
   }
 
+  useOrderOfGroup(): void {
+    this.kernel.usesOrderOfGroup = true;
+  }
+
   async receive(options: ReceiveOptions, isLeased = false): Promise<ReceivedMessage[]> {
     const { signal, maxMessages = DEFAULT_MESSAGES, invisibleDurationMs: invisibleMs = this.#invisibleMs } = options;
     throwIfAborted(signal);
