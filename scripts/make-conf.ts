@@ -108,18 +108,16 @@ export function withMissingSettings(page: string): string {
   const all = tables.flatMap(({ settings }) => settings);
   const explained = all.filter(({ unneeded }) => typeof unneeded === 'string');
   const lines = [
-    count('missing') === 0
-      ? "Each of RocketMQ's settings works, or cannot apply."
-      : `${count('missing')} of RocketMQ's settings have no effect yet.`,
-    ...tables.flatMap(missingOf),
-    '',
-    '### Settings that cannot apply',
-    '',
-    `${count('unneeded') - explained.length} settings, such as the sizes of thread pools, tune Java's own machinery and are not listed. These have no meaning here for another reason:`,
+    `${count('unneeded') - explained.length} of RocketMQ's settings, such as the sizes of thread pools, tune Java's own machinery and are not listed. The following settings have no meaning in Gantry for another reason:`,
     '',
     '| setting | in RocketMQ | why not |',
     '|---|---|---|',
     ...rowsByReason(explained),
+    '',
+    count('missing') === 0
+      ? 'Every other setting of RocketMQ works.'
+      : `${count('missing')} of RocketMQ's settings have no effect yet. A start warns if its file changes one of them.`,
+    ...tables.flatMap(missingOf),
   ];
   return page.replace(GENERATED, () => ['', ...lines, '', ''].join('\n'));
 }

@@ -1,4 +1,4 @@
-// docs/reference/mqadmin.md is made from the list of sub-commands; this says when it was forgotten.
+// The manual's list of mqadmin's sub-commands is generated; this says when that was forgotten.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -9,6 +9,7 @@ import { REPORTED_WHEN } from '../scripts/reference/findings.ts';
 import { renderReference } from '../scripts/reference/index.ts';
 import { read, sources } from '../scripts/reference/markdown.ts';
 import { LABELS, metrics } from '../scripts/reference/metrics.ts';
+import { commandNotes } from '../scripts/reference/notes.ts';
 import { RUNBOOKS, withRunbook } from '../src/common/runbooks.ts';
 import { AdminClient } from '../src/entry/client.ts';
 
@@ -18,6 +19,12 @@ const captured = (text: string, pattern: RegExp): string[] => Array.from(text.ma
 for (const [path, text] of Object.entries(pages)) {
   test(`${path} is current`, () => assert.ok(read(path) === text, 'it is stale; run: npm run conf'));
 }
+
+test('each note on a command is on the page of commands', () => {
+  const page = pages['docs/reference/commands.md']!;
+  const lost = [...commandNotes()].filter(([, text]) => !page.includes(text)).map(([heading]) => heading);
+  assert.deepEqual(lost, []);
+});
 
 /** In a file that makes findings, an id is the value of `id`, of a constant, or the first argument of a helper. */
 function findingIds(): string[] {

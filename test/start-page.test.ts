@@ -64,8 +64,8 @@ test('the commands of docs/start/storage-design.md print what the page says', IN
   await followTour(page, 'design');
 });
 
-test('the test of docs/start/first-test.md passes', async () => {
-  const code = codeLinesOf('docs/start/first-test.md', 'js').join('\n');
+test('the first test of docs/develop/testing.md passes', async () => {
+  const [code = ''] = matches(read('docs/develop/testing.md'), /```js\n([\s\S]*?)```/g);
   // Within the package's folder, its own name leads to the bundle. The runner's variables would change the output.
   const args = ['--test-reporter=tap', '--input-type=module', '-e', code];
   const { stdout } = await promisify(execFile)(process.execPath, args, { env: {} });

@@ -3,6 +3,7 @@
 import type { Command, Help } from 'commander';
 import { buildProgram } from '../../src/cli/cli.ts';
 import { page, plain, table } from './markdown.ts';
+import { commandNotes } from './notes.ts';
 
 const GRAMMAR = table(
   ['to say', 'write'],
@@ -86,10 +87,12 @@ function optionsOf(command: Command, help: Help): string[] {
   return [table(['argument or option', 'meaning'], rows), names && `Common options: ${names}.`];
 }
 
-function sectionOf(command: Command): string[] {
+function sectionOf(command: Command, rules: ReadonlyMap<string, string>): string[] {
   const heading = `${command.parent?.parent ? '###' : '##'} ${pathOf(command)}`;
+  const ownRules = rules.get(pathOf(command)) ?? '';
   if (command.commands.length > 0) {
-    return [heading, plain(command.description()), ...shownIn(command).flatMap(sectionOf)];
+    const children = shownIn(command).flatMap((child) => sectionOf(child, rules));
+    return [heading, plain(command.description()), ownRules, ...children];
   }
   const help = command.createHelp();
   const [notes = '', examples = ''] = afterword(command).split('Examples:\n');
@@ -103,12 +106,14 @@ function sectionOf(command: Command): string[] {
     ...notes.trim().split('\n\n').map(plain),
     ['```sh', ...lines.filter((line) => !JAVA_STYLE.test(line)), '```'].join('\n'),
     ...lines.filter((line) => JAVA_STYLE.test(line)).map((line) => `As for RocketMQ's scripts: ${plain(line)}`),
+    ownRules,
   ];
 }
 
 export function commandsPage(): string {
   const program = buildProgram(() => {});
   const commands = shownIn(program);
+  const rules = commandNotes();
   const groups = [...new Set(commands.map((command) => command.helpGroup()))];
   const mqadmin = program.commands.flatMap((command) => {
     const ours = /^mqadmin's name for "(.*)"/.exec(command.description())?.[1];
@@ -117,7 +122,7 @@ export function commandsPage(): string {
   });
   return page(
     'Commands',
-    'A command is `gantry VERB` or `gantry NOUN VERB`. A noun alone runs its `list`. `gantry COMMAND --help` prints what this page says about it, and the [exit code](error-codes.md#exit-codes) is 0 for success.',
+    'A command is `gantry VERB` or `gantry NOUN VERB`. A noun alone runs its `list`. `gantry COMMAND --help` prints the usage, options and examples of a command, and the [exit code](error-codes.md#exit-codes) is 0 for success.',
     table(
       ['group', 'commands'],
       groups.map((group) => [
@@ -130,9 +135,10 @@ export function commandsPage(): string {
     ),
     '## Common options',
     GRAMMAR,
-    ...commands.flatMap(sectionOf),
+    rules.get('Common options') ?? '',
+    ...commands.flatMap((command) => sectionOf(command, rules)),
     "## mqadmin's names",
-    "`gantry` takes these sub-commands of `mqadmin`, as in `gantry updateTopic -c DefaultCluster -t orders`. The output is Gantry's, and other options are refused. Updates keep the settings that you don't name. The two resets act at once, without a preview. Scripts that parse the output can use [the exact sub-commands](rocketmq-image.md#mqadmin), or [mqadmin itself](mqadmin.md).",
+    "`gantry` takes these sub-commands of `mqadmin`, as in `gantry updateTopic -c DefaultCluster -t orders`. The output is Gantry's, and other options are refused. Updates keep the settings that you don't name. The two resets act at once, without a preview. Scripts that parse the output can use [the exact sub-commands](compatibility.md#the-images-mqadmin), or [mqadmin itself](compatibility.md#mqadmin).",
     table(['sub-command', 'options', 'runs'], mqadmin),
     '## Earlier spellings',
     'These still work, although the help does not show them.',

@@ -140,7 +140,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['INVALID_PARAMETER', 'A field has a value that is not allowed.'],
       [
         'BROKER_NOT_EXIST',
-        'A [broker container](local-cluster.md#a-broker-container) does not have the broker that it is asked to remove.',
+        'A [broker container](clusters.md#a-broker-container) does not have the broker that it is asked to remove.',
       ],
       ['NOT_LEADER_FOR_QUEUE', 'The queue of a static topic has moved. Clients ask for the route again.'],
       [

@@ -2,6 +2,7 @@
 
 import { RUNBOOKS } from '../../src/common/runbooks.ts';
 import { page, table } from './markdown.ts';
+import { notesOf } from './notes.ts';
 
 export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'member-missing':
@@ -83,7 +84,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'too-many-jobs':
     'the unfinished jobs exceed their [budget of memory](jobs.md#limits) and this group has the largest share, so its lag is unknown and `gantry jobs` is refused for it',
   'consumer-stuck':
-    'a consumer has had one message for a minute without finishing it, or the message was delivered three times; the text names the message and [the cause](monitoring.md#stuck-consumers)',
+    'a consumer has had one message for a minute without finishing it, or the message was delivered three times; the text names the message and [the cause](findings.md#stuck-consumers)',
   'messages-failing': 'a group has failed more than half of its deliveries in a topic, and at least three messages',
   'message-keeps-failing':
     'one message has failed three times, most recently within the last ten minutes (a note if the group finishes other messages)',
@@ -199,5 +200,6 @@ export function findingsPage(): string {
     'An error stops messages now, and a warning delays or endangers them. Both make the exit code of `gantry doctor` 1; a note does not. With `--json`, each finding has `id`, `severity`, `text`, `advice` and `runbook`. The dashboard shows the same findings, and the metric `gantry_findings` counts those that a broker finds in itself.',
     'With `--json`, some findings also have a `watermark`, which names the position in the CommitLog that is not advancing. `wrote` is the end of the CommitLog, and `minimum` is its beginning. Messages are on disk up to `flushed`, safe to deliver up to `confirmed`, in their ConsumeQueues up to `dispatched`, and in the IndexFile up to `indexed`.',
     ...sections,
+    notesOf('findings'),
   );
 }

@@ -2,6 +2,7 @@
 // it has values, so they are listed here, and a test checks that no metric is missing.
 
 import { codeList, page, plain, read, sources, table } from './markdown.ts';
+import { notesOf } from './notes.ts';
 
 const OF_GROUP = 'consumer_group topic is_system';
 const OF_DISK = 'storage_type storage_medium';
@@ -115,5 +116,6 @@ export function metricsPage(): string {
     'Metrics',
     'These are the names on the page for Prometheus. [Monitoring](../operate/monitoring.md) says how to turn metrics on. A value that is unknown is absent, never 0 or negative.',
     ...sections,
+    notesOf('metrics'),
   );
 }

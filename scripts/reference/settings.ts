@@ -8,7 +8,7 @@ import {
   type Setting,
   type SettingTable,
 } from '../../src/common/config/index.ts';
-import { page, plain, table } from './markdown.ts';
+import { page, plain } from './markdown.ts';
 
 const FILES: ReadonlyArray<[string, readonly SettingTable[]]> = [
   ['a broker', BROKER_TABLES],
@@ -19,7 +19,14 @@ const FILES: ReadonlyArray<[string, readonly SettingTable[]]> = [
 
 const shown = (value: Setting['default']): string => (value === null || value === '' ? 'none' : `\`${value}\``);
 
-function rowOf({ key, text, type, min, max, unit, rocketmq, live, fixed, guard, default: initial }: Setting): string[] {
+function whenChanged({ fixed, live }: Setting): string {
+  if (fixed) return 'fixed';
+  return live ? 'live' : 'needs a restart';
+}
+
+/** A heading and two paragraphs. In a table, the long names would push the meaning out of the window. */
+function entryOf(setting: Setting): string[] {
+  const { key, text, type, min, max, unit, rocketmq, guard, default: initial } = setting;
   // One value of gantryDamagedRecord would read as a word of the sentence.
   const parts = [plain(text.replace(' cut ', ' `cut` '))];
   if (typeof type !== 'string') {
@@ -35,31 +42,22 @@ function rowOf({ key, text, type, min, max, unit, rocketmq, live, fixed, guard, 
     parts.push(`At least ${min}.`);
   }
   if (rocketmq !== undefined) parts.push(`RocketMQ's default: ${shown(rocketmq)}.`);
-  const change = fixed ? 'fixed' : live ? 'live' : 'restart';
-  return [
-    `\`${key}\``,
-    `${shown(initial)}${unit === undefined || initial === null ? '' : ` ${unit}`}`,
-    change,
-    parts.join(' '),
-  ];
+  const withUnit = `${shown(initial)}${unit === undefined || initial === null ? '' : ` ${unit}`}`;
+  return [`### ${key}`, parts.join(' '), `Default: ${withUnit} · ${whenChanged(setting)}`];
 }
 
 export function settingsPage(): string {
   const sections = [...new Set(FILES.flatMap(([, tables]) => tables))].flatMap((one) => {
-    const rows = one.settings.filter(({ state }) => state === 'honoured').map(rowOf);
+    const entries = one.settings.filter(({ state }) => state === 'honoured').flatMap(entryOf);
     const files = FILES.filter(([, tables]) => tables.includes(one)).map(([file]) => file);
-    if (rows.length === 0) return [];
+    if (entries.length === 0) return [];
     const heading = `## ${one.part[0]!.toUpperCase()}${one.part.slice(1)}`;
-    return [
-      heading,
-      `In the file of ${files.join(', or of ')}.`,
-      table(['setting', 'default', 'change', 'meaning'], rows),
-    ];
+    return [heading, `In the file of ${files.join(', or of ')}.`, ...entries];
   });
   return page(
     'Settings',
     "These are all settings that have an effect. Their names are RocketMQ's, and Gantry's own begin with `gantry`. [Compatibility](compatibility.md#settings-that-cannot-apply) lists those of RocketMQ that cannot apply. `gantry config explain KEY` shows a setting with its value in force.",
-    'A change of a `live` setting by `gantry config set` takes effect at once, and one of a `restart` setting at the next start. Stored files depend on a `fixed` setting, so no request can change it.',
+    'The line below each description gives the default, and says what [`gantry config set`](commands.md#changing-a-running-server) can do. If a setting is **live**, a change takes effect at once. If it **needs a restart**, a change takes effect at the next start. If it is **fixed**, stored files depend on the setting, so no request can change it.',
     ...sections,
   );
 }

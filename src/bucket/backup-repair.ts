@@ -1,4 +1,4 @@
-// Finds objects of the backup that are lost or corrupt, and stores them again (docs/reference/cold-tier.md, "Lost and
+// Finds objects of the backup that are lost or corrupt, and stores them again (docs/reference/bucket.md, "Lost and
 // corrupt objects").
 //
 //   a read, the indexer, the check before a file leaves the disk, or the scrub ─► damage ─┬─► a piece: from the disk

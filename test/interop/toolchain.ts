@@ -27,6 +27,7 @@ export type Need =
   | 'grpc-java'
   | 'grpc-go'
   | 'grpc-python'
+  | 'spring-grpc'
   | 'h2spec'
   | 'chromium'
   | 'conda'
@@ -125,6 +126,10 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     const lacking = lackingCommands(['python3'], log);
     if (lacking === undefined) tools.grpcPython = prepareGrpcPython(log);
     else tools.missing['grpc-python'] = lacking;
+  }
+  if (needs.has('spring-grpc')) {
+    const lacking = lackingCommands(['java', 'javac', 'mvn'], log) ?? unservedGrpcStarter(log);
+    if (lacking !== undefined) tools.missing['spring-grpc'] = lacking;
   }
   if (needs.has('h2spec')) {
     const lacking = lackingCommands(['go'], log);
@@ -246,6 +251,27 @@ export function prepareNats(log: (line: string) => void): string {
     run('go', ['build', '-o', `${part}/`, 'tool'], source);
   });
   return folder;
+}
+
+export type SpringStarter = 'remoting' | 'grpc';
+
+/** Returns the folder with the jars of Spring Boot, JUnit and one of RocketMQ's starters. */
+export function prepareSpring(log: (line: string) => void, starter: SpringStarter): string {
+  return prepareJars(log, `spring/${starter}`);
+}
+
+/** Some mirrors of Maven Central lack this starter. Its scenario is then skipped with a notice, also with CI=true. */
+function unservedGrpcStarter(log: (line: string) => void): string | undefined {
+  const artifact = 'rocketmq-v5-client-spring-boot-starter';
+  try {
+    prepareSpring(log, 'grpc');
+    return undefined;
+  } catch (error) {
+    // Maven uses the second wording when it remembers an earlier refusal.
+    const notFound = new RegExp(`Could not find artifact \\S+:${artifact}:|:${artifact}:\\S+ was not found in`);
+    if (!notFound.test(String(error))) throw error;
+    return `the Maven repository does not serve ${artifact}`;
+  }
 }
 
 /** The folder with what a pom.xml names. */

@@ -1,5 +1,5 @@
 // Serves the messages that a Java broker has moved into its tiered store, until they expire
-// (docs/reference/java-tier.md).
+// (docs/reference/compatibility.md).
 //
 // In the tier, a record's physical offset is its position in its queue's own log. RocketMQ hands that number out, but
 // Gantry doesn't: if a consumer sent the message back, the number would refer to a different record in the broker's

@@ -19,7 +19,7 @@ export function checkJvmOptions(environment: EnvironmentVariables): { carriesOve
   if (options.get('tls.server.mode')?.value === 'enforcing') {
     notes.push('Enforced TLS covers replication too. While a replica runs Java, set gantryHaTlsEnable=false.');
   }
-  const advice = 'docs/reference/rocketmq-image.md lists the options that count.';
+  const advice = 'docs/reference/compatibility.md#options-of-the-jvm lists the options that count.';
   return {
     carriesOver: tls.map(({ from, key, value }) => `-D${key}=${key.endsWith('Password') ? '…' : value} (${from})`),
     findings: notes.map((text) => ({ id: 'setting', severity: 'note', text, advice })),

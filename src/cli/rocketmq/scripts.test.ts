@@ -83,7 +83,7 @@ test('a sub-command that is missing names a command that exists', async () => {
   assert.match(await output('mqadmin createuser -u a', {}, 2), /has no createuser: use "gantry users"/);
   assert.match(await output('sh mqbroker', {}, 2), /--target rocketmq/);
   const program = buildProgram(() => {});
-  const page = readFileSync('docs/reference/mqadmin.md', 'utf8');
+  const page = readFileSync('docs/reference/compatibility.md', 'utf8');
   for (const [ours, theirs] of Object.entries(COUNTERPARTS)) {
     let command: Command | undefined = program;
     for (const word of ours.split(' ')) command = command?.commands.find((one) => one.name() === word);

@@ -54,12 +54,12 @@ export const INTENDED: readonly Intended[] = [
       gantry.end === java.end - 1,
   },
   {
-    row: 'Deleting a topic ends its ordered pops',
+    row: 'Deleting a topic also discards its unfinished ordered pops',
     diverges: true,
     applies: (steps) => wasPoppedBefore(steps, ({ name }) => name === 'DELETE_TOPIC_IN_BROKER'),
   },
   {
-    row: 'An ordered pop is forgotten within 10 s after its topic has lost the queue',
+    row: 'If a queue is removed from a topic, the broker forgets',
     diverges: true,
     applies: (steps) =>
       wasPoppedBefore(

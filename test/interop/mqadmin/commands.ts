@@ -1,5 +1,5 @@
 // Every sub-command of RocketMQ's mqadmin: what is run, in this order, and what differs with Gantry. The scenario `mqadmin` runs the list
-// against a Java cluster and against Gantry; the table of docs/reference/mqadmin.md is made from it (page.ts).
+// against a Java cluster and against Gantry; the table of docs/reference/compatibility.md is made from it (page.ts).
 
 /** One call. `{x}` stands for a value of the system that is asked. */
 export interface Run {
@@ -38,7 +38,7 @@ function works(name: string, runs: readonly Words[], more: Partial<Command> = {}
 }
 
 const LIVE = '-g G-AdminLive';
-const CONTAINER = 'It goes to [`gantry container`](local-cluster.md#a-broker-container).';
+const CONTAINER = 'It goes to [`gantry container`](clusters.md#a-broker-container).';
 const BROKER = '-b {broker}';
 const SYSTEM_TOPIC = {
   note: 'The refusal of a system topic also names the setting that causes it.',
@@ -216,7 +216,7 @@ export const COMMANDS: readonly Command[] = [
   // The broker.
   works('brokerStatus', [BROKER, '-c {cluster}'], {
     loose: 'figures',
-    note: '`brokerVersion` and the lines that begin with `gantry` are only here.',
+    note: '`brokerVersion` and the lines that begin with `gantry` are printed only by Gantry.',
   }),
   works('clusterList', ['', '-m', '-c NoSuchCluster'], { loose: 'figures' }),
   works('statsAll', ['', '-t AdminTopic'], { loose: 'figures' }),
@@ -326,7 +326,7 @@ export const COMMANDS: readonly Command[] = [
 ];
 
 const CONTROLLER = '-a {controller}';
-const OWN_WORDS = { note: "A refusal has Java's code, in other words.", ignored: /DESC: .*/g };
+const OWN_WORDS = { note: 'A refusal has the same code as in Java, but a different text.', ignored: /DESC: .*/g };
 const SET = '-bn {brokerName} -c {cluster}';
 
 /** These run against a broker that has a controller. */

@@ -53,6 +53,7 @@ import { s3Drills } from './s3-drills.ts';
 import { security } from './security.ts';
 import { severalFolders } from './several-folders.ts';
 import { sharedConsumers } from './shared-consumers.ts';
+import { spring, springGrpc } from './spring.ts';
 import { storeMigrate, storeMigrateLong } from './store-migrate.ts';
 import { storeDamage, storeTools } from './store-tools.ts';
 import { exfat, node24, windows } from './systems.ts';
@@ -153,6 +154,8 @@ export const suites: readonly Suite[] = [
   dashboardOfCluster,
   packed,
   packedJava,
+  spring,
+  springGrpc,
   controller,
   dledger,
   dledgerLong,
