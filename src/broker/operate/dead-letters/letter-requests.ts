@@ -6,13 +6,7 @@
 // connected, and the command gets its answer only when no action runs.
 
 import { errorText, pause } from '../../../common/index.ts';
-import {
-  type BrokerJobs,
-  dlqTopic,
-  type JobAction,
-  REPLAY_GROUP_PREFIX,
-  type ReplayTarget,
-} from '../../../protocol/index.ts';
+import { type BrokerJobs, dlqTopic, REPLAY_GROUP_PREFIX, type ReplayTarget } from '../../../protocol/index.ts';
 import {
   LanguageCode,
   type LoopbackChannel,
@@ -25,6 +19,7 @@ import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import { selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { AskedOfLetters, LetterHandler } from '../jobs/job-requests.ts';
 import type { SelectorContext } from '../jobs/job-selector.ts';
 import { JobTally } from '../jobs/job-tally.ts';
 import type { ReplayContext } from '../one-message/pop-replay.ts';
@@ -40,14 +35,6 @@ export type LetterContext = ActionContext &
   SelectorContext &
   Pick<BrokerContext, 'consumers'>;
 
-/** What a request asks for besides its selection. A plain list has no action. */
-export interface AskedOfLetters {
-  readonly action: JobAction | undefined;
-  readonly isPreview: boolean;
-  readonly limit: number;
-  readonly pageSize: number;
-}
-
 /** An action waits for a running replay in steps, so that its client does not time out. */
 const WAIT_STEP_MS = 250;
 const MAX_WAIT_MS = 10_000;
@@ -55,7 +42,7 @@ const MAX_WAIT_MS = 10_000;
 const MAX_LISTED_POSITIONS = 1_000_000;
 const POSITIONS_PER_READ = 4096;
 
-export class LetterRequests {
+export class LetterRequests implements LetterHandler {
   readonly #context: LetterContext;
   readonly #connect: (peer: LoopbackPeer) => LoopbackChannel;
   /** The actions that are running, by their group. They never reject. */

@@ -11,7 +11,6 @@ import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/h
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { idOf, originOf } from '../../consume/pending/found-job.ts';
-import type { LetterRequests } from '../dead-letters/letter-requests.ts';
 import {
   leaveDueRetries,
   readyRetries,
@@ -30,6 +29,19 @@ import { whyNotAlone } from './retry-cancellation.ts';
 
 type Context = ActionContext & SelectorContext & SkipContext & Pick<BrokerContext, 'groups' | 'subscriptions'>;
 
+/** What a request asks for besides its selection. A plain list has no action. */
+export interface AskedOfLetters {
+  readonly action: JobAction | undefined;
+  readonly isPreview: boolean;
+  readonly limit: number;
+  readonly pageSize: number;
+}
+
+/** Answers the requests with the state `dead`. */
+export interface LetterHandler {
+  answer(request: Request, asked: AskedOfLetters): void;
+}
+
 /**
  * How long a request waits for a new master to rebuild its tables of popped, unfinished messages. After that, the
  * request is refused as busy.
@@ -38,7 +50,7 @@ const MAX_REBUILD_WAIT_MS = 1000;
 /** A reset repeats its drop with the field `isRepeat`. This pause lets the jobs that it has left take their next step. */
 const REPEAT_PAUSE_MS = 200;
 
-export function registerJobs(registry: HandlerRegistry, context: Context, letters: LetterRequests): void {
+export function registerJobs(registry: HandlerRegistry, context: Context, letters: LetterHandler): void {
   // Only one action (retry, drop or dead-letter) may run on a group at a time. Two concurrent actions could each store
   // a dead letter for the same ordered message before either has finished that message.
   const changing = new Set<string>();
@@ -46,7 +58,7 @@ export function registerJobs(registry: HandlerRegistry, context: Context, letter
   registry.register(RequestCode.GANTRY_CHANGE_JOBS, (request) => changeJobs(context, request, letters, changing));
 }
 
-function listJobs(context: Context, request: Request, letters: LetterRequests): void {
+function listJobs(context: Context, request: Request, letters: LetterHandler): void {
   const { header } = request;
   const size = header.intOr('count', 0);
   // A client may ask for one item more than the page size, to learn whether another page follows.
@@ -96,7 +108,7 @@ function limitIn({ header }: Request): number {
 }
 
 /** Handles GANTRY_CHANGE_JOBS. `changing` holds the groups on which an action is currently running. */
-function changeJobs(context: Context, request: Request, letters: LetterRequests, changing: Set<string>): void {
+function changeJobs(context: Context, request: Request, letters: LetterHandler, changing: Set<string>): void {
   const { header } = request;
   const action = actionIn(request);
   const limit = limitIn(request);

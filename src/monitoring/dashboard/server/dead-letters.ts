@@ -1,14 +1,14 @@
 // Lists one broker's dead letters that were not replayed or dropped, and replays them: to their group alone, or to their
 // original topic. The broker selects and replays them, as for `gantry jobs --state dead`.
 
-import { deadLetterTopic } from '../../../client/index.ts';
+import { deadLetterTopic, replaySomeLetters } from '../../../client/index.ts';
 import { parseJson, sumBy } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { type BrokerJobs, MAX_JOB_PAGE } from '../../../protocol/index.ts';
 import { type ExtFields, RequestCode } from '../../../remoting/index.ts';
 import type { DeadLetterRow, MessageDetail, Replayed, Sent } from '../api.ts';
 import type { Call } from './call.ts';
-import { ask, logChange } from './changes.ts';
+import { ask, logChange, ownRequests } from './changes.ts';
 import { type Input, missing, PAGE_ROWS, Refusal } from './input.ts';
 import { messageRow, requested } from './records.ts';
 
@@ -96,17 +96,12 @@ async function listed(call: Call, group: string, fields: ExtFields): Promise<Bro
   const { peerClock } = call.context;
   const endMs = peerClock.monotonic() + MAX_WORK_MS;
   const parts: BrokerJobs[] = [];
-  do
-    parts.push(
-      await askAboutLetters(call, RequestCode.GANTRY_LIST_JOBS, { ...fields, group, resume: parts.at(-1)?.resume }),
-    );
-  while (parts.at(-1)!.resume !== undefined && peerClock.monotonic() < endMs);
+  do {
+    const header = { ...fields, group, state: 'dead', asReader: true, resume: parts.at(-1)?.resume };
+    const { body } = await ask(call, RequestCode.GANTRY_LIST_JOBS, header);
+    parts.push(parseJson(body) as unknown as BrokerJobs);
+  } while (parts.at(-1)!.resume !== undefined && peerClock.monotonic() < endMs);
   return parts;
-}
-
-async function askAboutLetters(call: Call, code: number, fields: ExtFields): Promise<BrokerJobs> {
-  const { body } = await ask(call, code, { ...fields, state: 'dead', asReader: true });
-  return parseJson(body) as unknown as BrokerJobs;
 }
 
 /** Turns the page's `kind` of error and its `filter` into fields of the broker's selection. */
@@ -156,12 +151,12 @@ async function replayChosen(
   const toTopic = input.oneOf('to', ['group', 'topic']) === 'topic';
   if (!toTopic) visitor.requireChange('Sub', 'Group', group);
   const endMs = context.peerClock.monotonic() + MAX_WORK_MS;
-  const fields = { ...chosen, group, action: 'retry', toTopic };
+  const fields = { ...chosen, group, toTopic };
   let part: BrokerJobs | undefined;
   let count = 0;
   let whyLeft: string | undefined;
   do {
-    part = await askAboutLetters(call, RequestCode.GANTRY_CHANGE_JOBS, { ...fields, resume: part?.resume });
+    part = await replaySomeLetters(ownRequests(call), context.brokerAddress, { ...fields, resume: part?.resume });
     count += part.changed;
     whyLeft ??= part.left[0]?.reason;
   } while (part.resume !== undefined && (count === 0 || context.peerClock.monotonic() < endMs));
