@@ -114,7 +114,7 @@ export class DiskGuard {
       return;
     }
     this.#writeFault = undefined;
-    logger.info('the disk takes writes again; sends are accepted');
+    logger.info('the disk takes writes again');
     this.probe();
   }
 
@@ -155,7 +155,7 @@ export class DiskGuard {
     // If the system reports no usage this time, the last result stands.
     if (this.#full !== undefined && this.used >= 0) {
       this.#full = undefined;
-      logger.info(`the disk has space again (${percent(this.used)} used); sends are accepted`);
+      logger.info(`the disk has space again (${percent(this.used)} used)`);
     }
     if (this.used > forced) return DiskLevel.FORCED;
     if (this.#deps.config.replicasPerDiskPartition > 1) return this.#levelOfShare(expired);

@@ -15,7 +15,7 @@ import { ledgerFolderOf } from './ledger-folders.ts';
 const DISTRUSTED_ENTRIES = 10_000;
 
 export interface LedgerCheckpointDependencies extends DiskDependencies {
-  config: MessageStoreConfig;
+  readonly config: MessageStoreConfig;
   files: SegmentFile[];
   /** What the start of the store has found. */
   report: { readonly clean: boolean; readonly confirmed: number };
