@@ -64,8 +64,8 @@ export const MUTATIONS: readonly Mutation[] = [
     changes: [
       {
         file: 'store/flush/derived-flush.js',
-        find: 'kinds.flush((error) => {',
-        replace: '((done) => done(undefined))((error) => {',
+        find: 'compaction.flush();\n        await promised((done) => kinds.flush(done));',
+        replace: 'compaction.flush();',
       },
     ],
   },
