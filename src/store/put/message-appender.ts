@@ -7,7 +7,6 @@ import {
   isCounted,
   MAX_PROPERTIES_BYTES,
   MAX_V1_TOPIC_CHARS,
-  parsePropertyBytes,
   propertiesBytes,
   RecordOutcome,
   RecordView,
@@ -24,18 +23,16 @@ import {
   type AnyQueue,
   canBeFolder,
   clashesWithDatabase,
-  isLightQueue,
   type QueueKinds,
   type QueueStore,
 } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
-import { furtherPlaces } from '../dispatch/multi-dispatch.ts';
 import type { Chunk } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { BatchEncoder } from './batch-encoder.ts';
 import type { LongBatch } from './long-batch.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from './put.ts';
-import { SpecialPuts } from './special-put.ts';
+import { SpecialPuts, takeBack } from './special-put.ts';
 
 /**
  * If the clock is set back by less than this, store times stay at the last one. A Java broker relies on their order.
@@ -145,18 +142,10 @@ export class MessageAppender {
       if (outcome === RecordOutcome.RECORD) {
         const topic = Buffer.from(chunk.bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
         const queue = this.#kinds.find(topic, record.queueId);
-        this.#takeBackFurther(chunk.bytes, record);
+        this.#special.takeBackOffsets(chunk.bytes, record);
         if (isCounted(record.sysFlag)) takeBack(queue, record.queueOffset);
       }
       at += record.frameSize;
-    }
-  }
-
-  #takeBackFurther(bytes: Uint8Array, record: RecordView): void {
-    if (!this.#config.enableLmq) return;
-    const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
-    for (const { name, queueId, ordinal: queueOffset } of furtherPlaces(properties, record.queueId)?.places ?? []) {
-      if (isLightQueue(name) && queueOffset >= 0) takeBack(this.#queues.find(name, queueId), queueOffset);
     }
   }
 
@@ -333,9 +322,4 @@ export class MessageAppender {
     this.lastStoreTimestamp = now < last && now > last - CLOCK_STEP_MS ? last : now;
     return this.lastStoreTimestamp;
   }
-}
-
-/** Frees a queue's offsets from `offset` on for new messages. Those of dispatched messages stay taken. */
-function takeBack(queue: AnyQueue | undefined, offset: number): void {
-  if (queue !== undefined) queue.nextOffset = Math.max(queue.maxOffset, Math.min(queue.nextOffset, offset));
 }

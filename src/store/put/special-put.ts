@@ -10,15 +10,22 @@
 // RocketMQ does this in HookUtils, BatchConsumeQueue#assignQueueOffset and LmqDispatch.
 
 import { writeDigits } from '../../common/index.ts';
-import { PropertyBytes, PropertyTable, SysFlag } from '../../message/index.ts';
+import { PropertyBytes, PropertyTable, parsePropertyBytes, type RecordView, SysFlag } from '../../message/index.ts';
 import {
+  type AnyQueue,
   type ConsumeQueue,
   canBeFolder,
   isLightQueue,
   isOneLightName,
   type QueueKinds,
 } from '../consume-queue/index.ts';
-import { DISPATCH_SEPARATOR, dispatchNames, innerCount, mayNameLightQueues } from '../dispatch/multi-dispatch.ts';
+import {
+  DISPATCH_SEPARATOR,
+  dispatchNames,
+  furtherPlaces,
+  innerCount,
+  mayNameLightQueues,
+} from '../dispatch/multi-dispatch.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { PutMessageStatus, PutRequest, type PutResult } from './put.ts';
@@ -211,6 +218,15 @@ export class SpecialPuts {
     return text;
   }
 
+  /** Takes back the offsets that a record has in light queues. The record is about to be dropped. */
+  takeBackOffsets(bytes: Uint8Array, record: RecordView): void {
+    if (!this.#config.enableLmq) return;
+    const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
+    for (const { name, queueId, ordinal: queueOffset } of furtherPlaces(properties, record.queueId)?.places ?? []) {
+      if (isLightQueue(name) && queueOffset >= 0) takeBack(this.#kinds.queues.find(name, queueId), queueOffset);
+    }
+  }
+
   /** Returns the light queues that a message names. RocketMQ decides this in needDispatchLMQ. */
   #lightNames(topic: string, table: PropertyTable): string[] {
     if (!this.#config.enableLmq) return [];
@@ -258,4 +274,9 @@ export class SpecialPuts {
 function refuse(result: PutResult, reason: string): PutMessageStatus {
   result.reason = reason;
   return PutMessageStatus.MESSAGE_ILLEGAL;
+}
+
+/** Frees a queue's offsets from `offset` on for new messages. Those of dispatched messages stay taken. */
+export function takeBack(queue: AnyQueue | undefined, offset: number): void {
+  if (queue !== undefined) queue.nextOffset = Math.max(queue.maxOffset, Math.min(queue.nextOffset, offset));
 }

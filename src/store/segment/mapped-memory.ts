@@ -48,6 +48,7 @@ export interface MappedMemoryDependencies extends BaseDependencies {
 }
 
 export class MappedMemory implements SegmentMemory {
+  readonly isMapped = true;
   readonly #deps: MappedMemoryDependencies;
   readonly #buffered = new BufferedMemory();
   readonly #warnings: RateLimitedWarning;

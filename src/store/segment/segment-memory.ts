@@ -22,6 +22,8 @@ export interface Chunk {
 
 /** Hands out the memory that the log grows in. */
 export interface SegmentMemory {
+  /** Whether chunks can be pages of the file itself. */
+  readonly isMapped: boolean;
   /**
    * Returns memory for at least `size` bytes at `offset`. The memory may be mapped only if `mayMap` says that all
    * earlier bytes are in the file. Otherwise a kill could leave a hole in the log.
@@ -57,6 +59,7 @@ const FREE_LONG_BYTES = 24 * CHUNK_BYTES;
 
 /** Keeps appended bytes in the memory of the process. */
 export class BufferedMemory implements SegmentMemory {
+  readonly isMapped = false;
   readonly #free: Uint8Array[] = [];
   readonly #freeLong: Uint8Array[] = [];
 
