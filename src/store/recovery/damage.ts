@@ -50,6 +50,15 @@ interface DamageMap {
   isOpen: boolean;
 }
 
+/** The intact records at the beginning of a part of the log. */
+interface IntactPart extends Pick<ScanResult, 'end' | 'fillerEnd'> {
+  readonly records: number;
+  /** The latest store time among them. */
+  readonly newest: number;
+  /** Whether the scan has ended at a record that is intact, but was stored too late to be durable. */
+  readonly isPastTime: boolean;
+}
+
 /** Returns how thoroughly a start checks each record. */
 export function verifyOf(config: MessageStoreConfig): Verify {
   const crc = config.forceVerifyPropCRC ? Verify.PROPERTY_CRC : Verify.BODY_CRC;
@@ -68,6 +77,8 @@ export class DamageCheck {
   readonly #noted: CheckedRanges;
   /** Records that an earlier start was about to write over damaged ones when it was killed. */
   #planned: readonly Placeholder[];
+  /** The position at which the last scan ended. */
+  #reached = 0;
   /** The bodies of all records in this part of the log have been checked. */
   checked: { from: number; to: number } = { from: 0, to: 0 };
   /** The number of records in that part, and the last of them. */
@@ -162,72 +173,74 @@ export class DamageCheck {
     return enabledAppendPropCRC || forceVerifyPropCRC;
   }
 
-  /** The position at which the last check ended. */
-  #reached = 0;
-
   /** Finds the first bad record in [from, limit) that was durable. */
   async #findFirst(from: number, limit: number): Promise<number | undefined> {
-    const { files, checkpoint, clock, logger, saveEveryMs } = this.#input;
-    const durable = this.#durable;
-    const to = Math.min(limit, durable?.flushed ?? Number.POSITIVE_INFINITY);
-    const javaTime = checkpoint.physicMsgTimestamp;
-    const { last, verify } = this;
-    let newest = 0;
-    let records = 0;
-    let passed = false;
-    const at = this.#resumeAt(from, to);
-    const showProgress = scanProgress(
-      clock,
-      logger,
-      Math.min(to, files.at(-1)!.end) - at,
-      'what was durable is looked at',
-    );
-    let soundTo = at;
-    let saveAt = clock.monotonic() + saveEveryMs;
-    const save = (): void => {
-      this.#noted.save(from, soundTo);
-      saveAt = clock.monotonic() + saveEveryMs;
-      isSlow = true;
-    };
-    let isSlow = this.#noted.isResumed;
-    const scan = await scanLog({
-      files,
-      from: at,
-      to,
-      verify,
-      parser: this.#input.parser,
-      visit: (_bytes, record) => {
-        passed = durable === undefined && record.storeTimestamp > javaTime;
-        if (passed) return false;
-        newest = Math.max(newest, record.storeTimestamp);
-        records++;
-        soundTo = record.frameOffset;
-        if (record.physicalOffset > last.physicalOffset) {
-          last.physicalOffset = record.physicalOffset;
-          last.storeTimestamp = record.storeTimestamp;
-        }
-        return true;
-      },
-      progress: (scanned) => {
-        if (soundTo > at && clock.monotonic() >= saveAt) save();
-        return showProgress(scanned);
-      },
-    });
-    if (isSlow && soundTo > at) save();
-    this.#reached = scan.end;
-    this.records += records;
-    if (durable === undefined) {
-      if (passed || scan.end >= limit) return undefined;
-      return this.#wasStoredBy(javaTime, scan.end, newest) ? scan.end : undefined;
-    }
-    if (scan.fillerEnd >= to) return undefined;
-    if (newest > durable.newest) {
-      logger.info(`another broker has written to the log below ${durable.flushed}: our own mark does not count`);
+    const mark = this.#durable;
+    if (mark === undefined) return await this.#findFirstByTime(from, limit);
+    const to = Math.min(limit, mark.flushed);
+    const intact = await this.#scanIntact(from, to, Number.POSITIVE_INFINITY);
+    const isWhole = intact.fillerEnd >= to;
+    // A record that is newer than the mark was written by a Java broker, which may have truncated the log first.
+    if (!isWhole && intact.newest > mark.newest) {
+      this.#input.logger.info(
+        `another broker has written to the log below ${mark.flushed}: our own mark does not count`,
+      );
       this.#durable = undefined;
-      this.records -= records;
-      return this.#findFirst(from, limit);
+      return await this.#findFirstByTime(from, limit);
     }
-    return this.#isLostTail(scan.end, durable.flushed) ? undefined : scan.end;
+    this.records += intact.records;
+    return isWhole || this.#isLostTail(intact.end, mark.flushed) ? undefined : intact.end;
+  }
+
+  /** Does the work of `#findFirst` without Gantry's mark. The checkpoint then gives the time of the last sync. */
+  async #findFirstByTime(from: number, limit: number): Promise<number | undefined> {
+    const syncTime = this.#input.checkpoint.physicMsgTimestamp;
+    const intact = await this.#scanIntact(from, limit, syncTime);
+    this.records += intact.records;
+    if (intact.isPastTime || intact.end >= limit) return undefined;
+    return this.#wasStoredBy(syncTime, intact.end, intact.newest) ? intact.end : undefined;
+  }
+
+  /**
+   * Scans [from, to) until a record is bad or was stored after `lastTime`. A slow scan saves its progress, so that the
+   * next start can resume there if this one is killed.
+   */
+  async #scanIntact(from: number, to: number, lastTime: number): Promise<IntactPart> {
+    const { files, clock, logger, parser, saveEveryMs } = this.#input;
+    const { last, verify } = this;
+    const start = this.#resumeAt(from, to);
+    const bytes = Math.min(to, files.at(-1)!.end) - start;
+    const showProgress = scanProgress(clock, logger, bytes, 'what was durable is looked at');
+    const found = { records: 0, newest: 0, isPastTime: false };
+    let intactTo = start;
+    let hasSaved = this.#noted.isResumed;
+    let saveAt = clock.monotonic() + saveEveryMs;
+
+    const visit = (_bytes: Uint8Array, record: RecordView): boolean => {
+      found.isPastTime = record.storeTimestamp > lastTime;
+      if (found.isPastTime) return false;
+      found.records++;
+      found.newest = Math.max(found.newest, record.storeTimestamp);
+      intactTo = record.frameOffset;
+      if (record.physicalOffset > last.physicalOffset) {
+        last.physicalOffset = record.physicalOffset;
+        last.storeTimestamp = record.storeTimestamp;
+      }
+      return true;
+    };
+    const progress = (scanned: number): Promise<void> | undefined => {
+      if (intactTo > start && clock.monotonic() >= saveAt) {
+        this.#noted.save(from, intactTo);
+        hasSaved = true;
+        saveAt = clock.monotonic() + saveEveryMs;
+      }
+      return showProgress(scanned);
+    };
+
+    const { end, fillerEnd } = await scanLog({ files, from: start, to, verify, parser, visit, progress });
+    if (hasSaved && intactTo > start) this.#noted.save(from, intactTo);
+    this.#reached = end;
+    return { ...found, end, fillerEnd };
   }
 
   /**
