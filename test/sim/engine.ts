@@ -1,6 +1,6 @@
 // Opens the store under test as the broker does, and has small helpers to read through its API.
 
-import { type Logger, silentLogger } from '../../src/common/index.ts';
+import { type FailStop, type Logger, silentLogger } from '../../src/common/index.ts';
 import type { MemoryFileSystem } from '../../src/io/index.ts';
 import {
   defaultStoreConfig,
@@ -34,11 +34,19 @@ export function smallConfig(settings: Partial<MessageStoreConfig> = {}): Message
   };
 }
 
+interface OpenOptions {
+  fs?: MemoryFileSystem;
+  logger?: Logger;
+  failStop?: FailStop;
+  recoverySaveMs?: number;
+  selfRepair?: boolean;
+}
+
 /** Opens a store in `world`; completions and time move on until it is open or the power goes. */
 export async function openStore(
   world: World,
   config: MessageStoreConfig,
-  options: { fs?: MemoryFileSystem; logger?: Logger; recoverySaveMs?: number; selfRepair?: boolean } = {},
+  options: OpenOptions = {},
 ): Promise<MessageStore> {
   const opening = MessageStore.open(config, {
     fs: options.fs ?? world.diskOfThisProcess(),
@@ -47,6 +55,7 @@ export async function openStore(
     memoryBytes: 64 * 1024 * 1024,
     processId: 1,
     recoverySaveMs: options.recoverySaveMs ?? 1000,
+    ...(options.failStop === undefined ? {} : { failStop: options.failStop }),
     ...(options.selfRepair ? { repair: {} } : {}),
   });
   return await world.settle(opening, 'the store opens');

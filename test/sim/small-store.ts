@@ -2,7 +2,7 @@
 // stop, kill, cut the power, damage a file, start again.
 
 import assert from 'node:assert/strict';
-import { CollectingLogger, SeededRandom } from '../../src/common/index.ts';
+import { CollectingLogger, FailStop, SeededRandom } from '../../src/common/index.ts';
 import type { MemoryFileSystem } from '../../src/io/index.ts';
 import { readWhole } from '../../src/io/index.ts';
 import { encodeBatch, hostField } from '../../src/message/index.ts';
@@ -35,6 +35,8 @@ export class SmallStore {
   readonly fs: MemoryFileSystem;
   /** The lines that the latest run has logged. */
   log: CollectingLogger = new CollectingLogger();
+  /** Halts the latest run, as a broken invariant does. */
+  failStop: FailStop = new FailStop(this.log);
   settings: Partial<MessageStoreConfig>;
   #store: MessageStore | undefined;
 
@@ -60,7 +62,9 @@ export class SmallStore {
   async start(settings: Partial<MessageStoreConfig> = {}): Promise<void> {
     this.world.newProcess();
     this.log = new CollectingLogger();
-    this.#store = await openStore(this.world, smallConfig({ ...this.settings, ...settings }), { logger: this.log });
+    this.failStop = new FailStop(this.log);
+    const reporters = { logger: this.log, failStop: this.failStop };
+    this.#store = await openStore(this.world, smallConfig({ ...this.settings, ...settings }), reporters);
     await dispatched(this.world, this.#store);
   }
 

@@ -149,6 +149,16 @@ test('resetOffsetByTime moves a group, and consumerProgress prints its total', a
   assert.match(await output('consumerProgress -g billing -t orders'), /^Consume Diff Total: 0$/m);
 });
 
+test('resetOffsetByTime with -q 0 resets only that queue', async (t) => {
+  const { output } = await withBroker(t, { groups: ['billing'] });
+  await output('updateTopic -c DefaultCluster -t orders -r 2 -w 2');
+  const printed = await output('resetOffsetByTime -g billing -t orders -s now -q 0');
+  assert.deepEqual(
+    printed.match(/^broker-a +\d+/gm)?.map((row) => row.split(/ +/)[1]),
+    ['0'],
+  );
+});
+
 test('options are read as Commons CLI reads them, and an empty variable changes nothing', async (t) => {
   const { output, run } = await withBroker(t);
   const { stderr, stdout } = await run('updateTopic -clusterName DefaultCluster -t=orders --read 2 -w2 -w 5 -o yes');
