@@ -96,7 +96,7 @@ export class TinyLog {
       if (payload === undefined) break;
       this.#add(HEAD_BYTES + payload.length);
     }
-    // Old records behind the end must go, or they would count again once new ones reach them. See scan-log.ts, keep-aside.ts.
+    // Old records behind the end must go, or they would count again once new ones reach them. See scan-log.ts, save-truncated.ts.
     if (fs.fstatSync(this.#fd).size === this.#end) return;
     fs.ftruncateSync(this.#fd, this.#end);
     fs.fdatasyncSync(this.#fd);

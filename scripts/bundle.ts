@@ -23,7 +23,7 @@ const THREADS = [
   'io/copy-lane-worker',
   'io/read-thread-worker',
   'store/index-file/scan-worker',
-  'store/scan/share-worker',
+  'store/scan/scan-thread',
   'offline/verify/crc-worker',
   'server/container/member-main',
   'server/health/watchdog-worker',

@@ -7,12 +7,12 @@ import {
   checkStoreConfig,
   checkTimerFiles,
   type FilterBits,
+  lockForWriting,
   MessageStore,
   type ReleaseStore,
   type StoreDependencies,
   saveBrokerName,
   savedBrokerName,
-  takeStore,
 } from '../store/index.ts';
 import { layoutOf, OpenTables } from '../store/tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
@@ -48,7 +48,7 @@ export function takeBrokerStore(
   const logger = given.deps?.logger ?? warningLogger;
   const storeConfig = checkStoreConfig(given.storeConfig, logger);
   const config = checkConfig(given.config ?? {}, [BROKER_SETTINGS, STORE_SETTINGS], (text) => logger.warn(text));
-  const release = takeStore(fs, storeConfig, logger);
+  const release = lockForWriting(fs, storeConfig, logger);
   const brokerName = config.brokerName ?? savedBrokerName(fs, storeConfig.storePathRootDir);
   if (brokerName !== undefined) config.brokerName = brokerName;
   return { options: { ...given, config, storeConfig }, release };

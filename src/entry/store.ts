@@ -113,6 +113,8 @@ export {
 } from '../offline/verify/index.ts';
 export {
   /** @deprecated */
+  BACKEND_NAMES as SIDE_NAMES,
+  /** @deprecated */
   type CompactionFault,
   /** @deprecated */
   type CompactionReport,
@@ -153,9 +155,9 @@ export {
   /** @deprecated */
   parseDelayLevels,
   /** @deprecated */
-  type QueueLayout,
+  type QueueBackend as QueueSide,
   /** @deprecated */
-  type QueueSide,
+  type QueueLayout,
   /** @deprecated */
   queueLayout,
   /** @deprecated */
@@ -176,8 +178,6 @@ export {
   rollSlot,
   /** @deprecated */
   rollWindow,
-  /** @deprecated */
-  SIDE_NAMES,
   /** @deprecated */
   segmentName,
   /** @deprecated */

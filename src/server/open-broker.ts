@@ -9,10 +9,10 @@ import { zoneIn } from '../protocol/index.ts';
 import {
   brokerNameInTopics,
   defaultStoreConfig,
+  lockForWriting,
   type MessageStoreConfig,
   makeStoreDirectory,
   savedBrokerName,
-  takeStore,
   UNCONFIGURED_FREE_BYTES,
 } from '../store/index.ts';
 import {
@@ -116,7 +116,7 @@ export function brokerNameOf(settings: Settings, store: string, first?: string):
 
 /** Creates the directory and takes the lock. Until `keep` is called, a failed start removes what was created. */
 export function takeStoreOf(plan: BrokerPlan, running: Running, logger: Logger): { keep(): void } {
-  const release = takeStore(nodeFileSystem, privacyOf(plan), logger);
+  const release = lockForWriting(nodeFileSystem, privacyOf(plan), logger);
   let started = false;
   running.push(() => release(!started));
   return {

@@ -60,8 +60,8 @@ export async function openController(
   const storePath = resolve(settings.text('controllerStorePath') ?? fallback);
   const folder = folderOf(storePath, planGroup(settings));
   // A controller has no messages, so the mode of its folder is left to the umask.
-  const { takeStore } = await import('../store/index.ts');
-  running.push(takeStore(nodeFileSystem, { storePathRootDir: folder, gantryStoreReadableByOthers: true }, logger));
+  const { lockForWriting } = await import('../store/index.ts');
+  running.push(lockForWriting(nodeFileSystem, { storePathRootDir: folder, gantryStoreReadableByOthers: true }, logger));
   const given = settings.isGiven('bindAddress') ? settings.text('bindAddress') : undefined;
   const host = given && listenAddress(given);
   const metrics = settings.value('metricsExporterType') === 'DISABLE' ? undefined : new ControllerMetrics();

@@ -11,7 +11,7 @@ export {
   seedCompactionLog,
   verifyCompaction,
 } from './compaction/index.ts';
-export { logFolderOf, queueFolderOf } from './compaction/load-pairs.ts';
+export { logFolderOf, queueFolderOf } from './compaction/load-segments.ts';
 export { KeyLook } from './compaction/record-copy.ts';
 export * from './consume-queue/index.ts';
 export { delayLevel, deliveryTime, parseDelayLevels } from './dispatch/delay-levels.ts';
@@ -21,7 +21,7 @@ export type { ArrivalListener, FilterBits } from './dispatch/queue-dispatch.ts';
 export { RecordProperties } from './dispatch/record-properties.ts';
 export type { LogWatcher } from './engine.ts';
 export type { AckTarget } from './flush/ack-queue.ts';
-export { decidingDisk, UNCONFIGURED_FREE_BYTES } from './flush/disk-guard.ts';
+export { decidingDisk, UNCONFIGURED_FREE_BYTES } from './flush/disk-monitor.ts';
 export * from './folders/index.ts';
 export { IndexLayout, IndexService, keyHash, queryHash, type TopicSeeds, topicSeeds } from './index-file/index.ts';
 export {
@@ -41,10 +41,10 @@ export { MessageStore, type Watermarks } from './message-store.ts';
 export { nameRulesOf, sharedFolders, sharingText, withTopicFolders } from './names/index.ts';
 export { brokerNameInTopics, saveBrokerName, savedBrokerName } from './notes/broker-name.ts';
 export { DeletedTopics } from './notes/deleted-topics.ts';
-export { LOSS_CAUSES, type LossCause, type ShortenedQueues, writeLostEnd } from './notes/lost-end.ts';
+export { type BackendState, readBackendState } from './notes/queue-backends.ts';
 export { loadQueueBounds, noBounds, type QueueBeginning, type QueueBounds } from './notes/queue-bounds.ts';
-export { type QueueSides, readQueueSides } from './notes/queue-sides.ts';
-export { seedStore } from './notes/seed.ts';
+export { seedStore } from './notes/restore-marks.ts';
+export { LOSS_CAUSES, type LossCause, type ShortenedQueues, writeTailLoss } from './notes/tail-loss.ts';
 export type { LongBatch } from './put/index.ts';
 export { isLost, isStored, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put/index.ts';
 export { trustedRequest } from './put/put.ts';
@@ -52,21 +52,21 @@ export { isBytes } from './put/request-fault.ts';
 export { after, type Cursor } from './read/cursor.ts';
 export * from './read/get.ts';
 export { hasKey, MAX_QUERY_BYTES, type QueryResult } from './read/message-reader.ts';
-export type { KeyQuery, OlderMessages, OlderRecord, OlderRun } from './read/older-messages.ts';
-export type { TopicLimit } from './read/older-reads.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
 export { MAX_SCAN_MS } from './read/scan-limit.ts';
+export type { KeyQuery, OlderMessages, OlderRecord, OlderRun } from './read/tier-source.ts';
+export type { TopicLimit } from './read/tiered-reads.ts';
 export { checkAhead } from './recovery/check-ahead.ts';
 export { type Placeholder, placeholderBytes, placeholdersFor } from './recovery/placeholders.ts';
 export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';
-export { openQueueKinds } from './recovery/recover-kinds.ts';
+export { openQueueStores } from './recovery/recover-batch-and-ext.ts';
 export { continueExpiredQueues } from './recovery/recover-queues.ts';
 export type { RecoveryReport } from './recovery/report.ts';
 export { checksumsFolder, type LogSource, writeFirstChecksums } from './repair/index.ts';
-export { markAsCopy } from './replica/origin-file.ts';
+export type { ElectionEligibility, Trust } from './replica/election-eligibility.ts';
 export type { QueueEnd } from './replica/queue-state.ts';
-export type { Standing, Trust } from './replica/standing.ts';
+export { markAsCopy } from './replica/replica-identity.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';
 export { isTimeToDelete, type Limit, nextLimit } from './retention/index.ts';
 export * from './rows/index.ts';
@@ -75,7 +75,7 @@ export { openTimedInRows } from './rows/timed-in-rows.ts';
 export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from './scan/log-reader.ts';
 export { isPlaceholder, PLACEHOLDER_HOST } from './scan/placeholder-bytes.ts';
 export type { DamagedRun } from './scan/resync.ts';
-export { basesIn, RangeReader, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
+export { basesIn, RangeReader, ReadScheduler, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {
   type BrokerRole,
   checkStoreConfig,

@@ -18,25 +18,25 @@ import {
 import { type DiskDependencies, type FileSystem, nodeFileSystem } from '../io/index.ts';
 import type { StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
-import type { QueueKinds } from './consume-queue/index.ts';
+import type { QueueStores } from './consume-queue/index.ts';
 import { parseDelayLevels } from './dispatch/delay-levels.ts';
 import { LogDispatcher } from './dispatch/dispatcher.ts';
 import type { FilterBits } from './dispatch/queue-dispatch.ts';
-import { diskLimits } from './flush/disk-guard.ts';
+import { diskLimits } from './flush/disk-monitor.ts';
 import { LogFolders } from './folders/index.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
 import { loadLogFiles, logFoldersOf } from './ledger/ledger-folders.ts';
 import { withTopicFolders } from './names/index.ts';
 import type { DeletedTopics } from './notes/deleted-topics.ts';
-import { storeTimeAt } from './recovery/claims.ts';
+import { storeTimeAt } from './recovery/checkpoint-position.ts';
 import { type RecoveryReport, Stopwatch } from './recovery/report.ts';
 import { SAVE_EVERY_MS } from './recovery/save-progress.ts';
 import { startStore } from './recovery/start.ts';
 import { findQueues, readNotes, type SavedStore, type StartDependencies } from './recovery/survey.ts';
 import type { FindSources, Repairer } from './repair/index.ts';
 import { parseHours } from './retention/index.ts';
-import { ShareParser } from './scan/share-parser.ts';
-import { planSegments, RangeReader, ReadLane, type SegmentFile, type SegmentPlan } from './segment/index.ts';
+import { ScanPool } from './scan/scan-pool.ts';
+import { planSegments, RangeReader, ReadScheduler, type SegmentFile, type SegmentPlan } from './segment/index.ts';
 import type { MessageStoreConfig } from './store-config.ts';
 import { defaultStoreConfig } from './store-config.ts';
 import { TimeOrder } from './time-order/index.ts';
@@ -52,7 +52,7 @@ export interface StoreDependencies extends SharedReporters {
    */
   memoryBytes?: number;
   /** Tests pass their own threads for parsing a long log at the start. */
-  parser?: ShareParser;
+  parser?: ScanPool;
   /** Tests set the milliseconds after which a recovery saves its progress. */
   recoverySaveMs?: number;
   /** Is called when the start has checked the log, and has not changed anything yet. @internal */
@@ -88,12 +88,12 @@ export interface StoreParts extends DiskDependencies {
   isCompactionTopic: (topic: string) => boolean;
   folders: LogFolders;
   files: SegmentFile[];
-  kinds: QueueKinds;
+  queueStores: QueueStores;
   segments: SegmentPlan;
   /** Reads all files other than the log's. */
   ranges: RangeReader;
   /** All reads of old data from disk go through here. */
-  reads: ReadLane;
+  reads: ReadScheduler;
   /** Undefined if the index is turned off. */
   index: IndexService | undefined;
   checkpoint: StoreCheckpoint;
@@ -122,7 +122,7 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
   const limits = () => diskLimits(config, fs.partitionBytes(root));
   const folders = new LogFolders({ fs, clock, logger, root, list, fileSize, limits });
   // The parser starts its threads only if there is much to parse.
-  const parser = config.enableBuildConsumeQueueConcurrently ? (deps.parser ?? new ShareParser(logger)) : undefined;
+  const parser = config.enableBuildConsumeQueueConcurrently ? (deps.parser ?? new ScanPool(logger)) : undefined;
   const common = {
     config,
     fs,
@@ -171,7 +171,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   });
 
   watch.restart();
-  const reads = newReadLane(start);
+  const reads = newReadScheduler(start);
   const ranges = new RangeReader(reads, clock);
   const saved = readNotes(start, files, clean);
   const { checkpoint, deleted, bounds } = saved;
@@ -180,7 +180,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   const indexScan = isIndexed ? scanAhead(indexOptionsOf(saved, clean)) : undefined;
   onFailure(() => indexScan?.close());
   const found = await findQueues(saved, ranges, deps.isBatchTopic);
-  const { kinds } = found;
+  const { queueStores } = found;
   watch.end('queues');
 
   const { index, dispatcher, report } = await startStore(found, {
@@ -207,11 +207,13 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
         logger,
         findings,
         failStop,
-        kinds,
+        queueStores,
         multiDispatch: config.enableMultiDispatch,
         index,
         deletedBelow: (topic) =>
-          kinds.isBlocked(topic) ? Number.POSITIVE_INFINITY : (deleted.unsaved.get(topic) ?? deleted.endOf(topic)),
+          queueStores.isBlocked(topic)
+            ? Number.POSITIVE_INFINITY
+            : (deleted.unsaved.get(topic) ?? deleted.endOf(topic)),
         delayLevels,
         filterBits: deps.filterBits,
         times: new TimeOrder(bounds.times),
@@ -232,7 +234,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     isCompactionTopic: deps.isCompactionTopic ?? (() => false),
     folders,
     files,
-    kinds,
+    queueStores,
     segments,
     ranges,
     reads,
@@ -263,12 +265,12 @@ function logReadPath({ config, fs, logger }: StartDependencies, files: readonly 
   }
 }
 
-function newReadLane({ clock, config, failStop, fs, logger }: StartDependencies): ReadLane {
+function newReadScheduler({ clock, config, failStop, fs, logger }: StartDependencies): ReadScheduler {
   const { gantryColdReadBytesInFlight: maxBytes, gantryColdReadBytesPerSecond: bytesPerSecond } = config;
   // A program's configuration doesn't say which values were set, so one that differs from the default counts as set.
   const isSet = bytesPerSecond !== defaultStoreConfig('').gantryColdReadBytesPerSecond;
   const adapts = config.gantryColdReadRateAdapts && !isSet;
-  return new ReadLane({ clock, failStop, maxBytes, bytesPerSecond, adapts, thread: fs.openReadThread?.(logger) });
+  return new ReadScheduler({ clock, failStop, maxBytes, bytesPerSecond, adapts, thread: fs.openReadThread?.(logger) });
 }
 
 function indexOptionsOf(saved: SavedStore, lastExitClean: boolean): IndexOptions {

@@ -31,7 +31,7 @@ export interface Mutation {
 const LOG_SYNC = 'store/commit-log/log-sync.js';
 const STORE = 'store/message-store.js';
 const ENGINE = 'store/engine.js';
-const TURNS = 'store/flush/turns.js';
+const TURNS = 'store/flush/write-pipeline.js';
 const TRUNCATION = 'store/truncation/truncation.js';
 const SEGMENTS = 'store/segment/segment-directory.js';
 const SAVE = 'io/whole-file.js';
@@ -63,7 +63,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'checkpoint early: it covers the queues before they are synced',
     changes: [
       {
-        file: 'store/flush/derived-flush.js',
+        file: 'store/flush/checkpointer.js',
         find: 'compaction.flush();\n        await promised((done) => kinds.flush(done));',
         replace: 'compaction.flush();',
       },
@@ -84,7 +84,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'checkpoint late: a cut of the log leaves its claims',
     changes: [
       {
-        file: 'store/flush/derived-flush.js',
+        file: 'store/flush/checkpointer.js',
         find: 'if (checkpoint.logicsPhysicalOffset <= end)',
         replace: 'if (true)',
       },
@@ -143,12 +143,12 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'drop a pin: of a file that is being read',
     changes: [
       {
-        file: 'store/segment/read-lane.js',
+        file: 'store/segment/read-scheduler.js',
         find: 'file.pin();\n        this.#waiting.push',
         replace: 'this.#waiting.push',
       },
       {
-        file: 'store/segment/read-lane.js',
+        file: 'store/segment/read-scheduler.js',
         find: 'file.unpin();\n            this.#reads--',
         replace: 'this.#reads--',
       },

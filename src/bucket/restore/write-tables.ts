@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { isRecord } from '../../common/index.ts';
 import { type DiskDependencies, type FileSystem, makeDirectoryDurably, withFile, writeWhole } from '../../io/index.ts';
 import { openDatabase, WriteBatch } from '../../io/rocksdb/index.ts';
-import { markAsCopy, type QueueBeginning, seedStore, writeLostEnd } from '../../store/index.ts';
+import { markAsCopy, type QueueBeginning, seedStore, writeTailLoss } from '../../store/index.ts';
 import { storeFileOf } from '../../store/tables/index.ts';
 import { decodeRows, manifestKey, QUEUE_ENDS, ROWS, saveStoreNote } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
@@ -28,7 +28,7 @@ export async function writeTables(deps: DiskDependencies, root: string, plan: Re
   }
   seedStore(deps, root, plan.end, queueEndsOf(plan));
   markAsCopy(fs, root);
-  writeLostEnd(fs, root, 'restore');
+  writeTailLoss(fs, root, 'restore');
   const { storeId, writer } = plan.newest;
   const url = plan.leavesOlder ? plan.log.bucket.url : undefined;
   const restored = { atMs: Math.floor(deps.clock.now()), end: plan.end, manifest: manifestKey(plan.newest) };

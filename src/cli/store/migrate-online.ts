@@ -7,7 +7,7 @@ import { saveSettings } from '../../client/index.ts';
 import { countOf } from '../../common/index.ts';
 import { type QueueKind, STORE_TYPES } from '../../offline/index.ts';
 import { CommandFailure, facts, Progress, paint, print, printJson } from '../../server/terminal/index.ts';
-import { type QueueLayout, type QueueSide, SIDE_NAMES } from '../../store/index.ts';
+import { BACKEND_NAMES, type QueueBackend, type QueueLayout } from '../../store/index.ts';
 import { Cluster, type ClusterOptions } from '../cluster.ts';
 import { printEach, printSettings, settingLines } from './output.ts';
 
@@ -54,8 +54,8 @@ export async function migrateOnline(options: OnlineOptions): Promise<void> {
   });
 }
 
-function nextStep({ sides, leader, reader }: QueueLayout, to: QueueSide): Step | undefined {
-  const ledBy = (side: QueueSide): Step['settings'] => ({
+function nextStep({ sides, leader, reader }: QueueLayout, to: QueueBackend): Step | undefined {
+  const ledBy = (side: QueueBackend): Step['settings'] => ({
     combineAssignOffsetCQType: side,
     combineCQPreferCQType: side,
     combineCQUseRocksdbForLmq: false,
@@ -70,11 +70,11 @@ function nextStep({ sides, leader, reader }: QueueLayout, to: QueueSide): Step |
     return { number: 1, text: 'write both kinds of queues', settings: { ...both, ...ledBy(leader) } };
   }
   if (leader !== to || reader !== to) {
-    return { number: 2, text: `take offsets and reads from ${SIDE_NAMES[to]}`, settings: ledBy(to) };
+    return { number: 2, text: `take offsets and reads from ${BACKEND_NAMES[to]}`, settings: ledBy(to) };
   }
   return {
     number: 3,
-    text: `write only ${SIDE_NAMES[to]}`,
+    text: `write only ${BACKEND_NAMES[to]}`,
     settings: { storeType: to, rocksdbCQDoubleWriteEnable: false },
   };
 }
@@ -122,9 +122,9 @@ function printState(address: string, layout: QueueLayout, comparison: DoubleWrit
   print(
     facts([
       ['broker', address],
-      ['writes', layout.sides.map((side) => SIDE_NAMES[side]).join(' and ')],
-      ['offsets from', SIDE_NAMES[layout.leader]],
-      ['reads from', SIDE_NAMES[layout.reader]],
+      ['writes', layout.sides.map((side) => BACKEND_NAMES[side]).join(' and ')],
+      ['offsets from', BACKEND_NAMES[layout.leader]],
+      ['reads from', BACKEND_NAMES[layout.reader]],
       [
         'compared',
         comparison &&

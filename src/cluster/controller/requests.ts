@@ -26,7 +26,7 @@ export const LEADER_REQUESTS: Readonly<Record<number, (request: Request) => Deci
     return (core) => core.applyBrokerId(asked);
   },
   [RequestCode.CONTROLLER_REGISTER_BROKER]: (request) => {
-    const asked = { ...namesOf(request.header), ...claimOf(request) };
+    const asked = { ...namesOf(request.header), ...checkpointPosition(request) };
     return (core) => core.registerBroker(asked);
   },
   [RequestCode.CONTROLLER_ELECT_MASTER]: (request) => {
@@ -100,7 +100,7 @@ export function readHeartbeat(header: HeaderView): BrokerHeartbeat {
   };
 }
 
-function claimOf({ header, channel }: Request): Claim {
+function checkpointPosition({ header, channel }: Request): Claim {
   return {
     brokerId: header.long('brokerId'),
     brokerAddress: textOf(header, 'brokerAddress'),
@@ -113,7 +113,7 @@ function claimOf({ header, channel }: Request): Claim {
 function fromOwner(request: Request, decide: Decide): Decide {
   if (request.header.get('gantryRunId') === undefined) return decide;
   const brokerName = textOf(request.header, 'brokerName');
-  const claim = claimOf(request);
+  const claim = checkpointPosition(request);
   return (core) => core.refuseDisplaced(brokerName, claim) ?? decide(core);
 }
 

@@ -26,14 +26,14 @@ import {
   type MessageStoreConfig,
   nameRulesOf,
   noBounds,
-  openQueueKinds,
+  openQueueStores,
   parseDelayLevels,
-  QUEUE_SIDES,
+  QUEUE_BACKENDS,
   type QueueBeginning,
   type QueueBounds,
-  type QueueKinds,
+  type QueueStores,
   RangeReader,
-  ReadLane,
+  ReadScheduler,
   RocksDbQueues,
   withTopicFolders,
 } from '../../store/index.ts';
@@ -107,13 +107,13 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
   const { clock, config, log, target } = input;
   const logger = new CollectingLogger();
   if (choice.queues) makeDirectoryDurably(input.fs, `${target}/consumequeue`);
-  const kinds = await openQueues(input, choice);
+  const queueStores = await openQueues(input, choice);
   const index = choice.index ? openIndex(input, logger) : undefined;
   try {
     const dispatcher = new LogDispatcher({
       clock,
       ...onlyLogging(logger),
-      kinds,
+      queueStores,
       index,
       multiDispatch: config.enableMultiDispatch,
       deletedBelow: (topic) =>
@@ -122,16 +122,17 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
     });
     const suspects = watchOrder(dispatcher, log, (topic) => [...old.queues.list(topic)]);
     const mayBeTorn = choice.wholeBelow !== undefined && !old.marks.isClean;
-    const records = await dispatchAll(input, dispatcher, kinds, (damage) => {
+    const records = await dispatchAll(input, dispatcher, queueStores, (damage) => {
       if (!(mayBeTorn && damage.isTail && damage.start >= old.marks.knownEnd)) refuseDamage(log, damage);
     });
     for (const [start, reason] of findMisfiled(log, old.queues.list(), suspects, nameRulesOf(input.fs))) {
       refuseDamage(log, { start, reason });
     }
-    if (choice.queues && log.start > 0) continueExpiredQueues(kinds, old.bounds, log.start, silentLogger);
-    if (choice.queues && (log.start > 0 || choice.wholeBelow !== undefined)) keepExpiredQueues(old, kinds, log.start);
-    kinds.syncLanes = SYNC_LANES;
-    const flushed = new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
+    if (choice.queues && log.start > 0) continueExpiredQueues(queueStores, old.bounds, log.start, silentLogger);
+    if (choice.queues && (log.start > 0 || choice.wholeBelow !== undefined))
+      keepExpiredQueues(old, queueStores, log.start);
+    queueStores.syncLanes = SYNC_LANES;
+    const flushed = new Promise<GantryError | undefined>((resolve) => queueStores.flush(resolve));
     await index?.close().finally(() => flushed);
     const failure = (await flushed)?.message ?? logger.texts('error')[0];
     if (failure !== undefined) throw new GantryError('IO', failure);
@@ -141,7 +142,7 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
     return { records, notes: logger.texts('warn').slice(0, 20) };
   } finally {
     index?.release();
-    await kinds.close();
+    await queueStores.close();
   }
 }
 
@@ -179,21 +180,21 @@ function beginningOf(topic: string, { marks, queues, bounds }: Old, logStart: nu
 async function openQueues(
   { fs, clock, config: given, target }: Omit<BuildInput, 'log'>,
   choice: Pick<DerivedChoice, 'queues' | 'kinds' | 'isBatchTopic'>,
-): Promise<QueueKinds> {
+): Promise<QueueStores> {
   const { kinds = ['file'] } = choice;
   const config = { ...given, storePathRootDir: target };
-  const ranges = new RangeReader(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), clock);
+  const ranges = new RangeReader(new ReadScheduler({ clock, maxBytes: 1, bytesPerSecond: 1 }), clock);
   const common = { fs, clock, logger: silentLogger, failStop: NO_FAIL_STOP, ranges };
   const plain = new ConsumeQueueStore({
     ...common,
     root: `${target}/consumequeue`,
     fileSize: config.mappedFileSizeConsumeQueue,
   });
-  if (!choice.queues || !kinds.includes('rocksdb')) return openQueueKinds(plain, config, common, choice.isBatchTopic);
+  if (!choice.queues || !kinds.includes('rocksdb')) return openQueueStores(plain, config, common, choice.isBatchTopic);
   const rows = await new RocksDbQueues({ ...common, config }).beginWrites();
-  const layout = { sides: QUEUE_SIDES, leader: FILES, reader: FILES, lightLeader: FILES } as const;
+  const layout = { sides: QUEUE_BACKENDS, leader: FILES, reader: FILES, lightLeader: FILES } as const;
   const queues = kinds.includes('file') ? new CombinedQueues({ default: plain, defaultRocksDB: rows }, layout) : rows;
-  return openQueueKinds(queues, { ...config, enableConsumeQueueExt: false }, common, choice.isBatchTopic);
+  return openQueueStores(queues, { ...config, enableConsumeQueueExt: false }, common, choice.isBatchTopic);
 }
 
 function openIndex({ fs, clock, config, target }: BuildInput, logger: CollectingLogger): IndexService {
@@ -239,7 +240,7 @@ function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic:
 async function dispatchAll(
   input: BuildInput,
   dispatcher: LogDispatcher,
-  kinds: QueueKinds,
+  queueStores: QueueStores,
   onDamage: LogCursor['onDamage'],
 ): Promise<number> {
   const { fs, clock, config, log, progress } = input;
@@ -250,8 +251,8 @@ async function dispatchAll(
     let records = 0;
     for (let count = -1; count !== 0; records += count) {
       count = dispatchSlice(cursor, dispatcher);
-      while (kinds.sweep());
-      await kinds.queues.backlog?.();
+      while (queueStores.sweep());
+      await queueStores.queues.backlog?.();
       await nextTurn(clock);
     }
     for (const damage of (await thread?.result())?.damage ?? []) onDamage(damage);
@@ -272,18 +273,26 @@ function dispatchSlice(cursor: LogCursor, dispatcher: LogDispatcher): number {
 /**
  * A queue whose messages have all expired must continue at its old offset, which can no longer be derived from the log.
  */
-function keepExpiredQueues({ queues, marks }: Old, kinds: QueueKinds, logStart: number): void {
+function keepExpiredQueues({ queues, marks }: Old, queueStores: QueueStores, logStart: number): void {
   for (const old of queues.list()) {
     const { topic, queueId } = old;
     const next = old.firstFrom(logStart);
-    if (next === 0 || (kinds.find(topic, queueId)?.maxOffset ?? 0) > 0 || !canBeFolder(topic)) continue;
+    if (next === 0 || (queueStores.find(topic, queueId)?.maxOffset ?? 0) > 0 || !canBeFolder(topic)) continue;
     // The topic was deleted, and a crash has left its queues.
     if (marks.deleted.endOf(topic) > logStart) continue;
     const last = old.unit(next - 1);
-    if (!old.isBatch) kinds.queues.beginAt(kinds.queues.findOrCreate(topic, queueId), next);
+    if (!old.isBatch) queueStores.queues.beginAt(queueStores.queues.findOrCreate(topic, queueId), next);
     else if (last !== undefined) {
       const { physicalOffset, size, queueOffset, count } = last;
-      kinds.batch.put(kinds.batch.findOrCreate(topic, queueId), physicalOffset, size, 0, 0, queueOffset, count);
+      queueStores.batch.put(
+        queueStores.batch.findOrCreate(topic, queueId),
+        physicalOffset,
+        size,
+        0,
+        0,
+        queueOffset,
+        count,
+      );
     }
   }
 }
@@ -301,14 +310,14 @@ export async function continueBatchQueues(
   if (queues.length === 0) return;
   const target = config.storePathRootDir;
   const input = { fs: withTopicFolders(fs, target, true), clock, config, target };
-  const kinds = await openQueues(input, { queues: false, isBatchTopic: () => true });
+  const queueStores = await openQueues(input, { queues: false, isBatchTopic: () => true });
   try {
     for (const { topic, queueId, minOffset } of queues) {
-      kinds.batch.beginAt(kinds.batch.findOrCreate(topic, queueId), minOffset, logStart);
+      queueStores.batch.beginAt(queueStores.batch.findOrCreate(topic, queueId), minOffset, logStart);
     }
-    while (kinds.sweep());
-    await promised((done) => kinds.flush(done));
+    while (queueStores.sweep());
+    await promised((done) => queueStores.flush(done));
   } finally {
-    await kinds.close();
+    await queueStores.close();
   }
 }

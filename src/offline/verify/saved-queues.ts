@@ -4,12 +4,12 @@
 import { errorText, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import {
+  type BackendState,
   CQ_UNIT_BYTES,
   canBeFolder,
   isLightQueue,
-  type QueueSides,
   queueDatabasePath,
-  readQueueSides,
+  readBackendState,
 } from '../../store/index.ts';
 import { FileBytes } from './file-bytes.ts';
 import { listQueues, type QueueFiles, type UnitBytes } from './queue-files.ts';
@@ -52,7 +52,7 @@ export class SavedQueues {
   readonly #logStart: number;
   readonly #database: SavedRows | undefined;
   /** Undefined if a Java broker wrote last. */
-  readonly #sides: QueueSides | undefined;
+  readonly #backends: BackendState | undefined;
   #filesReach: number | undefined;
 
   /** Damage of the database is noted in `disk`. */
@@ -74,7 +74,7 @@ export class SavedQueues {
         else onDamage(errorText(error));
       }
     }
-    this.#sides = marks.flushed === undefined ? undefined : readQueueSides(fs, root);
+    this.#backends = marks.flushed === undefined ? undefined : readBackendState(fs, root);
     this.main = this.kinds.length === 2 ? this.#leader() : (this.kinds[0] ?? 'file');
   }
 
@@ -104,7 +104,7 @@ export class SavedQueues {
   /** Under double writes, light queues may be written only to RocksDB. */
   kindOf(topic: string): QueueKind {
     if (this.main === 'rocksdb' || !isLightQueue(topic) || !this.#database?.has(topic)) return this.main;
-    if (this.#sides !== undefined) return this.#sides.filesLackLight ? 'rocksdb' : 'file';
+    if (this.#backends !== undefined) return this.#backends.filesLackLight ? 'rocksdb' : 'file';
     const endIn = (kind: QueueKind): number => [...this.ofKind(kind, topic)][0]?.end ?? 0;
     return endIn('rocksdb') > endIn('file') ? 'rocksdb' : 'file';
   }
@@ -140,12 +140,12 @@ export class SavedQueues {
 
   /** Returns whether Gantry has noted that it no longer writes a kind. */
   isLeftover(kind: QueueKind): boolean {
-    const side = STORE_TYPES[kind];
+    const backend = STORE_TYPES[kind];
     return (
       kind !== this.main &&
-      this.#sides !== undefined &&
-      this.#sides.filling !== side &&
-      !this.#sides.whole.includes(side)
+      this.#backends !== undefined &&
+      this.#backends.filling !== backend &&
+      !this.#backends.whole.includes(backend)
     );
   }
 
@@ -158,9 +158,9 @@ export class SavedQueues {
    * that case the queue files are the main kind, unless RocksDB reaches further into the log.
    */
   #leader(): QueueKind {
-    const { whole = [], inUse = [] } = this.#sides ?? {};
-    const side = this.#database === undefined ? whole[0] : inUse[0];
-    if (side !== undefined) return side === STORE_TYPES.file ? 'file' : 'rocksdb';
+    const { whole = [], inUse = [] } = this.#backends ?? {};
+    const backend = this.#database === undefined ? whole[0] : inUse[0];
+    if (backend !== undefined) return backend === STORE_TYPES.file ? 'file' : 'rocksdb';
     return this.reachOf('rocksdb') > this.reachOf('file') ? 'rocksdb' : 'file';
   }
 

@@ -3,7 +3,14 @@
 // kept: afterwards each reader reads its own ranges, and still gets them if the system has evicted the block meanwhile.
 
 import type { Clock, GantryError } from '../../common/index.ts';
-import { BLOCK_BYTES, RangeRead, type RangeReader, type ReadLane, type Ready, type Steps } from '../segment/index.ts';
+import {
+  BLOCK_BYTES,
+  RangeRead,
+  type RangeReader,
+  type ReadScheduler,
+  type Ready,
+  type Steps,
+} from '../segment/index.ts';
 import type { LogReads, ReadLog } from './log-reads.ts';
 
 const LOAD_BYTES = 4 * BLOCK_BYTES;
@@ -20,7 +27,7 @@ const REGION_BYTES = 128 * LOAD_BYTES;
 
 export interface BlockLoadsDependencies {
   readonly clock: Clock;
-  readonly lane: ReadLane;
+  readonly lane: ReadScheduler;
   readonly reader: RangeReader;
   readonly log: ReadLog;
   readonly reads: Pick<LogReads, 'fileAt' | 'guard'>;

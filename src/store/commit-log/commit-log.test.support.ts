@@ -4,7 +4,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem, type SyncLane } from '../../io/index.ts';
 import { oneFolder } from '../folders/one-folder.test.support.ts';
-import { ReadLane } from '../segment/index.ts';
+import { ReadScheduler } from '../segment/index.ts';
 import { CommitLog } from './commit-log.ts';
 import type { CommitLogDependencies } from './dependencies.ts';
 import { StoreStatus } from './store-status.ts';
@@ -14,10 +14,10 @@ export const MIB: number = 1024 * 1024;
 export async function openLog(
   fs: MemoryFileSystem = new MemoryFileSystem({ directories: ['/store', '/store/commitlog'] }),
   lane?: SyncLane,
-  clock = new FakeClock(),
+  clock: FakeClock = new FakeClock(),
   more: Partial<CommitLogDependencies> = {},
 ): Promise<CommitLog> {
-  const reads = new ReadLane({ clock: new FakeClock(), maxBytes: MIB, bytesPerSecond: 0 });
+  const reads = new ReadScheduler({ clock: new FakeClock(), maxBytes: MIB, bytesPerSecond: 0 });
   const log = new CommitLog({
     usesDrafts: false,
     hasPool: false,

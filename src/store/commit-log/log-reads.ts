@@ -7,7 +7,7 @@ import {
   type Chunk,
   type RangeRead,
   RangeReader,
-  type ReadLane,
+  type ReadScheduler,
   type Ready,
   type SegmentFile,
   type Steps,
@@ -30,7 +30,7 @@ export interface ReadLog {
 export interface LogReadsDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly reads: ReadLane;
+  readonly reads: ReadScheduler;
   /** Returns how many of the newest bytes the page cache is expected to hold. By default it holds all. */
   readonly inMemoryBytes?: () => number;
   readonly readsAhead?: () => boolean;
@@ -60,7 +60,7 @@ export class LogReads {
   /** The self-repair sets this when it is constructed. It stays undefined if self-repair is off. */
   guard: ReadGuard | undefined;
   readonly #log: ReadLog;
-  readonly #paced: ReadLane;
+  readonly #paced: ReadScheduler;
   readonly #reader: RangeReader;
   readonly #blocks: BlockLoads;
   readonly #inMemoryBytes: () => number;

@@ -1,14 +1,14 @@
 // Keeps the list of the CommitLog's files: adds one when the log rolls over, and truncates, moves and drops them. The
-// files are adjacent and of one size. The next one is always being made ahead (new-files.ts).
+// files are adjacent and of one size. The next one is always being made ahead (segment-allocator.ts).
 
 import type { GantryError } from '../../common/index.ts';
 import { removeDurably, withFile } from '../../io/index.ts';
 import { cutSegments, SegmentFile, type SegmentMemory, segmentAt, zeroBytes } from '../segment/index.ts';
 import type { CommitLogDependencies } from './dependencies.ts';
-import { NewFiles, succeeds } from './new-files.ts';
+import { SegmentAllocator, succeeds } from './segment-allocator.ts';
 
 export class LogSegments {
-  readonly newFiles: NewFiles;
+  readonly allocator: SegmentAllocator;
   readonly #deps: CommitLogDependencies;
   readonly #files: SegmentFile[];
   readonly #memory: SegmentMemory;
@@ -18,14 +18,14 @@ export class LogSegments {
     this.#deps = deps;
     this.#files = deps.files;
     this.#memory = memory;
-    this.newFiles = new NewFiles(deps, onReady);
+    this.allocator = new SegmentAllocator(deps, onReady);
   }
 
   /** Ensures that a log which ends at `end` has a file for its next byte, and begins to make the one after that. */
   continueAt(end: number): void {
     if (this.#files.length === 0) this.#add(end - (end % this.#deps.fileSize));
     else if (this.#last().end === end) this.#add(end);
-    this.newFiles.prepare(this.#last().end);
+    this.allocator.prepare(this.#last().end);
   }
 
   /** Returns the file for the byte at `offset`. At the end of the last file, it adds the next. */
@@ -35,16 +35,16 @@ export class LogSegments {
 
   /** Lets mapped memory prepare the pages that follow `offset`, which may lie in the next file. */
   mapAhead(file: SegmentFile, offset: number): void {
-    this.#memory.advance(file, offset, segmentAt(this.#files, file.end) ?? this.newFiles.ahead);
+    this.#memory.advance(file, offset, segmentAt(this.#files, file.end) ?? this.allocator.ahead);
   }
 
   /** Erases everything from `offset` on, durably. */
   truncateTo(offset: number): void {
     for (const file of this.#files) if (file.end > offset) this.#memory.forget(file);
-    this.newFiles.drop();
+    this.allocator.drop();
     // The first file stays in any case.
     const removedFrom = Math.max(offset, (this.#files[0]?.base ?? offset) + 1);
-    this.newFiles.dropTaken(removedFrom);
+    this.allocator.dropTaken(removedFrom);
     this.#deps.folders.forget(removedFrom);
     cutSegments(this.#deps.fs, this.#files, offset, true);
   }
@@ -55,7 +55,7 @@ export class LogSegments {
    */
   move(end: number, base: number, onMoved: () => void): void {
     const { fileSize, folders, fs } = this.#deps;
-    this.newFiles.drop();
+    this.allocator.drop();
     folders.forget(0);
     cutSegments(fs, this.#files, end, true);
     const old = this.#last();
@@ -79,7 +79,7 @@ export class LogSegments {
     onMoved();
     fs.syncDirectory(file.folder);
     folders.add(file);
-    this.newFiles.prepare(file.end);
+    this.allocator.prepare(file.end);
   }
 
   /** Closes the oldest file, and takes it off the list. */
@@ -118,7 +118,7 @@ export class LogSegments {
   }
 
   close(): void {
-    this.newFiles.close();
+    this.allocator.close();
     this.#memory.forget();
     for (const file of this.#files) file.close();
   }
@@ -128,9 +128,9 @@ export class LogSegments {
   }
 
   #add(base: number): SegmentFile {
-    const next = this.newFiles.take(base);
+    const next = this.allocator.take(base);
     this.#files.push(next);
-    this.newFiles.prepare(next.end);
+    this.allocator.prepare(next.end);
     return next;
   }
 }

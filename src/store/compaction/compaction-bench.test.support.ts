@@ -12,7 +12,7 @@ import type { MessageStoreConfig } from '../store-config.ts';
 
 export const ROOT = '/s';
 export const TOPIC = 'K';
-/** Number of records that fit into one pair of files. */
+/** Number of records that fit into one segment. */
 export const FILE_RECORDS = 9;
 
 /** A record that a pull returned. */

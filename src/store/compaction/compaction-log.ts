@@ -38,12 +38,12 @@ import {
 import { RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { GetRequest, GetResult } from '../read/get.ts';
 import { QueueUnits } from '../read/queue-units.ts';
-import { type RangeReader, type ReadLane, type Ready, run, runAtOnce, type Steps } from '../segment/index.ts';
+import { type RangeReader, type ReadScheduler, type Ready, run, runAtOnce, type Steps } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { CompactionPositions } from './compaction-positions.ts';
 import { CompactionReads } from './compaction-reads.ts';
-import type { FilePair, PairList } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
+import type { CompactionSegment, SegmentList } from './segment-list.ts';
 
 /** The number of ConsumeQueue units read at a time. */
 const STEP_UNITS = 128;
@@ -80,7 +80,7 @@ export interface CompactionParts extends BaseDependencies {
   readonly config: MessageStoreConfig;
   /** @internal */
   readonly ranges: RangeReader;
-  readonly reads: ReadLane;
+  readonly reads: ReadScheduler;
   readonly source: CompactionSource;
   readonly positions: CompactionPositions;
   readonly inMemoryBytes: () => number;
@@ -93,7 +93,7 @@ export interface LogOwner {
   /** After a failed sync the disk may have lost anything that was not durable, so that must be written again. */
   syncFailed(log: CompactionLog): void;
   /** Repairs a damaged record. */
-  damaged(log: CompactionLog, pair: FilePair, position: number): void;
+  damaged(log: CompactionLog, segment: CompactionSegment, position: number): void;
 }
 
 export class CompactionLog {
@@ -101,7 +101,7 @@ export class CompactionLog {
   readonly queueId: number;
   /** The key of this queue in `position-checkpoint`. */
   readonly name: string;
-  readonly list: PairList;
+  readonly list: SegmentList;
   readonly reads: CompactionReads;
   /** Messages with a lower queue offset are copied or skipped. */
   taken: number;
@@ -137,7 +137,7 @@ export class CompactionLog {
    */
   pendingCut: number | undefined;
 
-  constructor(topic: string, queueId: number, list: PairList, parts: CompactionParts, owner: LogOwner) {
+  constructor(topic: string, queueId: number, list: SegmentList, parts: CompactionParts, owner: LogOwner) {
     this.#owner = owner;
     this.topic = topic;
     this.queueId = queueId;
@@ -149,7 +149,7 @@ export class CompactionLog {
     this.reads = new CompactionReads({
       ...parts,
       list,
-      onDamage: (pair, position, reason) => this.reportDamage(pair, position, reason),
+      onDamage: (segment, position, reason) => this.reportDamage(segment, position, reason),
     });
     this.reads.maxOffset = list.maxOffset;
     this.taken = list.maxOffset;
@@ -367,14 +367,14 @@ export class CompactionLog {
   }
 
   /** Logs a damaged record once and starts its repair. */
-  reportDamage(pair: FilePair, position: number, reason: string): void {
+  reportDamage(segment: CompactionSegment, position: number, reason: string): void {
     if (this.#reported.has(position) || this.#reported.size >= 1000) return;
     this.#reported.add(position);
-    const byte = position - pair.base;
+    const byte = position - segment.base;
     this.parts.logger.warn(
-      `${pair.log.path}: byte ${byte} (${this.topic} queue ${this.queueId}): ${reason}; pulls skip this record`,
+      `${segment.log.path}: byte ${byte} (${this.topic} queue ${this.queueId}): ${reason}; pulls skip this record`,
     );
-    this.#owner.damaged(this, pair, position);
+    this.#owner.damaged(this, segment, position);
   }
 
   /** Call this when the damage at this position has been repaired. */

@@ -9,9 +9,9 @@
 import { type Clock, type QueueOffset, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { removed } from '../commit-log/log-reads.ts';
+import { repeatableCopy } from '../read/callback-reads.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere } from '../read/get.ts';
-import { judge } from '../read/record-look.ts';
-import { repeatableCopy } from '../read/repeated-calls.ts';
+import { judge } from '../read/record-peek.ts';
 import { addRecord, emptyResult, removeRecord } from '../read/result-records.ts';
 import { MAX_SCAN_MS } from '../read/scan-limit.ts';
 import { type Estimates, firstReaching } from '../read/search.ts';
@@ -27,7 +27,7 @@ import {
 } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
-import type { FilePair, PairList } from './pair-list.ts';
+import type { CompactionSegment, SegmentList } from './segment-list.ts';
 
 type UnitField = 'queueOffset' | 'storeTimestamp';
 
@@ -36,12 +36,12 @@ const MAX_REJECTED = 800;
 
 export interface CompactionReadsOptions {
   readonly clock: Clock;
-  readonly list: PairList;
+  readonly list: SegmentList;
   readonly ranges: RangeReader;
   readonly config: MessageStoreConfig;
   readonly inMemoryBytes: () => number;
   /** Called for each damaged record. */
-  readonly onDamage: (pair: FilePair, position: number, reason: string) => void;
+  readonly onDamage: (segment: CompactionSegment, position: number, reason: string) => void;
 }
 
 export class CompactionReads implements RecordsElsewhere {
@@ -72,12 +72,12 @@ export class CompactionReads implements RecordsElsewhere {
     if (max === 0) return answer(result, GetMessageStatus.NO_MESSAGE_IN_QUEUE, 0);
     if (offset === max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
     if (offset > max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_BADLY, min === 0 ? 0 : max);
-    const pair = list.pairs.find(({ unitsWritten, lastOffset }) => unitsWritten > 0 && lastOffset >= offset);
-    if (pair === undefined) return answer(result, GetMessageStatus.OFFSET_FOUND_NULL, max);
-    const units = new PairUnits(pair, this.#options.ranges);
+    const segment = list.pairs.find(({ unitsWritten, lastOffset }) => unitsWritten > 0 && lastOffset >= offset);
+    if (segment === undefined) return answer(result, GetMessageStatus.OFFSET_FOUND_NULL, max);
+    const units = new SegmentUnits(segment, this.#options.ranges);
     const first = yield* units.find('queueOffset', offset, {
-      before: pair.firstOffset - 1,
-      after: pair.lastOffset + 1,
+      before: segment.firstOffset - 1,
+      after: segment.lastOffset + 1,
     });
     yield* this.#scan(units, first, request, result);
     result.maxOffset = Math.max(result.maxOffset, this.maxOffset) as QueueOffset;
@@ -97,9 +97,9 @@ export class CompactionReads implements RecordsElsewhere {
   }
 
   *#firstWith(field: UnitField, least: number): Steps<CompactionUnit | undefined> {
-    for (const pair of this.#options.list.pairs) {
-      const units = new PairUnits(pair, this.#options.ranges);
-      const end = pair.unitsWritten;
+    for (const segment of this.#options.list.pairs) {
+      const units = new SegmentUnits(segment, this.#options.ranges);
+      const end = segment.unitsWritten;
       const index = yield* units.find(field, least);
       if (index < end && (yield* units.read(index))) return units.unit;
     }
@@ -114,13 +114,13 @@ export class CompactionReads implements RecordsElsewhere {
     result.maxOffset = this.maxOffset as QueueOffset;
   }
 
-  /** Collects records from one pair of files, as RocketMQ's pulls never read more than one queue file. */
-  *#scan(units: PairUnits, first: number, request: GetRequest, result: GetResult): Steps {
-    const { pair, unit } = units;
+  /** Collects records from one segment, as RocketMQ's pulls never read more than one queue file. */
+  *#scan(units: SegmentUnits, first: number, request: GetRequest, result: GetResult): Steps {
+    const { segment, unit } = units;
     const { clock, config, list, onDamage, ranges } = this.#options;
     const inMemoryBytes = this.#options.inMemoryBytes();
     const { filter, maxMessages, maxBytes } = request;
-    const read = (records: RangeRead): Steps => ranges.read({ fileAt: () => pair.log }, records);
+    const read = (records: RangeRead): Steps => ranges.read({ fileAt: () => segment.log }, records);
     const endsAtMs = clock.monotonic() + MAX_SCAN_MS;
     const maxCount = Math.min(maxMessages, result.positions.length);
     const end = list.endPosition;
@@ -131,10 +131,10 @@ export class CompactionReads implements RecordsElsewhere {
     let newest = 0;
     let rejected = 0;
     let index = first;
-    for (; index < pair.unitsWritten; index++) {
+    for (; index < segment.unitsWritten; index++) {
       if (!(yield* units.read(index))) {
         if (isCut) break;
-        onDamage(pair, pair.base, `unit ${index} of ${pair.queue.path} is invalid`);
+        onDamage(segment, segment.base, `unit ${index} of ${segment.queue.path} is invalid`);
         continue;
       }
       const { position, size, queueOffset } = unit;
@@ -145,9 +145,9 @@ export class CompactionReads implements RecordsElsewhere {
       if (isFull(config, result, size, 1, maxCount, maxBytes, inMemory)) break;
       next = queueOffset + 1;
       newest = position;
-      if (position < pair.base || position + size > pair.base + pair.logWritten) {
+      if (position < segment.base || position + size > segment.base + segment.logWritten) {
         if (result.count === 0) status = GetMessageStatus.MESSAGE_WAS_REMOVING;
-        onDamage(pair, position, `unit ${index} names ${size} bytes outside the log file`);
+        onDamage(segment, position, `unit ${index} names ${size} bytes outside the log file`);
         continue;
       }
       if (filter.record !== undefined && (yield* judge(filter.record, [position], [size], read)).rejected.length > 0) {
@@ -159,8 +159,8 @@ export class CompactionReads implements RecordsElsewhere {
     }
     if (isCut && next === request.offset) return void this.nothingYet(request, result);
     // The rest of the file is unreadable: let the client continue after it.
-    if (status === GetMessageStatus.NO_MATCHED_MESSAGE && next === request.offset && index === pair.unitsWritten) {
-      next = Math.min(pair.lastOffset + 1, this.maxOffset);
+    if (status === GetMessageStatus.NO_MATCHED_MESSAGE && next === request.offset && index === segment.unitsWritten) {
+      next = Math.min(segment.lastOffset + 1, this.maxOffset);
       status = GetMessageStatus.MESSAGE_WAS_REMOVING;
     }
     result.suggestPullingFromSlave = end - newest > inMemoryBytes;
@@ -181,11 +181,11 @@ export class CompactionReads implements RecordsElsewhere {
     const { ranges, list, onDamage } = this.#options;
     const { positions, sizes } = result;
     if (result.count === 0) return;
-    const pair = pairAt(list.pairs, positions[0]!);
-    if (pair === undefined || result.generation !== this.generation) throw removed(positions[0]!);
+    const segment = pairAt(list.pairs, positions[0]!);
+    if (segment === undefined || result.generation !== this.generation) throw removed(positions[0]!);
     const read = new RangeRead(result, target, at);
     try {
-      yield* ranges.read({ fileAt: () => pair.log }, read);
+      yield* ranges.read({ fileAt: () => segment.log }, read);
     } catch (error) {
       result.copied = read.next;
       throw error;
@@ -197,7 +197,7 @@ export class CompactionReads implements RecordsElsewhere {
         to += sizes[i++]!;
         continue;
       }
-      onDamage(pair, positions[i]!, reason);
+      onDamage(segment, positions[i]!, reason);
       target.copyWithin(to, to + sizes[i]!, read.at);
       removeRecord(result, i);
     }
@@ -212,22 +212,22 @@ export class CompactionReads implements RecordsElsewhere {
   }
 }
 
-/** The units of a pair of files, for one read. */
-class PairUnits {
-  readonly pair: FilePair;
+/** The units of a segment, for one read. */
+class SegmentUnits {
+  readonly segment: CompactionSegment;
   /** The unit that was read last. */
   readonly unit = new CompactionUnit();
   readonly #ranges: RangeReader;
   readonly #window = new ReadWindow();
 
-  constructor(pair: FilePair, ranges: RangeReader) {
-    this.pair = pair;
+  constructor(segment: CompactionSegment, ranges: RangeReader) {
+    this.segment = segment;
     this.#ranges = ranges;
   }
 
   /** Returns whether the unit is valid. */
   *read(index: number): Steps<boolean> {
-    const { queue, unitsWritten } = this.pair;
+    const { queue, unitsWritten } = this.segment;
     const at = yield* this.#window.moveTo(
       this.#ranges,
       queue,
@@ -240,7 +240,7 @@ class PairUnits {
 
   /** Returns the index of the first unit whose `field` is `least` or more. An invalid unit counts as such a one. */
   find(field: UnitField, least: number, estimates?: Estimates): Steps<number> {
-    return firstReaching((index) => this.#valueAt(index, field), 0, this.pair.unitsWritten, least, estimates);
+    return firstReaching((index) => this.#valueAt(index, field), 0, this.segment.unitsWritten, least, estimates);
   }
 
   *#valueAt(index: number, field: UnitField): Steps<number> {
@@ -248,7 +248,7 @@ class PairUnits {
   }
 }
 
-/** Returns the pair of files that contains a position of the log. */
-function pairAt(pairs: readonly FilePair[], position: number): FilePair | undefined {
+/** Returns the segment that contains a position of the log. */
+function pairAt(pairs: readonly CompactionSegment[], position: number): CompactionSegment | undefined {
   return pairs.find(({ base, log }) => position >= base && position < base + log.size);
 }

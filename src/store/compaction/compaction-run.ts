@@ -13,11 +13,11 @@ import type { RecordView } from '../../message/index.ts';
 import { COMPACTING_FOLDER } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { OffsetMap } from './offset-map.ts';
-import { FilePair, PairList } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
 import { walkRecords } from './record-walk.ts';
 import { repairRecord, repairUnits } from './repair.ts';
 import { dropPlan, moveUp, type ReplacementPlan, removeOld, savePlan } from './replacement.ts';
+import { CompactionSegment, SegmentList } from './segment-list.ts';
 
 /** The interval between progress lines in the log. */
 const LOG_EVERY_MS = 10_000;
@@ -39,7 +39,7 @@ export class CompactionRun {
   /** Runs replacements one at a time in the whole store, because there is only one plan file. */
   readonly #alone: (work: () => Promise<void>) => Promise<void>;
   /** A replacement of files that has begun and must be completed. */
-  #begun: { plan: ReplacementPlan; old: FilePair[]; made: PairList } | undefined;
+  #begun: { plan: ReplacementPlan; old: CompactionSegment[]; made: SegmentList } | undefined;
   readonly #running = new SharedRun<CompactionOutcome | undefined>();
 
   constructor(log: CompactionLog, maxKeys: number, alone: (work: () => Promise<void>) => Promise<void>) {
@@ -88,18 +88,18 @@ export class CompactionRun {
     if (!log.takeFromMemory()) await log.takeLater();
     const old = list.pairs.slice(0, -1);
     const position = parts.positions.get(name);
-    const fresh = old.filter((pair) => pair.lastOffset > position);
+    const fresh = old.filter((segment) => segment.lastOffset > position);
     if (fresh.length === 0) return undefined;
     const started = parts.clock.monotonic();
-    const records = sumBy(old, (pair) => pair.units);
+    const records = sumBy(old, (segment) => segment.units);
     // Flush first: a record that a crash could still remove must not replace older records of its key.
     const { cuts } = log;
     await log.flush();
     if (cuts !== log.cuts || log.durable <= old.at(-1)!.lastOffset || list.pairs[old.length - 1] !== old.at(-1)) {
       return undefined;
     }
-    for (const pair of old) {
-      repairUnits(log, pair);
+    for (const segment of old) {
+      repairUnits(log, segment);
       await nextTurn(parts.clock);
     }
     const check = (): void => {
@@ -114,7 +114,7 @@ export class CompactionRun {
         if (isLineDue()) parts.logger.info(`${log.topic} queue ${log.queueId} is being compacted: ${percent} %`);
       },
     };
-    let made: PairList | undefined;
+    let made: SegmentList | undefined;
     try {
       const map = await this.#newest(fresh, position, progress);
       made = this.#freshList();
@@ -131,7 +131,7 @@ export class CompactionRun {
       const files = made.pairs.length;
       // Close the old files. If a truncation removes later records now, they are copied again, and must not be appended
       // to a file that is being replaced.
-      for (const pair of old) pair.isClosed = true;
+      for (const segment of old) segment.isClosed = true;
       this.#begun = { plan, old, made };
       await this.#finish();
       const ms = Math.round(parts.clock.monotonic() - started);
@@ -150,11 +150,11 @@ export class CompactionRun {
   }
 
   /** Finds the newest message of each key after `position`, for as many keys as the map can hold. */
-  async #newest(fresh: FilePair[], position: number, progress: Progress): Promise<OffsetMap> {
+  async #newest(fresh: CompactionSegment[], position: number, progress: Progress): Promise<OffsetMap> {
     const { logger } = this.#log.parts;
     const map = new OffsetMap(
       this.#maxKeys,
-      sumBy(fresh, (pair) => pair.units),
+      sumBy(fresh, (segment) => segment.units),
     );
     const key = new KeyLook();
     let isFull = false;
@@ -162,14 +162,14 @@ export class CompactionRun {
       if (isFull || record.queueOffset <= position || !key.look(bytes, record)) return;
       isFull = !map.put(bytes, key.keyStart, key.keyEnd, record.queueOffset);
     };
-    for (const pair of fresh) {
-      await walkRecords(this.#log.parts, pair, {
+    for (const segment of fresh) {
+      await walkRecords(this.#log.parts, segment, {
         record: (bytes, _start, record) => {
           progress.done++;
           note(bytes, record);
         },
         damaged: async (unit, reason) => {
-          const mended = await repairRecord(this.#log, pair, unit, reason);
+          const mended = await repairRecord(this.#log, segment, unit, reason);
           if (mended !== undefined) note(mended.bytes, mended.record);
         },
         goesOn: () => {
@@ -188,18 +188,18 @@ export class CompactionRun {
   }
 
   /** Returns an empty list in the emptied `compacting` folders. */
-  #freshList(): PairList {
+  #freshList(): SegmentList {
     const { fs, logFolder, queueFolder, sizes } = this.#log.list;
     const folders = [logFolder, queueFolder].map((folder) => `${folder}/${COMPACTING_FOLDER}`);
     for (const folder of folders) fs.removeTree(folder);
-    return new PairList(fs, folders[0]!, folders[1]!, sizes);
+    return new SegmentList(fs, folders[0]!, folders[1]!, sizes);
   }
 
   /**
    * Copies the records to keep and returns their number. A damaged record that can't be repaired goes to
    * `gantry/compaction-damaged`.
    */
-  async #keep(old: FilePair[], map: OffsetMap, made: PairList, progress: Progress): Promise<number> {
+  async #keep(old: CompactionSegment[], map: OffsetMap, made: SegmentList, progress: Progress): Promise<number> {
     const key = new KeyLook();
     let kept = 0;
     const take = (bytes: Uint8Array, start: number, record: RecordView, queueOffset: number): void => {
@@ -211,14 +211,14 @@ export class CompactionRun {
       made.append(bytes, start, record.totalSize, key.tagsCode, record.storeTimestamp, queueOffset);
       kept++;
     };
-    for (const pair of old) {
-      await walkRecords(this.#log.parts, pair, {
+    for (const segment of old) {
+      await walkRecords(this.#log.parts, segment, {
         record: (bytes, start, record, unit) => {
           progress.done++;
           take(bytes, start, record, unit.queueOffset);
         },
         damaged: async (unit, reason) => {
-          const mended = await repairRecord(this.#log, pair, unit, reason, true);
+          const mended = await repairRecord(this.#log, segment, unit, reason, true);
           if (mended !== undefined) take(mended.bytes, 0, mended.record, unit.queueOffset);
         },
         goesOn: () => {
@@ -241,7 +241,7 @@ export class CompactionRun {
       const { plan, old, made } = this.#begun!;
       // Open the old files now: readers keep using them after the names change. If an earlier try has replaced
       // them already, they can't be opened any more.
-      for (const { log: file, queue } of old.filter((pair) => list.pairs.includes(pair))) {
+      for (const { log: file, queue } of old.filter((segment) => list.pairs.includes(segment))) {
         file.handle();
         queue.handle();
       }
@@ -249,13 +249,13 @@ export class CompactionRun {
       await moveUp(fs, logFolder, plan);
       await moveUp(fs, queueFolder, plan);
       const fresh = made.pairs.map((from) => {
-        const pair = new FilePair(fs, logFolder, queueFolder, from.base, sizes);
-        pair.logEnd = pair.logWritten = from.logEnd;
-        pair.units = pair.unitsWritten = from.units;
-        pair.firstOffset = from.firstOffset;
-        pair.lastOffset = from.lastOffset;
-        pair.isClosed = true;
-        return pair;
+        const segment = new CompactionSegment(fs, logFolder, queueFolder, from.base, sizes);
+        segment.logEnd = segment.logWritten = from.logEnd;
+        segment.units = segment.unitsWritten = from.units;
+        segment.firstOffset = from.firstOffset;
+        segment.lastOffset = from.lastOffset;
+        segment.isClosed = true;
+        return segment;
       });
       if (list.pairs[0] === old[0]) {
         list.pairs = [...fresh, ...list.pairs.slice(old.length)];
@@ -264,8 +264,8 @@ export class CompactionRun {
         reads.maxOffset = Math.min(list.maxOffset, log.pendingCut ?? Number.POSITIVE_INFINITY);
       }
       made.close();
-      for (const pair of old) {
-        pair.close();
+      for (const segment of old) {
+        segment.close();
       }
       // The position is saved before the old files are removed. After a crash, a start carries out the plan, and sets
       // the position, only if it still finds `.delete` files or the `compacting` folder.

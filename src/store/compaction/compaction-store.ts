@@ -30,13 +30,13 @@ import type { Steps } from '../segment/index.ts';
 import { COMPACTION_FOLDER, type CompactionSizes, compactionSizes, UNSYNCED_BYTES } from './compaction-format.ts';
 import { CompactionLog, type CompactionParts, type LogOwner } from './compaction-log.ts';
 import { type CompactionOutcome, CompactionRun } from './compaction-run.ts';
-import { compactionFolders, logFolderOf, queueFolderOf } from './load-pairs.ts';
+import { compactionFolders, logFolderOf, queueFolderOf } from './load-segments.ts';
 import { mapEntries } from './offset-map.ts';
-import { type FilePair, PairList } from './pair-list.ts';
 import { finishReplacement, recoverLog, warnIfDiskFull } from './recover-logs.ts';
 import { repairAt } from './repair.ts';
 import { dropPlan } from './replacement.ts';
 import { seedCompactionLog } from './seed-log.ts';
+import { type CompactionSegment, SegmentList } from './segment-list.ts';
 import { cut } from './verify-log.ts';
 
 const TICK_MS = 1000;
@@ -216,7 +216,7 @@ export class CompactionStore implements RetentionFloor {
       this.#adopt(topic, queueId);
       return undefined;
     }
-    const list = new PairList(fs, logFolder, queueFolder, this.#sizes);
+    const list = new SegmentList(fs, logFolder, queueFolder, this.#sizes);
     const log = new CompactionLog(topic, queueId, list, this.#options, this.#owner);
     // The log is empty, so an old position is wrong.
     positions.set(log.name, -1);
@@ -289,8 +289,8 @@ export class CompactionStore implements RetentionFloor {
       log.cuts++;
       this.#cutLog(log, run, Math.max(log.durable, min), 'a sync failed: they are copied from the CommitLog again');
     },
-    damaged: (log, pair, position) => {
-      if (this.#runOf(log) !== undefined) void this.#repair(log, pair, position);
+    damaged: (log, segment, position) => {
+      if (this.#runOf(log) !== undefined) void this.#repair(log, segment, position);
     },
   };
 
@@ -382,14 +382,14 @@ export class CompactionStore implements RetentionFloor {
   }
 
   /** Repairs a record that a pull found damaged. */
-  async #repair(log: CompactionLog, pair: FilePair, position: number): Promise<void> {
+  async #repair(log: CompactionLog, segment: CompactionSegment, position: number): Promise<void> {
     // Let the pull finish first.
     await nextTurn(log.parts.clock);
     try {
-      await repairAt(log, pair, position);
+      await repairAt(log, segment, position);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#warnings.warn('repair', `${pair.log.path} cannot be repaired (${errorText(error)})`);
+      this.#warnings.warn('repair', `${segment.log.path} cannot be repaired (${errorText(error)})`);
     }
   }
 

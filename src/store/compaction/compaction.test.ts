@@ -194,7 +194,7 @@ test('after a Java broker was killed while replacing files, either all old messa
 });
 
 /** Lets background work finish. */
-async function turns(): Promise<void> {
+async function pipeline(): Promise<void> {
   for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
@@ -214,7 +214,7 @@ test('a damaged record is reported, skipped, and restored from the CommitLog', a
   flip(b, log.path, 90);
   assert.deepEqual(await offsets(b), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
   assert.match(b.logger.texts('warn').join('\n'), /compactionLog\/K\/0\/0{20}: byte 0 .*the body CRC is wrong/);
-  await turns();
+  await pipeline();
   assert.deepEqual(await offsets(b), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
   assert.match(b.logger.texts('warn').join('\n'), /restored from the CommitLog/);
   await b.store.close();
@@ -254,7 +254,7 @@ test('a damaged unit is rebuilt from the records', async () => {
   b.anew();
   await b.open();
   await b.drain();
-  await turns();
+  await pipeline();
   assert.deepEqual(await b.drain(), before);
   await b.store.close();
 });
@@ -272,7 +272,7 @@ test('a unit damaged while the store is open does not hide later messages, and i
     (await b.pull(6, 1)).records.map(({ offset }) => offset),
     [6],
   );
-  await turns();
+  await pipeline();
   assert.deepEqual(await offsets(b), before);
   assert.match(b.logger.texts('warn').join('\n'), /byte 184: the unit was invalid; restored from its record/);
   await b.store.close();
@@ -339,13 +339,13 @@ test('a stop that cannot sync the compaction log counts as a crash, and the chec
   const b = await filled(3);
   await b.store.compaction!.flush();
   await new Promise<void>((resolve) => b.store.flushDerived(() => resolve()));
-  await turns();
+  await pipeline();
   const claimed = readWhole(b.fs, `${ROOT}/checkpoint`)!.slice(8, 16);
   b.clock.advance(5000);
   b.fs.fail({ operation: 'write', path: '/compaction', times: Number.POSITIVE_INFINITY });
   await b.put('k', 'v');
   await new Promise<void>((resolve) => b.store.flushDerived(() => resolve()));
-  await turns();
+  await pipeline();
   await b.settle(b.store.close());
   assert.deepEqual(readWhole(b.fs, `${ROOT}/checkpoint`)!.slice(8, 16), claimed, 'logicsMsgTimestamp');
   assert.notEqual(b.fs.stat(`${ROOT}/abort`), undefined);
@@ -407,7 +407,7 @@ test('an unrecoverable record at the end of a file, with a damaged unit, does no
   for (let offset = FILE_RECORDS - 1, turn = 0; turn < 3; turn++) {
     const { status, next, records } = await b.pull(offset);
     assert.deepEqual([status, next, records], ['MESSAGE_WAS_REMOVING', FILE_RECORDS, []], `${turn}`);
-    await turns();
+    await pipeline();
   }
   assert.deepEqual(
     await offsets(b),
@@ -503,7 +503,7 @@ test('a full disk only prevents saving the compacted positions, not the start of
   assert.equal((await offsets(b)).length, 7);
   fault.clear();
   b.clock.advance(1000);
-  await turns();
+  await pipeline();
   assert.doesNotMatch(Buffer.from(readWhole(b.fs, path)!).toString(), /170/);
   await b.store.close();
 });
@@ -544,7 +544,7 @@ test('units that point outside their file are reported, and neither prevent a st
     b.anew();
     await b.open();
     await b.drain();
-    await turns();
+    await pipeline();
     // When the log file is lost too, the position of these two records is unknown.
     const left = lost ? before.filter(({ offset }) => offset !== 11 && offset !== 13) : before;
     assert.deepEqual(await b.drain(), left);

@@ -1,6 +1,6 @@
 export type { CompactionLog } from './compaction-log.ts';
 export type { CompactionStore } from './compaction-store.ts';
-export { checkCompactionFiles } from './load-pairs.ts';
+export { checkCompactionFiles } from './load-segments.ts';
 export { dropCompactionLogs, openCompaction } from './open-compaction.ts';
 export { isBlankKey } from './record-copy.ts';
 export { seedCompactionLog } from './seed-log.ts';

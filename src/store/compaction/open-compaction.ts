@@ -3,10 +3,10 @@
 import { availableParallelism } from 'node:os';
 import { type Findings, GantryError, promised } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
+import { canBeFolder, type QueueStores } from '../consume-queue/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { repeatableUnits } from '../read/callback-reads.ts';
 import type { MessageReader } from '../read/message-reader.ts';
-import { repeatableUnits } from '../read/repeated-calls.ts';
 import type { RangeReader } from '../segment/index.ts';
 import { COMPACTION_FOLDER } from './compaction-format.ts';
 import type { CompactionSource } from './compaction-log.ts';
@@ -17,7 +17,7 @@ type PassedOn = Pick<CompactionStoreOptions, 'fs' | 'clock' | 'logger' | 'random
 
 export interface CompactionDependencies extends PassedOn {
   readonly findings: Findings;
-  kinds: QueueKinds;
+  queueStores: QueueStores;
   deleted: DeletedTopics;
   ranges: RangeReader;
   memoryBytes: number;
@@ -33,20 +33,20 @@ export function openCompaction(
   log: CommitLog,
   reader: MessageReader,
 ): CompactionStore | undefined {
-  const { config, fs, kinds, memoryBytes, deleted, isCompactionTopic } = deps;
+  const { config, fs, queueStores, memoryBytes, deleted, isCompactionTopic } = deps;
   if (!config.enableCompaction) return undefined;
   const root = config.storePathRootDir;
   const store = new CompactionStore({
     ...deps,
     root,
-    source: sourceOf(log, kinds, reader, deleted),
+    source: sourceOf(log, queueStores, reader, deleted),
     positions: new CompactionPositions(fs, `${root}/${COMPACTION_FOLDER}`),
     inMemoryBytes: () => (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100,
     isCompacted: isCompactionTopic,
-    queues: () => kinds.queues.all(),
+    queues: () => queueStores.queues.all(),
     processors: availableParallelism(),
   });
-  kinds.queues.onCreated((topic, queueId) => store.queueCreated(topic, queueId));
+  queueStores.queues.onCreated((topic, queueId) => store.queueCreated(topic, queueId));
   return store;
 }
 
@@ -70,9 +70,14 @@ export function dropCompactionLogs({ fs, logger, config }: CompactionDependencie
   }
 }
 
-function sourceOf(log: CommitLog, kinds: QueueKinds, reader: MessageReader, deleted: DeletedTopics): CompactionSource {
+function sourceOf(
+  log: CommitLog,
+  queueStores: QueueStores,
+  reader: MessageReader,
+  deleted: DeletedTopics,
+): CompactionSource {
   return {
-    bounds: (topic, queueId) => kinds.queues.find(topic, queueId),
+    bounds: (topic, queueId) => queueStores.queues.find(topic, queueId),
     units: (...call) => repeatableUnits(reader, reader.versionOf(call[0], call[1]), call),
     fetchUnits: (...call) => reader.fetchUnits(...call),
     recordInMemory: (offset, out) => reader.recordInMemory(offset, out),
@@ -84,8 +89,8 @@ function sourceOf(log: CommitLog, kinds: QueueKinds, reader: MessageReader, dele
     syncLog: (offset) => promised((end) => log.syncTo(Math.min(offset, log.committed), end)),
     continueAt(topic, queueId, offset) {
       if (!canBeFolder(topic)) return;
-      const queue = kinds.queues.findOrCreate(topic, queueId);
-      if (queue.isFresh) kinds.queues.beginAt(queue, offset);
+      const queue = queueStores.queues.findOrCreate(topic, queueId);
+      if (queue.isFresh) queueStores.queues.beginAt(queue, offset);
     },
   };
 }

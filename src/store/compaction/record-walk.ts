@@ -1,10 +1,10 @@
-// Reads all records of a pair of files in the background, in order.
+// Reads all records of a segment in the background, in order.
 
 import { type Clock, nextTurn, promised, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import type { ReadLane, SegmentFile } from '../segment/index.ts';
+import type { ReadScheduler, SegmentFile } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
-import type { FilePair } from './pair-list.ts';
+import type { CompactionSegment } from './segment-list.ts';
 
 /** The number of bytes of records processed before the event loop continues. */
 const CHUNK_BYTES = 64 * 1024;
@@ -19,10 +19,10 @@ export interface WalkVisitor {
   goesOn(): boolean;
 }
 
-/** Visits all written units of the pair. @throws GantryError IO. */
+/** Visits all written units of the segment. @throws GantryError IO. */
 export async function walkRecords(
-  { clock, reads }: { clock: Clock; reads: ReadLane },
-  pair: FilePair,
+  { clock, reads }: { clock: Clock; reads: ReadScheduler },
+  segment: CompactionSegment,
   visitor: WalkVisitor,
 ): Promise<void> {
   const read = (file: SegmentFile, target: Uint8Array, length: number, position: number): Promise<number> =>
@@ -32,11 +32,11 @@ export async function walkRecords(
   const unit = new CompactionUnit();
   const record = new RecordView();
   let bytes = new Uint8Array(CHUNK_BYTES);
-  const end = pair.unitsWritten;
-  const logEnd = pair.logWritten;
+  const end = segment.unitsWritten;
+  const logEnd = segment.logWritten;
   for (let index = 0; index < end; ) {
     const wanted = Math.min(CHUNK_UNITS, end - index);
-    const got = Math.floor((await read(pair.queue, units, wanted * UNIT_BYTES, index * UNIT_BYTES)) / UNIT_BYTES);
+    const got = Math.floor((await read(segment.queue, units, wanted * UNIT_BYTES, index * UNIT_BYTES)) / UNIT_BYTES);
     if (got === 0) return;
     for (let i = 0; i < got; ) {
       if (!unit.read(unitView, i * UNIT_BYTES)) {
@@ -45,7 +45,7 @@ export async function walkRecords(
         continue;
       }
       // Take as many of the following units as fit into a chunk: their records are adjacent.
-      const from = unit.position - pair.base;
+      const from = unit.position - segment.base;
       const firstSize = unit.size;
       if (from < 0 || from + firstSize > logEnd) {
         await visitor.damaged(unit, `unit ${index + i} names ${firstSize} bytes outside the log file`);
@@ -53,17 +53,17 @@ export async function walkRecords(
         continue;
       }
       if (firstSize > bytes.length) bytes = new Uint8Array(firstSize);
-      const have = await read(pair.log, bytes, Math.min(bytes.length, logEnd - from), from);
+      const have = await read(segment.log, bytes, Math.min(bytes.length, logEnd - from), from);
       const view = viewOf(bytes);
       for (; i < got; i++) {
         if (!unit.read(unitView, i * UNIT_BYTES)) break;
-        const start = unit.position - pair.base - from;
+        const start = unit.position - segment.base - from;
         if (start < 0 || start + unit.size > have) break;
         const reason = faultOf(bytes, view, start, unit, record);
         if (reason === undefined) visitor.record(bytes, start, record, unit);
         else await visitor.damaged(unit, reason);
       }
-      if (i < got && unit.position - pair.base === from && unit.size > have) {
+      if (i < got && unit.position - segment.base === from && unit.size > have) {
         await visitor.damaged(unit, 'the log file ends within the record');
         i++;
       }

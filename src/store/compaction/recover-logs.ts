@@ -4,7 +4,7 @@ import { GantryError, type Logger } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
 import type { CompactionSizes } from './compaction-format.ts';
 import { CompactionLog, type CompactionParts, type LogOwner } from './compaction-log.ts';
-import { loadPairs, logFolderOf, queueFolderOf, settleFolders } from './load-pairs.ts';
+import { loadCompactionSegments, logFolderOf, queueFolderOf, settleFolders } from './load-segments.ts';
 import { dropPlan, isBeingReplaced, loadPlan, moveUp, removeOld } from './replacement.ts';
 import { clearLog, verifyLog } from './verify-log.ts';
 
@@ -47,7 +47,7 @@ export async function recoverLog(
 ): Promise<CompactionLog> {
   const { fs, root, logger, source } = parts;
   settleFolders(fs, logger, logFolderOf(root, topic, queueId), queueFolderOf(root, topic, queueId));
-  const { list, hollow, asides } = loadPairs({ fs, logger, root, topic, queueId }, sizes, clean);
+  const { list, hollow, asides } = loadCompactionSegments({ fs, logger, root, topic, queueId }, sizes, clean);
   try {
     const log = new CompactionLog(topic, queueId, list, parts, owner);
     if (left.delete(log.name)) clearLog(log);

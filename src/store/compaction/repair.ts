@@ -8,9 +8,9 @@ import { QueueUnits } from '../read/queue-units.ts';
 import { run } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
-import { readUnit, recordBytesAt, scanUnits, unitsBelow } from './cutting.ts';
-import type { FilePair } from './pair-list.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';
+import type { CompactionSegment } from './segment-list.ts';
+import { readUnit, recordBytesAt, scanUnits, unitsBelow } from './truncate-log.ts';
 
 /** A repaired record. */
 export interface Mended {
@@ -46,7 +46,7 @@ export async function originalOf(log: CompactionLog, queueOffset: number): Promi
  */
 export async function repairRecord(
   log: CompactionLog,
-  pair: FilePair,
+  segment: CompactionSegment,
   unit: CompactionUnit,
   reason: string,
   aside = false,
@@ -54,23 +54,23 @@ export async function repairRecord(
   const { position, size, queueOffset } = unit;
   const { logger } = log.parts;
   const original = size > 0 && queueOffset >= 0 ? await originalOf(log, queueOffset) : undefined;
-  const at = position - pair.base;
-  if (original === undefined || original.length !== size || at < 0 || at + size > pair.log.size) {
+  const at = position - segment.base;
+  if (original === undefined || original.length !== size || at < 0 || at + size > segment.log.size) {
     log.reportDamage(
-      pair,
+      segment,
       position,
       `the record of message ${queueOffset} is corrupt (${reason}), and the CommitLog no longer has it`,
     );
-    if (aside) setAside(log, pair, unit);
+    if (aside) setAside(log, segment, unit);
     return undefined;
   }
   const bytes = new Uint8Array(size);
   copyWithPosition(original, 0, size, bytes, 0, position);
-  pair.log.handle().writeSync(bytes, 0, size, at);
-  pair.dirty = true;
+  segment.log.handle().writeSync(bytes, 0, size, at);
+  segment.dirty = true;
   log.mended(position);
   logger.warn(
-    `${pair.log.path}: byte ${at}: the record of message ${queueOffset} was corrupt (${reason}); restored from the CommitLog`,
+    `${segment.log.path}: byte ${at}: the record of message ${queueOffset} was corrupt (${reason}); restored from the CommitLog`,
   );
   const record = new RecordView();
   const outcome = readRecord(bytes, viewOf(bytes), 0, size, Verify.BODY_CRC, record);
@@ -78,21 +78,21 @@ export async function repairRecord(
 }
 
 /**
- * Repairs what a pull has found damaged at `position`: first the units of the pair, then the record. A pair that a
+ * Repairs what a pull has found damaged at `position`: first the units of the segment, then the record. A segment that a
  * compaction or a truncation has removed meanwhile is left as it is.
  * @throws GantryError IO, DISK_FULL.
  */
-export async function repairAt(log: CompactionLog, pair: FilePair, position: number): Promise<void> {
+export async function repairAt(log: CompactionLog, segment: CompactionSegment, position: number): Promise<void> {
   const unit = new CompactionUnit();
-  if (!log.list.pairs.includes(pair)) return;
-  if (repairUnits(log, pair) > 0) log.mended(position);
-  if (readUnit(pair, unitsBelow(pair, 'position', position), unit) && unit.position === position) {
-    await repairRecord(log, pair, unit, 'found by a pull');
+  if (!log.list.pairs.includes(segment)) return;
+  if (repairUnits(log, segment) > 0) log.mended(position);
+  if (readUnit(segment, unitsBelow(segment, 'position', position), unit) && unit.position === position) {
+    await repairRecord(log, segment, unit, 'found by a pull');
   }
 }
 
 /** Rewrites invalid units from their records, and returns how many. @throws GantryError IO, DISK_FULL. */
-export function repairUnits(log: CompactionLog, pair: FilePair): number {
+export function repairUnits(log: CompactionLog, segment: CompactionSegment): number {
   const { logger } = log.parts;
   const record = new RecordView();
   const key = new KeyLook();
@@ -100,44 +100,48 @@ export function repairUnits(log: CompactionLog, pair: FilePair): number {
   // Records follow each other without gaps. `before` is the position of the last valid unit's record, -1 if there is
   // none.
   for (let next = 0, at = 0, before = -1; ; ) {
-    scanUnits(pair.queue, next, (unit, index) => {
-      if (unit.position !== pair.base + at || index >= pair.unitsWritten) return false;
+    scanUnits(segment.queue, next, (unit, index) => {
+      if (unit.position !== segment.base + at || index >= segment.unitsWritten) return false;
       before = at;
       at += unit.size;
       next = index + 1;
       return true;
     });
-    if (next >= pair.unitsWritten && (before < 0 || at === pair.logWritten)) break;
+    if (next >= segment.unitsWritten && (before < 0 || at === segment.logWritten)) break;
     // The unit at `next` doesn't point to where the previous record should end. Either that unit is damaged, or the
     // size in the previous unit is. The previous record's own size decides which.
-    const prior = before < 0 ? undefined : recordBytesAt(pair, before, pair.logWritten, record);
+    const prior = before < 0 ? undefined : recordBytesAt(segment, before, segment.logWritten, record);
     const isPrior = prior !== undefined && prior.length !== at - before;
     if (isPrior) at = before;
     const index = isPrior ? next - 1 : next;
-    const bytes = isPrior ? prior : recordBytesAt(pair, at, pair.logWritten, record);
-    if (bytes === undefined || index >= pair.unitsWritten) break;
-    pair.queue.handle().writeSync(key.unitOf(bytes, record), 0, UNIT_BYTES, index * UNIT_BYTES);
-    pair.dirty = true;
+    const bytes = isPrior ? prior : recordBytesAt(segment, at, segment.logWritten, record);
+    if (bytes === undefined || index >= segment.unitsWritten) break;
+    segment.queue.handle().writeSync(key.unitOf(bytes, record), 0, UNIT_BYTES, index * UNIT_BYTES);
+    segment.dirty = true;
     mended++;
     at += bytes.length;
     next = index + 1;
     before = -1;
-    logger.warn(`${pair.queue.path}: byte ${index * UNIT_BYTES}: the unit was invalid; restored from its record`);
+    logger.warn(`${segment.queue.path}: byte ${index * UNIT_BYTES}: the unit was invalid; restored from its record`);
   }
   return mended;
 }
 
 /** Saves the bytes of a damaged record. */
-function setAside(log: CompactionLog, pair: FilePair, { position, size, queueOffset }: CompactionUnit): void {
+function setAside(
+  log: CompactionLog,
+  segment: CompactionSegment,
+  { position, size, queueOffset }: CompactionUnit,
+): void {
   const { parts, list, topic, queueId } = log;
-  const at = position - pair.base;
-  const length = Math.min(size, pair.log.size - at);
+  const at = position - segment.base;
+  const length = Math.min(size, segment.log.size - at);
   if (at < 0 || length <= 0) return;
   const folder = `${parts.root}/gantry/compaction-damaged`;
   const path = `${folder}/${topic}-${queueId}-${queueOffset}`;
   try {
     const bytes = new Uint8Array(length);
-    pair.log.handle().readSync(bytes, 0, length, at);
+    segment.log.handle().readSync(bytes, 0, length, at);
     makeDirectoryDurably(list.fs, folder);
     writeWhole(list.fs, path, bytes, true);
     parts.logger.warn(`the corrupt bytes of message ${queueOffset} of ${topic} queue ${queueId} were saved in ${path}`);

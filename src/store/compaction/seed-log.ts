@@ -6,9 +6,9 @@ import type { FileSystem } from '../../io/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { compactionSizes } from './compaction-format.ts';
-import { logFolderOf, queueFolderOf } from './load-pairs.ts';
-import { PairList } from './pair-list.ts';
+import { logFolderOf, queueFolderOf } from './load-segments.ts';
 import { KeyLook } from './record-copy.ts';
+import { SegmentList } from './segment-list.ts';
 
 type SeedConfig = Pick<
   MessageStoreConfig,
@@ -29,7 +29,7 @@ export async function seedCompactionLog(
   const folders = [logFolderOf(root, topic, queueId), queueFolderOf(root, topic, queueId)] as const;
   for (const folder of folders) fs.removeTree(folder);
   const sizes = compactionSizes(config.compactionMappedFileSize, config.compactionCqMappedFileSize);
-  const list = new PairList(fs, ...folders, sizes);
+  const list = new SegmentList(fs, ...folders, sizes);
   const record = new RecordView();
   const key = new KeyLook();
   try {

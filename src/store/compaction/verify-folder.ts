@@ -13,7 +13,7 @@ import {
   UNIT_BYTES,
 } from './compaction-format.ts';
 import { CompactionPositions } from './compaction-positions.ts';
-import { compactionFolders, logFolderOf, queueFolderOf } from './load-pairs.ts';
+import { compactionFolders, logFolderOf, queueFolderOf } from './load-segments.ts';
 import { KeyLook } from './record-copy.ts';
 
 const STEP_UNITS = 1424;
@@ -21,7 +21,7 @@ const WINDOW_BYTES = 256 * 1024;
 /** The offset of the tags code in a unit, after position and size. */
 const TAGS_AT = 12;
 
-/** The summary of one pair of files. */
+/** The summary of one segment. */
 export interface CompactionFile {
   readonly name: string;
   readonly records: number;

@@ -5,11 +5,11 @@ import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { CompactionUnit, UNSYNCED_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
-import { cutPairs, readUnit, removePair, unitsBelow } from './cutting.ts';
-import type { FilePair } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
 import { faultOf } from './record-walk.ts';
 import { originalOf, repairRecord } from './repair.ts';
+import type { CompactionSegment } from './segment-list.ts';
+import { readUnit, removeSegment, truncateSegments, unitsBelow } from './truncate-log.ts';
 
 /**
  * After an unclean stop, this many bytes at the end of the log are checked. A log is synced within a second once it has
@@ -21,14 +21,18 @@ const DOUBT_BYTES = 2 * UNSYNCED_BYTES;
 export function clearLog(log: CompactionLog): void {
   const { list, parts } = log;
   log.reads.generation++;
-  for (let pair = list.last; pair !== undefined; pair = list.last) removePair(list, pair);
+  for (let segment = list.last; segment !== undefined; segment = list.last) removeSegment(list, segment);
   parts.positions.set(log.name, -1);
 }
 
 /** Makes a newly opened log consistent with the CommitLog. @throws GantryError IO, DISK_FULL. */
-export async function verifyLog(log: CompactionLog, hollow: readonly FilePair[], clean: boolean): Promise<void> {
+export async function verifyLog(
+  log: CompactionLog,
+  hollow: readonly CompactionSegment[],
+  clean: boolean,
+): Promise<void> {
   const { list, parts } = log;
-  for (const pair of hollow) await repairPair(log, pair);
+  for (const segment of hollow) await repairSegment(log, segment);
   const bounds = parts.source.bounds(log.topic, log.queueId);
   const queueMax = bounds?.maxOffset ?? 0;
   if (list.maxOffset > queueMax) {
@@ -61,7 +65,7 @@ export function cut(log: CompactionLog, keepBelow: number, reason: string): void
   const { list, parts } = log;
   if (parts.positions.get(log.name) >= keepBelow) parts.positions.set(log.name, keepBelow - 1);
   log.reads.generation++;
-  const count = cutPairs(list, keepBelow);
+  const count = truncateSegments(list, keepBelow);
   if (count === 0) return;
   parts.logger.warn(
     `${log.topic} queue ${log.queueId}: removed ${count} records from message ${keepBelow} on from the compaction log: ${reason}`,
@@ -77,11 +81,11 @@ async function cutForeignRecords(log: CompactionLog): Promise<void> {
   const unit = new CompactionUnit();
   let strange = -1;
   scan: for (let i = list.pairs.length - 1; i >= 0; i--) {
-    const pair = list.pairs[i]!;
-    for (let index = pair.units - 1; index >= 0; index--) {
-      if (!readUnit(pair, index, unit)) continue;
+    const segment = list.pairs[i]!;
+    for (let index = segment.units - 1; index >= 0; index--) {
+      if (!readUnit(segment, index, unit)) continue;
       const original = await originalOf(log, unit.queueOffset);
-      if (original === undefined || isSame(pair, unit, original)) break scan;
+      if (original === undefined || isSame(segment, unit, original)) break scan;
       strange = unit.queueOffset;
     }
   }
@@ -113,10 +117,10 @@ async function cutHoles(log: CompactionLog): Promise<void> {
  * Returns whether a record equals the original in the CommitLog. Also true for damaged records, which are repaired
  * elsewhere.
  */
-function isSame(pair: FilePair, unit: CompactionUnit, original: Uint8Array): boolean {
+function isSame(segment: CompactionSegment, unit: CompactionUnit, original: Uint8Array): boolean {
   if (unit.size !== original.length) return false;
   const bytes = new Uint8Array(unit.size);
-  const got = pair.log.handle().readSync(bytes, 0, unit.size, unit.position - pair.base);
+  const got = segment.log.handle().readSync(bytes, 0, unit.size, unit.position - segment.base);
   const record = new RecordView();
   if (got < unit.size || faultOf(bytes, viewOf(bytes), 0, unit, record) !== undefined) return true;
   return isCopy(bytes, 0, original);
@@ -139,16 +143,16 @@ async function checkTail(log: CompactionLog): Promise<void> {
   const unit = new CompactionUnit();
   const record = new RecordView();
   const queueMin = parts.source.bounds(topic, queueId)?.minOffset ?? Number.POSITIVE_INFINITY;
-  for (const pair of [...list.pairs]) {
-    const first = unitsBelow(pair, 'position', end - DOUBT_BYTES);
-    if (first === pair.units || !readUnit(pair, first, unit)) continue;
-    const from = unit.position - pair.base;
-    const bytes = new Uint8Array(pair.logEnd - from);
-    const have = pair.log.handle().readSync(bytes, 0, bytes.length, from);
+  for (const segment of [...list.pairs]) {
+    const first = unitsBelow(segment, 'position', end - DOUBT_BYTES);
+    if (first === segment.units || !readUnit(segment, first, unit)) continue;
+    const from = unit.position - segment.base;
+    const bytes = new Uint8Array(segment.logEnd - from);
+    const have = segment.log.handle().readSync(bytes, 0, bytes.length, from);
     const view = viewOf(bytes);
-    for (let index = first; index < pair.units; index++) {
-      if (!readUnit(pair, index, unit)) break;
-      const start = unit.position - pair.base - from;
+    for (let index = first; index < segment.units; index++) {
+      if (!readUnit(segment, index, unit)) break;
+      const start = unit.position - segment.base - from;
       let reason = start + unit.size > have ? 'the file ends before it' : faultOf(bytes, view, start, unit, record);
       if (reason === undefined) {
         // No checksum covers what follows the body, so compare it with the original.
@@ -157,24 +161,24 @@ async function checkTail(log: CompactionLog): Promise<void> {
         reason = 'it differs from the record in the CommitLog';
       }
       if (unit.queueOffset >= queueMin) {
-        parts.logger.warn(`${pair.log.path}: byte ${from + start}: ${reason}`);
+        parts.logger.warn(`${segment.log.path}: byte ${from + start}: ${reason}`);
         return cut(log, unit.queueOffset, 'they are copied from the CommitLog again');
       }
-      await repairRecord(log, pair, unit, reason);
+      await repairRecord(log, segment, unit, reason);
     }
   }
 }
 
-/** Restores the damaged records of a pair from the CommitLog, as far as possible. */
-async function repairPair(log: CompactionLog, pair: FilePair): Promise<void> {
+/** Restores the damaged records of a segment from the CommitLog, as far as possible. */
+async function repairSegment(log: CompactionLog, segment: CompactionSegment): Promise<void> {
   const unit = new CompactionUnit();
   const record = new RecordView();
-  for (let index = 0; index < pair.units; index++) {
-    if (!readUnit(pair, index, unit)) break;
-    const at = unit.position - pair.base;
-    const bytes = new Uint8Array(at >= 0 && at + unit.size <= pair.log.size ? unit.size : 0);
-    const got = bytes.length === 0 ? 0 : pair.log.handle().readSync(bytes, 0, unit.size, at);
+  for (let index = 0; index < segment.units; index++) {
+    if (!readUnit(segment, index, unit)) break;
+    const at = unit.position - segment.base;
+    const bytes = new Uint8Array(at >= 0 && at + unit.size <= segment.log.size ? unit.size : 0);
+    const got = bytes.length === 0 ? 0 : segment.log.handle().readSync(bytes, 0, unit.size, at);
     const reason = got < unit.size ? 'the file ends before it' : faultOf(bytes, viewOf(bytes), 0, unit, record);
-    if (reason !== undefined) await repairRecord(log, pair, unit, reason);
+    if (reason !== undefined) await repairRecord(log, segment, unit, reason);
   }
 }

@@ -6,7 +6,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { GantryError, SeededRandom } from '../../common/index.ts';
 import { QUEUE_ID_AT, SysFlag } from '../../message/index.ts';
 import { PutMessageStatus } from '../put/index.ts';
-import { Bench, ROOT } from './queue-kinds.test.support.ts';
+import { Bench, ROOT } from './queue-stores.test.support.ts';
 
 const FOLDER = `${ROOT}/batchconsumequeue/B/0`;
 

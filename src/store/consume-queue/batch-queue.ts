@@ -13,7 +13,7 @@ import { firstReached, innerList, type Logger, peekI64, viewOf, writeI64 } from 
 import type { ReadWindow, Steps } from '../segment/index.ts';
 import { existing, walkable } from './by-queue-id.ts';
 import { UnitPut } from './consume-queue.ts';
-import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
+import { type SegmentedFile, type SegmentedFileOptions, SegmentedFileStore } from './segmented-files.ts';
 
 /** The number of bytes of a unit. */
 export const BATCH_UNIT_BYTES = 46;
@@ -23,7 +23,7 @@ export class BatchQueue {
   readonly isBatch = true;
   readonly topic: string;
   readonly queueId: number;
-  readonly stream: Stream;
+  readonly stream: SegmentedFile;
   /** The first queue offset that can be read. */
   minOffset = 0;
   /** The queue offset after the last dispatched message. */
@@ -37,7 +37,7 @@ export class BatchQueue {
   /** Whether dispatch reports new messages to the arrival listener, for example for a waiting pull. */
   watched = false;
 
-  constructor(stream: Stream) {
+  constructor(stream: SegmentedFile) {
     this.topic = stream.topic;
     this.queueId = stream.queueId;
     this.stream = stream;
@@ -91,15 +91,15 @@ export class BatchUnit {
 }
 
 export class BatchQueueStore {
-  readonly #streams: StreamStore;
+  readonly #streams: SegmentedFileStore;
   readonly #logger: Logger;
   readonly unitsPerFile: number;
   readonly #topics = new Map<string, BatchQueue[]>();
   readonly #unit = new BatchUnit();
 
   /** `fileSize` must be a multiple of BATCH_UNIT_BYTES. */
-  constructor(options: StreamStoreOptions) {
-    this.#streams = new StreamStore({ ...options, unitBytes: BATCH_UNIT_BYTES });
+  constructor(options: SegmentedFileOptions) {
+    this.#streams = new SegmentedFileStore({ ...options, unitBytes: BATCH_UNIT_BYTES });
     this.#logger = options.logger;
     this.unitsPerFile = options.fileSize / BATCH_UNIT_BYTES;
   }
@@ -195,7 +195,7 @@ export class BatchQueueStore {
     return this.#streams.sweep();
   }
 
-  flush(done: Parameters<StreamStore['flush']>[0]): void {
+  flush(done: Parameters<SegmentedFileStore['flush']>[0]): void {
     const ends = [...this.all()].map((queue) => ({ queue, end: queue.maxOffset }));
     this.#streams.flush((error) => {
       if (error === undefined) {

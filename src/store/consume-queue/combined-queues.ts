@@ -1,7 +1,7 @@
 // Keeps plain ConsumeQueues in files and in RocksDB simultaneously. RocketMQ calls this CombineConsumeQueueStore.
 //
-// Callers see the queues of the leading side. Each queue has a copy on the other side, which is called the following
-// side. A copy that is up to date gets each new unit immediately. One that lacks units is brought up to date by
+// Callers see the queues of the leading backend. Each queue has a copy in the other backend, which is called the following
+// backend. A copy that is up to date gets each new unit immediately. One that lacks units is brought up to date by
 // back-fill.ts.
 
 import type { Done } from '../../io/index.ts';
@@ -10,27 +10,28 @@ import type { Steps } from '../segment/index.ts';
 import { BackFill, type FillProgress } from './back-fill.ts';
 import { type ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueStore } from './consume-queue-store.ts';
-import { FILES, otherSide, type QueueLayout, type QueueSide } from './queue-layout.ts';
+import { FILES, otherBackend, type QueueBackend, type QueueLayout } from './queue-layout.ts';
 import type { CreationListener, QueueStore, TopicQueues } from './queue-store.ts';
 import type { RocksDbQueues } from './rocksdb-queues.ts';
 
 export class CombinedQueues implements QueueStore {
+  /** The two backends. The field keeps its released name. */
   readonly sides: { default: ConsumeQueueStore; defaultRocksDB: RocksDbQueues };
-  readonly leader: QueueSide;
-  readonly follower: QueueSide;
-  readonly reader: QueueSide;
+  readonly leader: QueueBackend;
+  readonly follower: QueueBackend;
+  readonly reader: QueueBackend;
   readonly fill: BackFill;
   readonly #listeners: CreationListener[] = [];
   readonly #leading: QueueStore;
   readonly #following: QueueStore;
-  /** Whether light queues are on the following side only. They have no copies then. */
+  /** Whether light queues are in the following backend only. They have no copies then. */
   readonly #isLightApart: boolean;
 
-  /** Both sides must be loaded already. */
+  /** Both backends must be loaded already. */
   constructor(sides: CombinedQueues['sides'], { leader, reader, lightLeader }: QueueLayout) {
     this.sides = sides;
     this.leader = leader;
-    this.follower = otherSide(leader);
+    this.follower = otherBackend(leader);
     this.reader = reader;
     this.#leading = sides[leader];
     this.#following = sides[this.follower];
@@ -43,15 +44,15 @@ export class CombinedQueues implements QueueStore {
     return this.fill.progress;
   }
 
-  /** Yields the queues that both sides should have. */
-  *pairs(): IterableIterator<Record<QueueSide, ConsumeQueue>> {
+  /** Yields the queues that both backends should have. */
+  *pairs(): IterableIterator<Record<QueueBackend, ConsumeQueue>> {
     for (const queue of this.#leading.all()) {
       const copy = followMinimum(queue, queue.copy!);
       yield this.leader === FILES ? { default: queue, defaultRocksDB: copy } : { default: copy, defaultRocksDB: queue };
     }
   }
 
-  /** Copies a queue to the following side again, because it is wrong there. @throws GantryError IO, DISK_FULL. */
+  /** Copies a queue to the following backend again, because it is wrong there. @throws GantryError IO, DISK_FULL. */
   refill(topic: string, queueId: number): void {
     const queue = this.#leading.find(topic, queueId);
     if (queue !== undefined) this.fill.again(queue);
@@ -142,7 +143,7 @@ export class CombinedQueues implements QueueStore {
     this.sides.default.syncPages(leastPages, done);
   }
 
-  /** The following side is flushed last, so that it has all that the leading side counts as synced. */
+  /** The following backend is flushed last, so that it has all that the leading backend counts as synced. */
   flush(done: Done): void {
     this.#leading.flush((error) => {
       if (error !== undefined) return done(error);
@@ -194,7 +195,7 @@ export class CombinedQueues implements QueueStore {
   }
 
   /**
-   * Applies a truncation to both sides. A copy that ends before `queueOffset` is left alone, and one that begins after
+   * Applies a truncation to both backends. A copy that ends before `queueOffset` is left alone, and one that begins after
    * it is emptied.
    */
   #shorten(queue: ConsumeQueue, queueOffset: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {

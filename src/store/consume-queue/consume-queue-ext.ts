@@ -16,7 +16,7 @@ import { type Clock, type Logger, peekI64, RateLimitedWarning, viewOf, writeI64 
 import { ReadWindow, type Steps } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import type { QueueStore } from './queue-store.ts';
-import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
+import { type SegmentedFile, type SegmentedFileOptions, SegmentedFileStore } from './segmented-files.ts';
 import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
 /** The number of bytes of an ext unit without filter bits. */
@@ -65,13 +65,13 @@ export function extPosition(view: DataView, at: number): number {
 }
 
 export class ConsumeQueueExt {
-  readonly #streams: StreamStore;
+  readonly #streams: SegmentedFileStore;
   readonly #warnings: RateLimitedWarning;
   readonly #logger: Logger;
-  readonly #orphans: Stream[] = [];
+  readonly #orphans: SegmentedFile[] = [];
 
-  constructor(options: StreamStoreOptions & { clock: Clock }) {
-    this.#streams = new StreamStore(options);
+  constructor(options: SegmentedFileOptions & { clock: Clock }) {
+    this.#streams = new SegmentedFileStore(options);
     this.#logger = options.logger;
     this.#warnings = new RateLimitedWarning(options.clock, options.logger);
   }
@@ -154,7 +154,7 @@ export class ConsumeQueueExt {
     return this.#streams.sweep();
   }
 
-  flush(done: Parameters<StreamStore['flush']>[0]): void {
+  flush(done: Parameters<SegmentedFileStore['flush']>[0]): void {
     this.#streams.flush(done);
   }
 
@@ -186,7 +186,7 @@ export class ConsumeQueueExt {
    * Returns the end of the ext units that belong to units before `queueOffset`, or -1 if neither that unit nor the one
    * before has an address.
    */
-  #endBefore(queues: QueueStore, queue: ConsumeQueue, stream: Stream, queueOffset: number): number {
+  #endBefore(queues: QueueStore, queue: ConsumeQueue, stream: SegmentedFile, queueOffset: number): number {
     const before = queueOffset > queue.firstKept ? addressAt(queues, queue, queueOffset - 1) : -1;
     return before < 0 ? addressAt(queues, queue, queueOffset) : this.#unitEnd(stream, before);
   }
@@ -291,7 +291,7 @@ export class ConsumeQueueExt {
    * Follows the sizes of the ext units up to the one at `last`. Returns the end of that one, or an earlier position at
    * which the units are damaged.
    */
-  #walk(stream: Stream, last: number): number {
+  #walk(stream: SegmentedFile, last: number): number {
     const fileSize = this.#streams.fileSize;
     const window = new Uint8Array(Math.min(WALK_BYTES, stream.end - stream.start));
     const view = viewOf(window);
@@ -315,14 +315,14 @@ export class ConsumeQueueExt {
     return position;
   }
 
-  #unitEnd(stream: Stream, position: number): number {
+  #unitEnd(stream: SegmentedFile, position: number): number {
     const head = new Uint8Array(2);
     const size = this.#streams.readSync(stream, position, 2, head) === 2 ? viewOf(head).getInt16(0) : 0;
     return size < EXT_UNIT_BYTES ? -1 : position + size;
   }
 
   /** Ends the ext stream at `end`. Bytes after it are old and are truncated. */
-  #endAt(stream: Stream, end: number): void {
+  #endAt(stream: SegmentedFile, end: number): void {
     const behind = new Uint8Array(LOOK_BEHIND_BYTES);
     this.#streams.readSync(stream, end, behind.length, behind);
     const stale = behind.some((byte) => byte !== 0) || stream.files.at(-1)!.base > end;
@@ -337,7 +337,7 @@ export class ConsumeQueueExt {
   #firstLost(
     queues: QueueStore,
     queue: ConsumeQueue,
-    stream: Stream | undefined,
+    stream: SegmentedFile | undefined,
     sound: number,
     last: number,
     logMinimum: number,

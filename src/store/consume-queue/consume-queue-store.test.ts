@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { FakeClock, NO_FAIL_STOP, promised, silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
-import { RangeReader, ReadLane } from '../segment/index.ts';
+import { RangeReader, ReadScheduler } from '../segment/index.ts';
 import { ConsumeQueueStore } from './consume-queue-store.ts';
 
 function openQueues(): { fs: MemoryFileSystem; store: ConsumeQueueStore } {
   const fs = new MemoryFileSystem({ directories: ['/s'] });
   const clock = new FakeClock(0);
-  const ranges = new RangeReader(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), clock);
+  const ranges = new RangeReader(new ReadScheduler({ clock, maxBytes: 1, bytesPerSecond: 1 }), clock);
   const store = new ConsumeQueueStore({
     fs,
     clock,

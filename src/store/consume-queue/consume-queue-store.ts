@@ -20,11 +20,11 @@ import {
 } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
+import { PendingTruncations } from './pending-truncations.ts';
 import { QueueFolders } from './queue-folders.ts';
 import type { QueueStore } from './queue-store.ts';
 import { QueueTable, readTail } from './queue-table.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE } from './unit.ts';
-import { UnsyncedCuts } from './unsynced-cuts.ts';
 import { UnsyncedFiles } from './unsynced-files.ts';
 
 /** A write is worthwhile once this many units wait, which is 4 KiB. */
@@ -64,7 +64,7 @@ export interface ConsumeQueueStoreOptions extends DiskDependencies {
 }
 
 export class ConsumeQueueStore extends QueueTable implements QueueStore {
-  /** The ext units, which are truncated and removed together with the queues' own units. `QueueKinds` sets this. */
+  /** The ext units, which are truncated and removed together with the queues' own units. `QueueStores` sets this. */
   ext: ConsumeQueueExt | undefined;
   readonly #options: ConsumeQueueStoreOptions;
   readonly unitsPerFile: number;
@@ -78,7 +78,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   #waitingUnits = 0;
   readonly #step = new Uint8Array(WRITE_STEP_UNITS * CQ_UNIT_BYTES);
   readonly #folders: QueueFolders;
-  readonly #cuts: UnsyncedCuts | undefined;
+  readonly #cuts: PendingTruncations | undefined;
   readonly #unsynced: UnsyncedFiles<ConsumeQueue>;
   /**
    * The queues found after an unclean stop and not written since. The names of their files and folders may not be
@@ -104,7 +104,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const setting = 'mappedFileSizeConsumeQueue';
     const { fileSize } = this;
     this.#folders = new QueueFolders({ ...options, fileSize, setting, unitBytes: CQ_UNIT_BYTES, maxOpen: MAX_OPEN });
-    if (options.cutsNote !== undefined) this.#cuts = new UnsyncedCuts(options, this.#folders, options.cutsNote);
+    if (options.cutsNote !== undefined) this.#cuts = new PendingTruncations(options, this.#folders, options.cutsNote);
     this.#unsynced = new UnsyncedFiles({
       ...options,
       folders: this.#folders,

@@ -24,7 +24,7 @@
 
 import { assert, type FailStop, type Logger, reportersOf, writeI64 } from '../../common/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
-import type { Stream } from './stream-store.ts';
+import type { SegmentedFile } from './segmented-files.ts';
 import { BLOCK_UNITS, NO_BLOCK, type TailBlocks } from './tail-blocks.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from './unit.ts';
 
@@ -81,12 +81,12 @@ export class ConsumeQueue {
   files: SegmentFile[] = [];
   /** The queue's rows in RocksDB begin at this queue offset. It is -1 if the database does not know the queue. */
   firstRow = -1;
-  /** With double writes, this is the same queue on the following side. */
+  /** With double writes, this is the same queue in the following backend. */
   copy: ConsumeQueue | undefined = undefined;
   /** The first queue offset that can be read. */
   minOffset = 0;
   /** The queue's extended units, or undefined if it never had any. */
-  ext: Stream | undefined = undefined;
+  ext: SegmentedFile | undefined = undefined;
   /** The place in the log of the record at `minOffset`, or -1 if it is not known. */
   minPhysicalOffset = -1;
   /** Units below this queue offset are durable. */

@@ -21,10 +21,10 @@ export {
 } from './consume-queue-ext.ts';
 export { ConsumeQueueStore } from './consume-queue-store.ts';
 export * from './queue-database.ts';
-export { type AnyQueue, isOneLightName, QueueKinds } from './queue-kinds.ts';
 export * from './queue-layout.ts';
 export * from './queue-rows.ts';
 export type { QueueStore } from './queue-store.ts';
+export { type AnyQueue, isOneLightName, QueueStores } from './queue-stores.ts';
 export { canBeFolder, highestEnd } from './queue-table.ts';
 export { RocksDbQueues } from './rocksdb-queues.ts';
 export { STORE_TIME_HEAD_BYTES, storeTimeIn } from './store-times.ts';

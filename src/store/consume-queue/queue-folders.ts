@@ -60,7 +60,7 @@ export class QueueFolders {
       for (const name of fs.list(`${root}/${topic}`)) {
         const path = `${root}/${topic}/${name}`;
         if (!/^\d+$/.test(name) || fs.stat(path)?.isDirectory !== true) continue;
-        const files = loadSegments({ fs, paths: [path], size, setting, derived: true, isDamage, logger });
+        const files = loadSegments({ fs, paths: [path], size, setting, checkpointer: true, isDamage, logger });
         yield { topic, queueId: Number(name), files };
       }
     }

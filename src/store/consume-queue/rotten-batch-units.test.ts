@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { STRIDE } from '../../common/seeds.test.support.ts';
 import { repairStore, verifyStore } from '../../offline/verify/index.ts';
 import { GetResult, getStatusName } from '../read/get.ts';
-import { Bench, ROOT } from './queue-kinds.test.support.ts';
+import { Bench, ROOT } from './queue-stores.test.support.ts';
 
 const FOLDER = `${ROOT}/batchconsumequeue/B/0`;
 const UNIT_BYTES = 46;

@@ -72,7 +72,7 @@ export class LogDispatcher {
   constructor(deps: DispatcherDependencies) {
     this.#deps = deps;
     this.times = deps.times ?? new TimeOrder();
-    this.#topics = new DispatchTopics(deps.kinds.queues, deps.deletedBelow);
+    this.#topics = new DispatchTopics(deps.queueStores.queues, deps.deletedBelow);
     this.#queues = new QueueDispatch(deps, this.#topics, this.#properties);
     this.#window = new LogWindow(deps.clock, deps.logger, () => this.#observer.onRead?.());
     this.#indexWindow = new LogWindow(deps.clock, deps.logger, () => this.#observer.onRead?.());

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GantryError } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
-import { Bench, ROOT } from '../consume-queue/queue-kinds.test.support.ts';
+import { Bench, ROOT } from '../consume-queue/queue-stores.test.support.ts';
 import { IndexService } from '../index-file/index.ts';
 
 test('an index that has failed goes on behind the files that retention has removed meanwhile', async (t) => {

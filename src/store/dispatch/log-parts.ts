@@ -2,11 +2,11 @@
 
 import type { BaseDependencies } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import type { QueueStores } from '../consume-queue/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
 export interface LogParts extends BaseDependencies {
   readonly config: MessageStoreConfig;
   readonly log: CommitLog;
-  readonly kinds: QueueKinds;
+  readonly queueStores: QueueStores;
 }

@@ -17,8 +17,8 @@ import {
   isLightQueue,
   isOneLightName,
   isPossibleQueueId,
-  type QueueKinds,
   type QueueStore,
+  type QueueStores,
   UnitPut,
 } from '../consume-queue/index.ts';
 import { delayLevel, deliveryTime } from './delay-levels.ts';
@@ -60,7 +60,7 @@ const MAX_UNITS = 2 ** 48;
 
 export interface QueueDispatchDependencies extends BaseDependencies {
   readonly findings: Findings;
-  kinds: QueueKinds;
+  queueStores: QueueStores;
   /** Whether records also go to the light queues that they name. It is the setting enableMultiDispatch. */
   multiDispatch: boolean;
   /** Holds the milliseconds of each delay level. */
@@ -94,8 +94,8 @@ export class QueueDispatch {
   /** The caller scans each record's properties into `properties`, because the index needs them too. */
   constructor(deps: QueueDispatchDependencies, topics: DispatchTopics, properties: RecordProperties) {
     this.#deps = deps;
-    this.#queues = deps.kinds.queues;
-    this.#ext = deps.kinds.ext;
+    this.#queues = deps.queueStores.queues;
+    this.#ext = deps.queueStores.ext;
     this.#topics = topics;
     this.#properties = properties;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
@@ -224,7 +224,7 @@ export class QueueDispatch {
     // A deleted topic's records stay in the light queues.
     const isCurrent = record.physicalOffset >= topic.deletedBelow;
     const isInnerBatch = (record.sysFlag & SysFlag.INNER_BATCH) !== 0;
-    if (isCurrent) topic.isBatch ??= this.#deps.kinds.isBatch(topic.name) ?? isInnerBatch;
+    if (isCurrent) topic.isBatch ??= this.#deps.queueStores.isBatch(topic.name) ?? isInnerBatch;
     if (!isCurrent && (isInnerBatch || !this.#properties.hasInner)) return;
     const tagsCode = this.#tagsCode(bytes, record, topic);
     if (isCurrent && !topic.isBatch) {
@@ -279,7 +279,7 @@ export class QueueDispatch {
     tagsCode: number,
   ): void {
     const deletedBelow = this.#topics.deletedBelow(name);
-    if (deletedBelow === Number.POSITIVE_INFINITY || this.#deps.kinds.isBatch(name) === true || offset < 0) {
+    if (deletedBelow === Number.POSITIVE_INFINITY || this.#deps.queueStores.isBatch(name) === true || offset < 0) {
       this.#ignoreProperty(record, topic, `it cannot go to ${JSON.stringify(name)}, which has no place for it`);
       return;
     }
@@ -320,7 +320,7 @@ export class QueueDispatch {
     tagsCode: number,
     properties: ReadonlyMap<string, string>,
   ): void {
-    const { batch } = this.#deps.kinds;
+    const { batch } = this.#deps.queueStores;
     this.#checkQueueId(topic, record);
     const queue = batch.findOrCreate(topic.name, record.queueId);
     const { base, count, fault } = innerRange(properties, record.queueOffset);

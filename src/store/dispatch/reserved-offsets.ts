@@ -3,21 +3,21 @@
 
 import { ByteTable, copyBytes } from '../../common/index.ts';
 import { isCounted, parsePropertyBytes, type RecordView, SysFlag } from '../../message/index.ts';
-import { type AnyQueue, canBeFolder, isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
+import { type AnyQueue, canBeFolder, isLightQueue, type QueueStores } from '../consume-queue/index.ts';
 import { furtherPlaces, innerRange, mayGoFurther } from './multi-dispatch.ts';
 import { RecordProperties } from './record-properties.ts';
 
 export class ReservedOffsets {
-  readonly #kinds: QueueKinds;
+  readonly #queueStores: QueueStores;
   /** Finds the names of topics by their bytes, so that no string is made for each record. */
   readonly #names = new ByteTable<string>();
   readonly #properties = new RecordProperties();
   readonly #deletedBelow: (topic: string) => number;
 
   /** Records below `deletedBelow` belong to a deleted topic of the same name. */
-  constructor(kinds: QueueKinds, deletedBelow: (topic: string) => number = () => 0) {
+  constructor(queueStores: QueueStores, deletedBelow: (topic: string) => number = () => 0) {
     this.#deletedBelow = deletedBelow;
-    this.#kinds = kinds;
+    this.#queueStores = queueStores;
   }
 
   /** Reserves the offsets of a record in its queue and in the light queues that it names. */
@@ -27,19 +27,19 @@ export class ReservedOffsets {
     if (!canBeFolder(topic)) return;
     const { queueId, queueOffset } = record;
     this.#properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
-    const isBatch = this.#kinds.isBatch(topic) ?? (record.sysFlag & SysFlag.INNER_BATCH) !== 0;
+    const isBatch = this.#queueStores.isBatch(topic) ?? (record.sysFlag & SysFlag.INNER_BATCH) !== 0;
     const isCurrent = record.physicalOffset >= this.#deletedBelow(topic);
-    if (!isBatch && isCurrent) reserve(this.#kinds.queues.findOrCreate(topic, queueId), queueOffset + 1);
+    if (!isBatch && isCurrent) reserve(this.#queueStores.queues.findOrCreate(topic, queueId), queueOffset + 1);
     if (!isBatch && !this.#properties.hasInner) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     if (isBatch) {
       const { base, count } = innerRange(properties, queueOffset);
-      if (isCurrent) reserve(this.#kinds.batch.findOrCreate(topic, queueId), base + count);
+      if (isCurrent) reserve(this.#queueStores.batch.findOrCreate(topic, queueId), base + count);
     } else if (mayGoFurther(topic)) {
       for (const { name, queueId: id, ordinal: offset } of furtherPlaces(properties, queueId)?.places ?? []) {
         const hasPlace = offset >= 0 && isLightQueue(name) && canBeFolder(name);
         if (hasPlace && record.physicalOffset >= this.#deletedBelow(name)) {
-          reserve(this.#kinds.queues.findOrCreate(name, id), offset + 1);
+          reserve(this.#queueStores.queues.findOrCreate(name, id), offset + 1);
         }
       }
     }

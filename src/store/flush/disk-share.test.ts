@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../store-config.ts';
-import { DiskGuard, DiskLevel } from './disk-guard.ts';
+import { DiskLevel, DiskMonitor } from './disk-monitor.ts';
 
 const GIB = 1024 ** 3;
 
@@ -13,7 +13,7 @@ function levelAt(config: Partial<MessageStoreConfig>, used: number, ownGib: numb
   const fs = new MemoryFileSystem({ clock, directories: ['/store'] });
   fs.reportedUsedFraction = used;
   fs.reportedBytes = partition;
-  const guard = new DiskGuard({
+  const admission = new DiskMonitor({
     fileToWrite: () => undefined,
     fs,
     clock,
@@ -23,7 +23,7 @@ function levelAt(config: Partial<MessageStoreConfig>, used: number, ownGib: numb
     config: { ...defaultStoreConfig('/store'), ...config },
     storedBytes: () => ownGib * GIB,
   });
-  return guard.probe();
+  return admission.probe();
 }
 
 test('replicasPerDiskPartition: a broker of four goes by what it holds of its quarter', () => {

@@ -8,7 +8,7 @@ export {
 } from './folder-list.ts';
 export { folderNotePath, readFolderNote } from './folder-note.ts';
 export { type FolderUsage, usageOfFolders } from './folder-usage.ts';
+export { lockForWriting, type ReleaseStore } from './lock-store.ts';
 export { LogFolders } from './log-folders.ts';
 export { surveyFolders } from './missing-folder.ts';
 export { makeStoreDirectory, privacyFindings, protectNewStore } from './privacy.ts';
-export { type ReleaseStore, takeStore } from './take-store.ts';

@@ -19,6 +19,7 @@ import {
   memory,
   names,
   open,
+  pipeline,
   put,
   putMessages,
   ROOT,
@@ -26,7 +27,6 @@ import {
   storeTimeOf,
   T,
   T0,
-  turns,
   unitAt,
 } from './index-fixture.test.support.ts';
 
@@ -66,7 +66,7 @@ test('what a killed process had written but not flushed is used, and the file en
   const before = open(killed);
   const reference = open(whole);
   putMessages(before, 0, 2600);
-  await turns(30);
+  await pipeline(30);
   killed.fs.kill(new SeededRandom(3));
   const index = open(killed, { lastExitClean: false });
   assert.ok(index.durableOffset > 0, 'the buffers that reached the disk count');
@@ -106,7 +106,7 @@ test('power cuts at any point: nothing is lost that was flushed, and dispatching
         assert.ok(error instanceof GantryError);
       }
       // What the dying process still tries fails, as long as the power is off.
-      if (b.fs.isDown) await turns(20);
+      if (b.fs.isDown) await pipeline(20);
       if (!closed || random.int(2) === 0) b.fs.powerCut(random);
       else b.fs.powerOffAfter(Number.POSITIVE_INFINITY);
       index = open(b, { lastExitClean: false, storeTimeOf });

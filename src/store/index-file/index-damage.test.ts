@@ -19,6 +19,7 @@ import {
   memory,
   names,
   open,
+  pipeline,
   put,
   putMessages,
   ROOT,
@@ -26,7 +27,6 @@ import {
   storeTimeOf,
   T,
   T0,
-  turns,
   unitAt,
 } from './index-fixture.test.support.ts';
 
@@ -204,7 +204,7 @@ test('a full disk delays the file and nothing else', async () => {
   const index = open(b);
   const fault = b.fs.fail({ operation: 'write', code: 'DISK_FULL', times: Number.POSITIVE_INFINITY });
   putMessages(index, 0, 40);
-  await turns(30);
+  await pipeline(30);
   await assertComplete(index, 40);
   assert.equal(index.durableOffset, 0);
   fault.clear();
@@ -259,7 +259,7 @@ test('a power cut while files are removed leaves no gap: one behind it was taken
     // The first of the files that follow cannot be written, the others can.
     b.fs.fail({ operation: 'write', code: 'DISK_FULL', path: names(b)[0]!, times: Number.POSITIVE_INFINITY });
     putMessages(index, 13, 60);
-    await turns(30);
+    await pipeline(30);
     b.fs.onOperation = (operation) => {
       if (operation === 'remove') b.fs.powerOffAfter(seed % 4);
     };

@@ -140,6 +140,6 @@ export function unitAt(b: Bench, unit: number): number {
 }
 
 /** Lets what is on its way to the disk arrive. */
-export async function turns(count: number): Promise<void> {
+export async function pipeline(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Bench, ROOT } from '../consume-queue/queue-kinds.test.support.ts';
+import { Bench, ROOT } from '../consume-queue/queue-stores.test.support.ts';
 
 for (const [field, position] of Object.entries({ beginTimestamp: 0, beginPhyOffset: 16 })) {
   test(`a store finds the keys of an older index file whose ${field} is damaged`, async () => {

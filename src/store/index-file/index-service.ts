@@ -15,7 +15,7 @@
 
 import { attempt, errorText, GantryError, promised, unlessFailing } from '../../common/index.ts';
 import { type Done, withFile } from '../../io/index.ts';
-import { RangeReader, ReadLane } from '../segment/index.ts';
+import { RangeReader, ReadScheduler } from '../segment/index.ts';
 import { indexChecksum } from './index-checksum.ts';
 import { type ChainQuery, IndexFile } from './index-file.ts';
 import { IndexHeader, indexFileName } from './index-format.ts';
@@ -57,7 +57,8 @@ export class IndexService {
     // The scan's slot table must not stay in memory after its file is sealed.
     this.#options = { ...options, scanned: undefined };
     const { clock } = options;
-    this.#ranges = options.ranges ?? new RangeReader(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 0 }), clock);
+    this.#ranges =
+      options.ranges ?? new RangeReader(new ReadScheduler({ clock, maxBytes: 1, bytesPerSecond: 0 }), clock);
     this.#files = loaded.files;
     this.#durableOffset = loaded.durableOffset;
     this.#durable = this.#progressTo(loaded.durableOffset);

@@ -31,7 +31,7 @@ export function loadLogFiles(fs: FileSystem, config: MessageStoreConfig, logger:
   if (missing !== undefined) throw new GantryError('STORE_DAMAGED', `${missing.folder} ${missing.reason}`);
   for (const warning of warnings) logger.warn(warning);
   const load = (paths: readonly string[]) =>
-    loadSegments({ fs, paths, size, setting: 'mappedFileSizeCommitLog', derived: false, logger });
+    loadSegments({ fs, paths, size, setting: 'mappedFileSizeCommitLog', checkpointer: false, logger });
   const plain = load(list.older);
   const entries = load([...list.writable, ...list.readOnly]);
   const last = plain.at(-1);

@@ -2,21 +2,21 @@
 // existing names, as with `Orders` and `orders`.
 
 import { foldName, type NameRules, nameFault } from '../../io/index.ts';
-import { isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
+import { isLightQueue, type QueueStores } from '../consume-queue/index.ts';
 
 /** The table of light queues is rebuilt when it has twice its size at the last rebuild, plus this many entries. */
 const MIN_GROWTH = 1000;
 
 export class QueueNames {
   readonly rules: NameRules;
-  readonly #kinds: QueueKinds;
+  readonly #queueStores: QueueStores;
   /** The light queues by their names as the disk compares them. Some may have been deleted since. */
   #light = new Map<string, string>();
   #rebuildAt = 0;
 
-  constructor(rules: NameRules, kinds: QueueKinds) {
+  constructor(rules: NameRules, queueStores: QueueStores) {
     this.rules = rules;
-    this.#kinds = kinds;
+    this.#queueStores = queueStores;
   }
 
   /**
@@ -36,13 +36,13 @@ export class QueueNames {
 
   /** A queue is in use once it has had a message. An empty one may just have been created by a waiting pull. */
   #isInUse(name: string): boolean {
-    return (this.#kinds.find(name, 0)?.nextOffset ?? 0) > 0;
+    return (this.#queueStores.find(name, 0)?.nextOffset ?? 0) > 0;
   }
 
   #table(): ReadonlyMap<string, string> {
     if (this.#light.size < this.#rebuildAt) return this.#light;
     this.#light = new Map();
-    for (const { topic, nextOffset } of this.#kinds.queues.all()) {
+    for (const { topic, nextOffset } of this.#queueStores.queues.all()) {
       if (nextOffset > 0 && isLightQueue(topic)) this.#light.set(foldName(this.rules, topic), topic);
     }
     this.#rebuildAt = 2 * this.#light.size + MIN_GROWTH;

@@ -6,7 +6,7 @@ import { DeletedTopics } from './deleted-topics.ts';
 
 test('a save in slices that is abandoned at any moment leaves the disk as the memory is', async () => {
   const outcomes = new Set<boolean>();
-  for (let turns = 0; !outcomes.has(true); turns++) {
+  for (let pipeline = 0; !outcomes.has(true); pipeline++) {
     const fs = new MemoryFileSystem({ directories: ['/store'] });
     const deleted = DeletedTopics.load(fs, '/store', silentLogger);
     deleted.set(new Map([['old', 10]]), 0);
@@ -15,7 +15,7 @@ test('a save in slices that is abandoned at any moment leaves the disk as the me
       () => true,
       () => false,
     );
-    for (let turn = 0; turn < turns; turn++) await nextTurn(systemClock);
+    for (let turn = 0; turn < pipeline; turn++) await nextTurn(systemClock);
     deleted.abandon();
     const isSaved = await saving;
     outcomes.add(isSaved);

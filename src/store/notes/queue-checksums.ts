@@ -13,7 +13,7 @@ import {
   BATCH_UNIT_BYTES,
   type BatchQueue,
   CQ_UNIT_BYTES,
-  type QueueKinds,
+  type QueueStores,
 } from '../consume-queue/index.ts';
 
 const STEP_UNITS = 3200;
@@ -36,10 +36,10 @@ export function unitsLookedAt(count: number): number {
  * @throws GantryError IO.
  */
 export function queueChecksums(
-  kinds: QueueKinds,
+  queueStores: QueueStores,
   maxQueuesRead: number,
 ): Record<string, Record<string, SavedChecksum>> | undefined {
-  const store = kinds.queues;
+  const store = queueStores.queues;
   const queues = [...store.all()];
   if (queues.length > maxQueuesRead) return undefined;
   const look = unitsLookedAt(queues.length);
@@ -52,13 +52,13 @@ export function queueChecksums(
     checksums[queue.topic] ??= {};
     checksums[queue.topic]![queue.queueId] = [from, unitsChecksum(store, queue, from, queue.maxOffset).crc];
   }
-  for (const queue of kinds.batch.all()) {
+  for (const queue of queueStores.batch.all()) {
     if (queue.stream.files.length === 0 || queue.synced !== queue.maxOffset) continue;
     const from = Math.max(lastFileOf(queue), queue.endUnit - look);
     checksums[queue.topic] ??= {};
     checksums[queue.topic]![queue.queueId] = [
       from,
-      unitsChecksum(kinds.batch, queue, from, queue.endUnit).crc,
+      unitsChecksum(queueStores.batch, queue, from, queue.endUnit).crc,
       queue.endUnit,
     ];
   }

@@ -23,8 +23,8 @@ import {
   type AnyQueue,
   canBeFolder,
   clashesWithDatabase,
-  type QueueKinds,
   type QueueStore,
+  type QueueStores,
 } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
 import type { Chunk } from '../segment/index.ts';
@@ -61,7 +61,7 @@ export class MessageAppender {
   readonly #logger: Logger;
   readonly #failStop: FailStop;
   readonly #log: CommitLog;
-  readonly #kinds: QueueKinds;
+  readonly #queueStores: QueueStores;
   readonly #queues: QueueStore;
   readonly #special: SpecialPuts;
   readonly #config: MessageStoreConfig;
@@ -70,16 +70,16 @@ export class MessageAppender {
   #hasLoggedSlowCrc = false;
 
   constructor(
-    { log, kinds, config, clock, logger, failStop, entries, deleting }: AppenderDependencies,
+    { log, queueStores, config, clock, logger, failStop, entries, deleting }: AppenderDependencies,
     lastStoreTimestamp: number,
   ) {
     this.#entries = entries;
     this.#logger = logger;
     this.#failStop = failStop;
     this.#log = log;
-    this.#kinds = kinds;
-    this.#queues = kinds.queues;
-    this.#special = new SpecialPuts(kinds, config, deleting);
+    this.#queueStores = queueStores;
+    this.#queues = queueStores.queues;
+    this.#special = new SpecialPuts(queueStores, config, deleting);
     this.#config = config;
     this.#clock = clock;
     this.#encoder = new BatchEncoder(config);
@@ -110,7 +110,7 @@ export class MessageAppender {
     }
     // An unknown topic gets batch queues only from an inner batch.
     if ((own.sysFlag & SysFlag.INNER_BATCH) !== 0 && canBeFolder(own.topic)) {
-      this.#kinds.batch.findOrCreate(own.topic, own.queueId);
+      this.#queueStores.batch.findOrCreate(own.topic, own.queueId);
     }
     const status = this.#one(own, result);
     if (status !== PutMessageStatus.PUT_OK) return status;
@@ -141,7 +141,7 @@ export class MessageAppender {
       const outcome = readFrame(chunk.bytes, chunk.view, from, chunk.used, Verify.STRUCTURE, record);
       if (outcome === RecordOutcome.RECORD) {
         const topic = Buffer.from(chunk.bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
-        const queue = this.#kinds.find(topic, record.queueId);
+        const queue = this.#queueStores.find(topic, record.queueId);
         this.#special.takeBackOffsets(chunk.bytes, record);
         if (isCounted(record.sysFlag)) takeBack(queue, record.queueOffset);
       }
@@ -289,8 +289,8 @@ export class MessageAppender {
     const { topic, queueId } = request;
     const queue = request.queues?.[queueId] ?? this.#queues.find(topic, queueId);
     // A queue without messages may only have been created by a waiting pull, so its name is checked like a new one.
-    if ((queue === undefined || queue.nextOffset === 0) && this.#kinds.isBlocked(topic)) return undefined;
-    if (queue === undefined) return canBeFolder(topic) ? this.#kinds.findOrCreate(topic, queueId) : undefined;
+    if ((queue === undefined || queue.nextOffset === 0) && this.#queueStores.isBlocked(topic)) return undefined;
+    if (queue === undefined) return canBeFolder(topic) ? this.#queueStores.findOrCreate(topic, queueId) : undefined;
     // The first append after each write of the log checks the order of offsets (I2).
     if (this.#log.uncommittedSince === 0) {
       assert(queue.nextOffset >= queue.maxOffset, 'a queue offset is given a second time', this.#failStop);
@@ -309,7 +309,7 @@ export class MessageAppender {
 
   #illegalTopic({ topic }: PutRequest, result: PutResult): PutMessageStatus {
     result.reason = `the topic ${JSON.stringify(topic)} cannot be the name of a folder`;
-    if (this.#kinds.isBlocked(topic)) {
+    if (this.#queueStores.isBlocked(topic)) {
       result.reason += clashesWithDatabase(topic.toUpperCase()) ? ' beside the files of RocksDB' : ' on this disk';
     }
     return PutMessageStatus.MESSAGE_ILLEGAL;

@@ -7,7 +7,7 @@
 import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import type { QueueStores } from '../consume-queue/index.ts';
 import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
 import type { MessageAppender } from './message-appender.ts';
 
@@ -27,10 +27,10 @@ export class RawAppender {
   #fillerEnd = 0;
   #fault: string | undefined;
 
-  constructor(log: CommitLog, kinds: QueueKinds, appender: MessageAppender) {
+  constructor(log: CommitLog, queueStores: QueueStores, appender: MessageAppender) {
     this.#log = log;
     this.#appender = appender;
-    this.#offsets = new ReservedOffsets(kinds);
+    this.#offsets = new ReservedOffsets(queueStores);
   }
 
   /** `MessageStore.appendRaw` describes this. */

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { viewOf } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { parsePropertyBytes, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { Bench, ROOT } from '../consume-queue/queue-kinds.test.support.ts';
+import { Bench, ROOT } from '../consume-queue/queue-stores.test.support.ts';
 import { PutMessageStatus, type PutResult } from './put.ts';
 
 const NOW = 1_700_000_000_000;

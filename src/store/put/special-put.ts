@@ -17,7 +17,7 @@ import {
   canBeFolder,
   isLightQueue,
   isOneLightName,
-  type QueueKinds,
+  type QueueStores,
 } from '../consume-queue/index.ts';
 import {
   DISPATCH_SEPARATOR,
@@ -57,7 +57,7 @@ export class SpecialPuts {
 
   /** These topics are being deleted. Light queues among them refuse messages. */
   readonly #deleting: ReadonlySet<string>;
-  readonly #kinds: QueueKinds;
+  readonly #queueStores: QueueStores;
   readonly #config: MessageStoreConfig;
   readonly #own = new PutRequest();
   readonly #scan = new RecordProperties();
@@ -70,9 +70,9 @@ export class SpecialPuts {
   /** The property INNER_MULTI_QUEUE_OFFSET as text, reused for each message of the short way. */
   readonly #offsetPair = new Uint8Array(MULTI_QUEUE_OFFSET.bytes.length + 1 + MAX_DIGITS);
 
-  constructor(kinds: QueueKinds, config: MessageStoreConfig, deleting: ReadonlySet<string>) {
+  constructor(queueStores: QueueStores, config: MessageStoreConfig, deleting: ReadonlySet<string>) {
     this.#deleting = deleting;
-    this.#kinds = kinds;
+    this.#queueStores = queueStores;
     this.#config = config;
     this.#offsetPair.set(MULTI_QUEUE_OFFSET.bytes);
     this.#offsetPair[MULTI_QUEUE_OFFSET.bytes.length] = 1;
@@ -102,7 +102,7 @@ export class SpecialPuts {
     if (innerNum !== undefined && !isInnerBatch) {
       return refuse(result, 'the property INNER_NUM needs the inner-batch flag');
     }
-    if (isInnerBatch && this.#kinds.isBatch(request.topic) === false) {
+    if (isInnerBatch && this.#queueStores.isBatch(request.topic) === false) {
       return refuse(
         result,
         `the topic ${request.topic} is not of the type BatchCQ: it takes no record with many messages`,
@@ -124,7 +124,7 @@ export class SpecialPuts {
       return PutMessageStatus.LMQ_CONSUME_QUEUE_NUM_EXCEEDED;
     }
     if (isInnerBatch) {
-      const next = this.#kinds.batch.find(request.topic, request.queueId)?.nextOffset ?? 0;
+      const next = this.#queueStores.batch.find(request.topic, request.queueId)?.nextOffset ?? 0;
       table.put(INNER_BASE, Buffer.from(String(next)));
     }
     this.#light.length = 0;
@@ -149,7 +149,7 @@ export class SpecialPuts {
     const start = table.valueStart(index);
     const end = table.valueEnd(index);
     if (!isOneLightName(names, start, end) || !mayNameLightQueues(topic)) return false;
-    const queue = this.#kinds.queues.light(names, start, end);
+    const queue = this.#queueStores.queues.light(names, start, end);
     if (queue === undefined) return false;
     this.#one = queue;
     this.isLight = true;
@@ -170,7 +170,7 @@ export class SpecialPuts {
     }
     for (const { name, queue, queueOffset } of this.#light) {
       if (queue === undefined && !canBeFolder(name)) continue;
-      (queue ?? this.#kinds.queues.findOrCreate(name, 0)).nextOffset = queueOffset + 1;
+      (queue ?? this.#queueStores.queues.findOrCreate(name, 0)).nextOffset = queueOffset + 1;
       this.#known?.add(name);
     }
   }
@@ -209,7 +209,7 @@ export class SpecialPuts {
       if (!isLightQueue(name)) continue;
       let place = names.length > 1 ? this.#light.find((other) => other.name === name) : undefined;
       if (place === undefined) {
-        const queue = this.#kinds.queues.find(name, 0);
+        const queue = this.#queueStores.queues.find(name, 0);
         place = { name, queue, queueOffset: queue?.nextOffset ?? 0 };
         this.#light.push(place);
       }
@@ -223,7 +223,7 @@ export class SpecialPuts {
     if (!this.#config.enableLmq) return;
     const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
     for (const { name, queueId, ordinal: queueOffset } of furtherPlaces(properties, record.queueId)?.places ?? []) {
-      if (isLightQueue(name) && queueOffset >= 0) takeBack(this.#kinds.queues.find(name, queueId), queueOffset);
+      if (isLightQueue(name) && queueOffset >= 0) takeBack(this.#queueStores.queues.find(name, queueId), queueOffset);
     }
   }
 
@@ -238,7 +238,7 @@ export class SpecialPuts {
   #overQuota(names: readonly string[]): string | undefined {
     const { enableLmqQuota, enableMultiDispatch, maxLmqConsumeQueueNum } = this.#config;
     if (!enableLmqQuota || !enableMultiDispatch || names.length === 0) return undefined;
-    this.#known ??= new Set([...this.#kinds.queues.all()].map(({ topic }) => topic).filter(isLightQueue));
+    this.#known ??= new Set([...this.#queueStores.queues.all()].map(({ topic }) => topic).filter(isLightQueue));
     const known = this.#known;
     // Each new light queue counts against the quota. RocketMQ, by contrast, lets one message create any number of them
     // as long as the quota is not reached.

@@ -8,7 +8,7 @@ import { BATCH_UNIT_BYTES, type BatchQueue, BatchUnit, isBeforeByVote } from '..
 import { type RangeRead, ReadWindow, type Steps } from '../segment/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import type { QueueScanOptions } from './queue-scan.ts';
-import { canBeRecord, isRecordAt, judge } from './record-look.ts';
+import { canBeRecord, isRecordAt, judge } from './record-peek.ts';
 import { addRecord } from './result-records.ts';
 import { ScanLimit } from './scan-limit.ts';
 import { firstReaching } from './search.ts';
@@ -31,18 +31,18 @@ export class BatchReader {
 
   /** The result is valid until the next call. */
   *#unitAt(index: number): Steps<BatchUnit> {
-    yield* this.#options.kinds.batch.read(this.#queue, index, this.#unit, this.#window);
+    yield* this.#options.queueStores.batch.read(this.#queue, index, this.#unit, this.#window);
     return this.#unit;
   }
 
   /** See `Cursor.select`. The offset must be within [minimum, maximum). */
   *scan({ offset, maxMessages, maxBytes, filter }: GetRequest, result: GetResult): Steps {
-    const { config, kinds, log, notes } = this.#options;
+    const { config, queueStores, log, notes } = this.#options;
     const queue = this.#queue;
     const limit = new ScanLimit(this.#options);
     const read = (ranges: RangeRead): Steps => this.#options.log.reads.candidates(ranges, limit);
     const first = yield* this.#find(offset);
-    const perFile = kinds.batch.unitsPerFile;
+    const perFile = queueStores.batch.unitsPerFile;
     const { maxOffset } = queue;
     // A pull reads only one queue file, so this is lowered to the end of the file with the first unit that it uses.
     let end = queue.endUnit;

@@ -21,8 +21,8 @@ import { removed } from '../commit-log/log-reads.ts';
 import { consistently, resume, runAtOnce, type Steps } from '../segment/index.ts';
 import type { GetRequest, GetResult } from './get.ts';
 import type { MessageReader } from './message-reader.ts';
-import type { OlderReads } from './older-reads.ts';
 import type { QueueUnits } from './queue-units.ts';
+import type { TieredReads } from './tiered-reads.ts';
 
 interface CompactedTopics {
   has(topic: string): boolean;
@@ -35,7 +35,7 @@ export interface CursorParts {
   /** Reads the messages in the CommitLog. */
   readonly reader: MessageReader;
   /** Wraps `reader`, and adds the messages that have left the log for a bucket. So its versions cover both. */
-  readonly older: OlderReads;
+  readonly older: TieredReads;
   readonly compaction: CompactedTopics | undefined;
 }
 

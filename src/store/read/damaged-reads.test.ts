@@ -8,7 +8,7 @@ import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetMessageStatus, GetResult, MessageStore, PutMessageStatus, PutResult } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
-import { DamageNotes } from './damage-notes.ts';
+import { CorruptionWarnings } from './corruption-warnings.ts';
 
 const FILE = '/store/commitlog/00000000000000000000';
 const COUNT = 20;
@@ -165,7 +165,7 @@ test('once a sync has failed every record is summed up: the system may have drop
 
 test('the log says so when it stops naming damaged places', () => {
   const logger = new CollectingLogger();
-  const notes = new DamageNotes(logger);
+  const notes = new CorruptionWarnings(logger);
   for (let offset = 0; offset < 1100; offset++) notes.record(offset, 'zeros');
   const warnings = logger.texts('warn');
   assert.equal(warnings.filter((text) => text.includes('is corrupt')).length, 1000);

@@ -300,7 +300,7 @@ for (let seed = 1; seed <= 18; seed++) {
           (error: GantryError) => assert.ok(allowed.includes(error.code), error),
         );
       });
-      for (let turns = random.int(6); turns > 0; turns--) await turn();
+      for (let pipeline = random.int(6); pipeline > 0; pipeline--) await turn();
       await Promise.all([...reads, round > 0 && world.disturb(firstTruncated)]);
     }
     assert.ok(succeeded > 100, `${succeeded} reads have succeeded`);

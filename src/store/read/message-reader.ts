@@ -16,8 +16,8 @@ import {
   type AnyQueue,
   CQ_UNIT_BYTES,
   isExtAddress,
-  type QueueKinds,
   type QueueStore,
+  type QueueStores,
   storeTimeIn,
   unitOffset,
 } from '../consume-queue/index.ts';
@@ -29,14 +29,14 @@ import type { MessageStoreConfig } from '../store-config.ts';
 import type { TimeOrder, TimeSurvey } from '../time-order/index.ts';
 import { BatchReader } from './batch-reader.ts';
 import { ColdPages } from './cold-pages.ts';
-import { DamageNotes } from './damage-notes.ts';
+import { CorruptionWarnings } from './corruption-warnings.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
-import type { KeyQuery } from './older-messages.ts';
 import { QueueScan, type QueueScanOptions } from './queue-scan.ts';
 import type { QueueUnits } from './queue-units.ts';
 import { RecordCopy } from './record-copy.ts';
 import { emptyResult } from './result-records.ts';
 import { answer } from './select-rules.ts';
+import type { KeyQuery } from './tier-source.ts';
 import { firstSince, lastUntil, type TimedQueue, TimeProbe } from './time-search.ts';
 
 /** A look-up reads this much before it knows the size of its record, which saves most records a second read. */
@@ -70,7 +70,7 @@ export class MessageReader {
   keyStrangers = 0;
   readonly records: RecordCopy;
   readonly #log: CommitLog;
-  readonly #kinds: QueueKinds;
+  readonly #queueStores: QueueStores;
   readonly #queues: QueueStore;
   readonly #parts: QueueScanOptions & MessageReaderOptions;
   /** A read takes these, and gives them back at its end. So only a read that finds another one waiting allocates. */
@@ -81,21 +81,21 @@ export class MessageReader {
   readonly #config: MessageStoreConfig;
   readonly #memoryBytes: number;
   readonly #record = new RecordView();
-  readonly #notes: DamageNotes;
+  readonly #notes: CorruptionWarnings;
   readonly #survey: TimeSurvey;
   readonly #coldPages: ColdPages | undefined;
 
   constructor(options: MessageReaderOptions) {
-    const { logger, clock, log, kinds, index, config, memoryBytes, survey } = options;
+    const { logger, clock, log, queueStores, index, config, memoryBytes, survey } = options;
     this.#survey = survey;
     this.#coldPages = config.coldDataScanEnable ? new ColdPages({ log, clock, logger }) : undefined;
     this.#log = log;
-    this.#kinds = kinds;
-    this.#queues = kinds.queues;
+    this.#queueStores = queueStores;
+    this.#queues = queueStores.queues;
     this.#index = index;
     this.#config = config;
     this.#memoryBytes = memoryBytes;
-    const notes = new DamageNotes(logger);
+    const notes = new CorruptionWarnings(logger);
     const inMemoryBytes = (): number => (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100;
     this.#notes = notes;
     this.#parts = { ...options, notes, inMemoryBytes };
@@ -107,7 +107,7 @@ export class MessageReader {
 
   /** The result changes when a queue loses messages. With `from`, the expiry of those before it does not count. */
   versionOf(topic: string, queueId: number, from = 0): string {
-    const queue = this.#kinds.find(topic, queueId);
+    const queue = this.#queueStores.find(topic, queueId);
     // The search in a batch queue also reads earlier units.
     const first = queue && Math.max(queue.minOffset, queue.isBatch ? 0 : from);
     return `${this.#log.cuts} ${this.#parts.deleted.endOf(topic)} ${first} ${queue?.cuts}`;
@@ -117,7 +117,7 @@ export class MessageReader {
   *selectSteps(request: GetRequest, result: GetResult): Steps {
     const { topic, queueId, offset } = request;
     emptyResult(result);
-    const queue = this.#kinds.find(topic, queueId);
+    const queue = this.#queueStores.find(topic, queueId);
     const min = queue?.minOffset ?? 0;
     const max = queue?.maxOffset ?? 0;
     result.minOffset = queueOffset(min);
@@ -160,7 +160,7 @@ export class MessageReader {
 
   #inQueue<T>(topic: string, queueId: number, read: (queue: AnyQueue | undefined) => Steps<T>): Steps<T> {
     const version = (): string => this.versionOf(topic, queueId);
-    return consistently(version, () => read(this.#kinds.find(topic, queueId)));
+    return consistently(version, () => read(this.#queueStores.find(topic, queueId)));
   }
 
   *#unitsOf(queue: AnyQueue | undefined, offset: number, count: number, units: QueueUnits): Steps {
@@ -292,7 +292,7 @@ export class MessageReader {
     timestamp: number,
     boundary: 'LOWER' | 'UPPER',
   ): Promise<QueueOffset> {
-    const queue = this.#kinds.find(topic, queueId);
+    const queue = this.#queueStores.find(topic, queueId);
     if (queue === undefined) return queueOffset(0);
     const order = await this.#survey.order(queue.minOffset < queue.maxOffset);
     const search = this.#inQueue(topic, queueId, (current) => this.#offsetByTime(current, order, timestamp, boundary));

@@ -19,9 +19,9 @@ import {
 import type { LogParts } from '../dispatch/log-parts.ts';
 import type { Steps } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import type { DamageNotes } from './damage-notes.ts';
+import type { CorruptionWarnings } from './corruption-warnings.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordFilter, type TagFilter } from './get.ts';
-import { canBeRecord, isRecordAt, judge } from './record-look.ts';
+import { canBeRecord, isRecordAt, judge } from './record-peek.ts';
 import { addRecord } from './result-records.ts';
 import { ScanLimit } from './scan-limit.ts';
 import { answer, isFull, MAX_SLACK } from './select-rules.ts';
@@ -33,7 +33,7 @@ const Verdict = { MATCHES: 0, REJECTED: 1, CORRUPT: 2 } as const;
 
 export interface QueueScanOptions extends LogParts {
   readonly failStop: FailStop;
-  notes: DamageNotes;
+  notes: CorruptionWarnings;
   /** The distance from the log's end within which a record counts as "in memory". */
   inMemoryBytes: () => number;
 }
@@ -46,7 +46,7 @@ export class QueueScan {
   readonly #queues: QueueStore;
   readonly #ext: ConsumeQueueExt | undefined;
   readonly #config: MessageStoreConfig;
-  readonly #notes: DamageNotes;
+  readonly #notes: CorruptionWarnings;
   readonly #inMemoryBytes: () => number;
   /** The units of this step, and a verdict for each. They grow with the steps, since many scans may wait at once. */
   #units = new Uint8Array(0);
@@ -72,8 +72,8 @@ export class QueueScan {
     this.#options = options;
     this.#failStop = options.failStop;
     this.#log = options.log;
-    this.#queues = options.kinds.queues;
-    this.#ext = options.kinds.ext;
+    this.#queues = options.queueStores.queues;
+    this.#ext = options.queueStores.ext;
     this.#config = options.config;
     this.#notes = options.notes;
     this.#inMemoryBytes = options.inMemoryBytes;

@@ -15,7 +15,7 @@ import {
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { removed } from '../commit-log/log-reads.ts';
 import { RangeRead, type Steps } from '../segment/index.ts';
-import { type DamageNotes, NOT_NAMED } from './damage-notes.ts';
+import { type CorruptionWarnings, NOT_NAMED } from './corruption-warnings.ts';
 import type { GetResult } from './get.ts';
 import { removeRecord } from './result-records.ts';
 
@@ -25,12 +25,12 @@ const MIN_RECORD_BYTES = 68;
 export class RecordCopy {
   readonly #clock: Clock;
   readonly #log: CommitLog;
-  readonly #notes: DamageNotes;
+  readonly #notes: CorruptionWarnings;
   readonly #record = new RecordView();
   /** Targets are pooled, and a look-up costs less than a new view. */
   readonly #views = new WeakMap<Uint8Array, DataView>();
 
-  constructor({ clock, log, notes }: { clock: Clock; log: CommitLog; notes: DamageNotes }) {
+  constructor({ clock, log, notes }: { clock: Clock; log: CommitLog; notes: CorruptionWarnings }) {
     this.#clock = clock;
     this.#log = log;
     this.#notes = notes;

@@ -14,7 +14,7 @@ import {
 import type { LogParts } from '../dispatch/log-parts.ts';
 import type { Steps } from '../segment/index.ts';
 import type { Stretch } from '../time-order/index.ts';
-import { canBeRecord } from './record-look.ts';
+import { canBeRecord } from './record-peek.ts';
 import { type Estimates, firstReaching } from './search.ts';
 
 /**
@@ -69,7 +69,7 @@ export class TimeProbe {
   }
 
   *#fetchAround(queue: ConsumeQueue, offset: number): Steps {
-    const { queues } = this.#parts.kinds;
+    const { queues } = this.#parts.queueStores;
     this.#first = Math.max(queue.minOffset, offset - NEAR_UNITS / 2);
     this.#end = this.#first + (yield* queues.fetchUnits(queue, this.#first, NEAR_UNITS, this.#units));
     // A read ends where a file ends, or where the tail begins.

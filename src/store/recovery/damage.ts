@@ -305,12 +305,12 @@ export class DamageCheck {
 
   /** Reads the whole log from `from` on, past all damaged places. */
   async #survey(from: number, damagedAt: number): Promise<DamageMap> {
-    const { files, kinds, checkpoint } = this.#input;
+    const { files, queueStores, checkpoint } = this.#input;
     const durable = this.#durable;
     const { verify } = this;
     const survey: DamageMap = {
       runs: [],
-      finder: new GapFinder(kinds.queues, from),
+      finder: new GapFinder(queueStores.queues, from),
       times: [],
       lastBefore: -1,
       lastTime: 0,
@@ -362,9 +362,9 @@ export class DamageCheck {
     const { root, checkpoint, repairer } = this.#input;
     const durable = this.#durable;
     const first = runs[0]!;
-    const why = repairer?.book.open.get(keyOf({ kind: 'records', start: first.start }))?.why;
+    const why = repairer?.registry.open.get(keyOf({ kind: 'records', start: first.start }))?.why;
     const tried = why === undefined ? '' : `It cannot be repaired: ${why}. `;
-    const changed = (repairer?.book.mended.log ?? 0) > 0 ? 'Other places were repaired' : 'Nothing was changed';
+    const changed = (repairer?.registry.mended.log ?? 0) > 0 ? 'Other places were repaired' : 'Nothing was changed';
     const proof =
       durable !== undefined
         ? `below what was durable (offset ${durable.flushed})`
@@ -409,7 +409,7 @@ export class DamageCheck {
     const { repairer } = this.#input;
     for (const { start, end } of runs) {
       repairer?.checksums.drop(start, end);
-      repairer?.book.close((place) => place.start < end && start < place.end);
+      repairer?.registry.close((place) => place.start < end && start < place.end);
     }
     skipRuns(this.#input, runs, placeholders, propertyCrc, survey);
     for (const run of runs) {

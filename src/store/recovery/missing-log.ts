@@ -5,12 +5,12 @@
 import { GantryError } from '../../common/index.ts';
 import type { Durable, StoreCheckpoint } from '../checkpoint/index.ts';
 
-type Claim = 'confirmPhyOffset' | 'logicsPhysicalOffset' | 'physicMsgTimestamp' | 'logicsMsgTimestamp';
+type SavedPosition = 'confirmPhyOffset' | 'logicsPhysicalOffset' | 'physicMsgTimestamp' | 'logicsMsgTimestamp';
 
 interface SavedPositions {
   root: string;
   logFolder: string;
-  checkpoint: Pick<StoreCheckpoint, 'isAbsent' | Claim>;
+  checkpoint: Pick<StoreCheckpoint, 'isAbsent' | SavedPosition>;
   durable: Durable | undefined;
   bounds: { logMinimum: number };
 }

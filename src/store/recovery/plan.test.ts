@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FILES, ROCKSDB } from '../consume-queue/index.ts';
+import { type BackendSurvey, chooseBackend } from './choose-backend.ts';
 import { checkLogIsNotMissing } from './missing-log.ts';
 import {
   describeCut,
@@ -15,7 +16,6 @@ import {
   planScan,
   planStart,
 } from './plan.ts';
-import { planSides, type SidesSurvey } from './plan-sides.ts';
 import type { Survey } from './survey.ts';
 
 const files = [0, 1000, 2000].map((base) => ({ base, end: base + 1000 }));
@@ -30,7 +30,7 @@ const STOPPED: Survey = {
   clean: true,
   settings,
   files,
-  checkpoint: { claim: 1200, basis: 'offset' },
+  checkpoint: { position: 1200, basis: 'offset' },
   bounds,
   queuesEnd: 2500,
   shortQueues: [],
@@ -46,7 +46,7 @@ const SCANS: Array<[string, Partial<Survey>, scanFrom: number, dispatchFrom: num
   ['a crash', crash, 1000, 1200, /^the checkpoint covers the queues/],
   [
     'a crash before the first checkpoint',
-    { ...crash, checkpoint: { claim: 0, basis: 'nothing' } },
+    { ...crash, checkpoint: { position: 0, basis: 'nothing' } },
     0,
     0,
     /covers nothing/,
@@ -146,9 +146,9 @@ const END: EndSurvey = {
   end: 2500,
   isCleanEnd: true,
   lastFileBase: 2000,
-  queuesClaim: 2500,
-  indexClaim: 2500,
-  confirmClaim: 2500,
+  queuesPosition: 2500,
+  indexPosition: 2500,
+  confirmPosition: 2500,
 };
 const torn = { isCleanEnd: false };
 const CUTS: Array<[string, Partial<EndSurvey>, string]> = [
@@ -157,15 +157,15 @@ const CUTS: Array<[string, Partial<EndSurvey>, string]> = [
   ['a torn end', torn, 'the bytes after it'],
   [
     'an index that was further than the log',
-    { indexClaim: 2600 },
+    { indexPosition: 2600 },
     'nothing after it; take back what was saved of the index',
   ],
   [
     'a lost end',
-    { ...torn, queuesClaim: 2600 },
+    { ...torn, queuesPosition: 2600 },
     'the bytes after it; take back what was saved of the queues and index',
   ],
-  ['a lost end that was confirmed', { ...torn, confirmClaim: 2600 }, 'the bytes after it; lower the confirm offset'],
+  ['a lost end that was confirmed', { ...torn, confirmPosition: 2600 }, 'the bytes after it; lower the confirm offset'],
 ];
 for (const [name, change, text] of CUTS) {
   test(`what is cut: ${name}`, () => {
@@ -173,7 +173,7 @@ for (const [name, change, text] of CUTS) {
   });
 }
 
-const FILLING: SidesSurvey = {
+const FILLING: BackendSurvey = {
   layout: { sides: [FILES, ROCKSDB], leader: FILES, reader: FILES },
   present: [FILES, ROCKSDB],
   state: { whole: [FILES], filling: ROCKSDB, inUse: [FILES], filesLackLight: false },
@@ -181,12 +181,12 @@ const FILLING: SidesSurvey = {
   clean: true,
   hasLog: true,
 };
-const toRocksDb: Partial<SidesSurvey> = { layout: { sides: [ROCKSDB], leader: ROCKSDB, reader: ROCKSDB } };
-const fillingFiles: Partial<SidesSurvey> = {
+const toRocksDb: Partial<BackendSurvey> = { layout: { sides: [ROCKSDB], leader: ROCKSDB, reader: ROCKSDB } };
+const fillingFiles: Partial<BackendSurvey> = {
   layout: { sides: [FILES, ROCKSDB], leader: ROCKSDB, reader: ROCKSDB },
   state: { whole: [ROCKSDB], filling: FILES, inUse: [ROCKSDB], filesLackLight: false },
 };
-const SIDES: Array<[string, Partial<SidesSurvey>, string]> = [
+const SIDES: Array<[string, Partial<BackendSurvey>, string]> = [
   ['RocksDB continues filling after a crash', crash, `keep ${FILES},${ROCKSDB}`],
   ['files continue filling after a graceful shutdown', fillingFiles, `keep ${FILES},${ROCKSDB}`],
   ['files are filled again after a crash', { ...fillingFiles, ...crash }, `keep ${ROCKSDB}`],
@@ -198,7 +198,7 @@ const SIDES: Array<[string, Partial<SidesSurvey>, string]> = [
 ];
 for (const [name, change, expected] of SIDES) {
   test(`which side is kept: ${name}`, () => {
-    const { refusal, rebuildReason, keep } = planSides({ ...FILLING, ...change });
+    const { refusal, rebuildReason, keep } = chooseBackend({ ...FILLING, ...change });
     assert.equal(refusal ? 'refuse' : rebuildReason ? 'rebuild' : `keep ${keep}`, expected);
   });
 }

@@ -66,7 +66,7 @@ export function planScan(survey: Survey): ScanPlan {
   };
   if (survey.rebuildReason !== undefined) lower(minimum, survey.rebuildReason);
   if (database !== undefined) lower(database.checkpoint, "RocksDB's checkpoint covers the queues up to here");
-  if (!clean && !database?.isAlone) lower(checkpoint.claim, CLAIM_REASONS[checkpoint.basis]);
+  if (!clean && !database?.isAlone) lower(checkpoint.position, CHECKPOINT_REASONS[checkpoint.basis]);
   for (const queue of survey.shortQueues) {
     const position = Math.max(minimum, queue.maxPhysicalEnd);
     if (position <= offset) [offset, reason] = [position, `${queueName(queue)} has lost units`];
@@ -88,7 +88,7 @@ export function planScan(survey: Survey): ScanPlan {
   return { ...scanOf(offset, offset, `${reason}, and the log before is not looked at`), isShortcut };
 }
 
-const CLAIM_REASONS = {
+const CHECKPOINT_REASONS = {
   offset: 'the checkpoint covers the queues up to here',
   time: "the checkpoint's time covers the queues up to here",
   nothing: 'the checkpoint covers nothing',
@@ -125,10 +125,10 @@ export interface EndSurvey {
   /**
    * How far the queues are durable according to the checkpoint, and how far the index is according to the saved bounds.
    */
-  readonly queuesClaim: number;
-  readonly indexClaim: number;
+  readonly queuesPosition: number;
+  readonly indexPosition: number;
   /** The saved confirm offset; 0 without a controller or DLedger. */
-  readonly confirmClaim: number;
+  readonly confirmPosition: number;
 }
 
 export interface CutPlan {
@@ -143,12 +143,19 @@ export interface CutPlan {
   readonly takeBack: 'queues and index' | 'index' | 'nothing';
 }
 
-export function planCut({ end, isCleanEnd, lastFileBase, queuesClaim, indexClaim, confirmClaim }: EndSurvey): CutPlan {
+export function planCut({
+  end,
+  isCleanEnd,
+  lastFileBase,
+  queuesPosition,
+  indexPosition,
+  confirmPosition,
+}: EndSurvey): CutPlan {
   return {
     end,
     remove: !isCleanEnd ? 'bytes' : lastFileBase > end ? 'files' : 'nothing',
-    lowersConfirm: confirmClaim > end,
-    takeBack: queuesClaim > end ? 'queues and index' : indexClaim > end ? 'index' : 'nothing',
+    lowersConfirm: confirmPosition > end,
+    takeBack: queuesPosition > end ? 'queues and index' : indexPosition > end ? 'index' : 'nothing',
   };
 }
 

@@ -1,9 +1,9 @@
 // Opens the plain queues that the settings ask for, whatever kind the store had before (docs/design/store.md).
 //
-//   load           loads the sides on disk that can be trusted; may refuse the start, and changes no queue
-//   beginChanges   empties the sides that are needed and not trusted; recovery or the back-fill builds them again
-//   noteProgress   during a long recovery: notes the leading side as whole, so that the next start keeps it
-//   finish         after recovery: notes the state of both sides, before the log accepts a message
+//   load           loads the backends on disk that can be trusted; may refuse the start, and changes no queue
+//   beginChanges   empties the backends that are needed and not trusted; recovery or the back-fill builds them again
+//   noteProgress   during a long recovery: notes the leading backend as whole, so that the next start keeps it
+//   finish         after recovery: notes the state of both backends, before the log accepts a message
 
 import { errorText, GantryError, promised, silentLogger } from '../../common/index.ts';
 import type { StateFile } from '../../io/index.ts';
@@ -15,10 +15,10 @@ import {
   FILES,
   hasQueueDatabase,
   isLightQueue,
-  otherSide,
-  QUEUE_SIDES,
+  otherBackend,
+  QUEUE_BACKENDS,
+  type QueueBackend,
   type QueueLayout,
-  type QueueSide,
   type QueueStore,
   queueDatabasePath,
   queueLayout,
@@ -29,15 +29,15 @@ import {
 } from '../consume-queue/index.ts';
 import { nameRulesOf, TopicFolders } from '../names/index.ts';
 import { isSameBoot } from '../notes/boot.ts';
+import { type BackendState, damageNote, readBackendState, saveBackendState } from '../notes/queue-backends.ts';
 import { noBounds, type QueueBounds } from '../notes/queue-bounds.ts';
-import { damageNote, type QueueSides, readQueueSides, saveQueueSides } from '../notes/queue-sides.ts';
 import type { RangeReader } from '../segment/index.ts';
-import { planSides } from './plan-sides.ts';
+import { chooseBackend } from './choose-backend.ts';
+import { SurveyedBackend } from './compare-backends.ts';
 import { QueueEnds } from './recover-queues.ts';
-import { findShortCopies, trimSecondSide } from './recover-second-side.ts';
+import { findShortCopies, trimSecondary } from './recover-secondary.ts';
 import { queueProgress } from './report.ts';
 import type { SavedStore } from './survey.ts';
-import { SurveyedSide } from './survey-sides.ts';
 
 interface QueueLoaderOptions extends SavedStore {
   ranges: RangeReader;
@@ -46,8 +46,8 @@ interface QueueLoaderOptions extends SavedStore {
   logMinimum: number;
 }
 
-/** What the sides on disk tell the plan of the start. */
-export interface SideFindings {
+/** What the backends on disk tell the plan of the start. */
+export interface BackendFindings {
   /** Why all plain queues are built again. */
   rebuildReason?: string | undefined;
   /** The checkpoint that RocksDB keeps in a row. `isAlone` means that Java kept no other checkpoint of the queues. */
@@ -57,13 +57,13 @@ export interface SideFindings {
 export interface LoadedQueues {
   readonly queues: QueueStore;
   readonly ends: QueueEnds;
-  readonly findings: SideFindings;
+  readonly findings: BackendFindings;
 }
 
 export class QueueLoader {
   /** Whether the database has turned out to be damaged since this start began. */
   #metDamage = false;
-  readonly #findings: SideFindings = {};
+  readonly #findings: BackendFindings = {};
   readonly #options: QueueLoaderOptions;
   readonly #layout: QueueLayout;
   readonly #folder: string;
@@ -73,10 +73,10 @@ export class QueueLoader {
   /** Whether the database on disk has its own folder; undefined if there is none. */
   readonly #isSeparate: boolean | undefined;
   /** What queue-sides.json says, if that is still true. */
-  #saved: QueueSides | undefined;
+  #saved: BackendState | undefined;
   #keepsDatabase = false;
   #keepsFolder: (topic: string) => boolean = () => true;
-  /** The former ends of the queues that must be built again, as found by comparing the sides. */
+  /** The former ends of the queues that must be built again, as found by comparing the backends. */
   readonly #surveyedEnds: QueueBounds['queues'] = new Map();
 
   /** @throws GantryError CONFIG_VALUE. */
@@ -86,7 +86,7 @@ export class QueueLoader {
     this.#layout = queueLayout(config);
     this.#folder = `${root}/consumequeue`;
     this.#note = damageNote(fs, root);
-    this.#files = this.#newFiles();
+    this.#files = this.#allocator();
     this.#isSeparate = [false, true].find((isSeparate) => hasQueueDatabase(fs, queueDatabasePath(root, isSeparate)));
     if (!this.#layout.sides.includes(ROCKSDB)) return;
     checkedDatabasePath(fs, config);
@@ -98,8 +98,8 @@ export class QueueLoader {
     const { fs, root, config, bounds, logMinimum, isOurs } = this.#options;
     const { sides, leader, lightLeader } = this.#layout;
     const rocksDb = this.#rocksDb;
-    this.#saved = isOurs ? readQueueSides(fs, root, this.#options.logger) : undefined;
-    if (this.#knowsRocksDb) await this.#chooseSides();
+    this.#saved = isOurs ? readBackendState(fs, root, this.#options.logger) : undefined;
+    if (this.#knowsRocksDb) await this.#chooseBackends();
     const isLightApart = lightLeader !== leader;
     const showProgress = queueProgress(this.#options, 'listed');
     const isWanted = (topic: string): boolean => {
@@ -107,14 +107,14 @@ export class QueueLoader {
       return this.#keepsFolder(topic) && !(isLightApart && isLightQueue(topic));
     };
     if (sides.includes(FILES)) this.#files.load(isWanted);
-    // The saved bounds are those of the leading side.
+    // The saved bounds are those of the leading backend.
     const ends = this.#findEnds(this.#files, leader === FILES ? config.gantryQueuesLookedAt : Number.POSITIVE_INFINITY);
     for (const [topic, ofTopic] of this.#surveyedEnds) bounds.queues.set(topic, ofTopic);
     if (rocksDb !== undefined && this.#keepsDatabase) {
       rocksDb.load(logMinimum, this.#saved !== undefined);
       // Gantry's checkpoint row can become durable before the log does. So the scan relies on the row alone only if
       // Gantry has never run on this store.
-      const isAlone = sides.length === 1 && !isOurs && readQueueSides(fs, root) === undefined;
+      const isAlone = sides.length === 1 && !isOurs && readBackendState(fs, root) === undefined;
       if (leader === ROCKSDB && !bounds.known) this.#findings.database = { checkpoint: rocksDb.checkpoint, isAlone };
     }
     const queues =
@@ -153,26 +153,26 @@ export class QueueLoader {
     return this.#rocksDb !== undefined || this.#isSeparate !== undefined || this.#saved !== undefined;
   }
 
-  async #chooseSides(): Promise<void> {
+  async #chooseBackends(): Promise<void> {
     const { fs, logger, bounds, clean, isOurs, files } = this.#options;
     const { leader } = this.#layout;
     // A Java broker with RocksDB doesn't update logicsPhysicalOffset, so outdated bounds would go unnoticed. They are
     // dropped.
     if (!isOurs) Object.assign(bounds, noBounds());
     const hasDatabase = this.#isSeparate !== undefined && !this.#note.exists;
-    const present = QUEUE_SIDES.filter((side) =>
-      side === ROCKSDB ? hasDatabase : topicFolders(fs, this.#folder).length > 0,
+    const present = QUEUE_BACKENDS.filter((backend) =>
+      backend === ROCKSDB ? hasDatabase : topicFolders(fs, this.#folder).length > 0,
     );
     const needsSurvey =
-      present.some((side) => side !== leader) &&
+      present.some((backend) => backend !== leader) &&
       (this.#saved === undefined || (!bounds.known && !this.#saved.whole.includes(leader)));
     const surveyed = needsSurvey ? await this.#survey(present) : undefined;
     const state = this.#saved ?? surveyed ?? { whole: present, inUse: [], filesLackLight: false };
-    // A side that was in use is built again, and the start is not refused. Even an outdated queue-sides.json is
-    // accepted as proof that a side was in use.
-    const inUse = [...state.inUse, ...(readQueueSides(fs, this.#options.root)?.inUse ?? [])];
+    // A backend that was in use is built again, and the start is not refused. Even an outdated queue-sides.json is
+    // accepted as proof that a backend was in use.
+    const inUse = [...state.inUse, ...(readBackendState(fs, this.#options.root)?.inUse ?? [])];
     const isNoted = this.#saved !== undefined;
-    const plan = planSides({
+    const plan = chooseBackend({
       layout: this.#layout,
       present,
       state: { ...state, inUse },
@@ -187,28 +187,33 @@ export class QueueLoader {
     if (plan.rebuildReason !== undefined) logger.warn(`${plan.rebuildReason}: they are built from the log`);
   }
 
-  /** Compares the sides on disk. It opens them in temporary stores, which it closes again. */
-  async #survey(present: QueueSide[]): Promise<QueueSides> {
+  /** Compares the backends on disk. It opens them in temporary stores, which it closes again. */
+  async #survey(present: QueueBackend[]): Promise<BackendState> {
     const { config, bounds, deleted, clean, checkpoint, logMinimum, isOurs } = this.#options;
     const { leader, lightLeader, sides } = this.#layout;
-    const files = this.#newFiles();
+    const files = this.#allocator();
     const rocksDb = this.#newSurveyDatabase();
     try {
       files.load();
       this.#findEnds(files, Number.POSITIVE_INFINITY);
       const isRead = present.includes(ROCKSDB) && this.#loadForSurvey(rocksDb);
       const found = {
-        default: new SurveyedSide(
+        default: new SurveyedBackend(
           files,
           logMinimum,
           clean ? Number.POSITIVE_INFINITY : checkpoint.logicsPhysicalOffset,
         ),
-        defaultRocksDB: new SurveyedSide(isRead ? rocksDb : this.#newSurveyDatabase(), logMinimum, rocksDb.checkpoint),
+        defaultRocksDB: new SurveyedBackend(
+          isRead ? rocksDb : this.#newSurveyDatabase(),
+          logMinimum,
+          rocksDb.checkpoint,
+        ),
       };
-      const lacks = (side: QueueSide, light: boolean): boolean => found[side].lacks(found[otherSide(side)], light);
+      const lacks = (backend: QueueBackend, light: boolean): boolean =>
+        found[backend].lacks(found[otherBackend(backend)], light);
       // A database that cannot be read may be newer than the files.
       const isBlind = !isRead && !isOurs && !sides.includes(ROCKSDB);
-      const whole = isBlind ? [] : present.filter((side) => (isRead || side === FILES) && !lacks(side, false));
+      const whole = isBlind ? [] : present.filter((backend) => (isRead || backend === FILES) && !lacks(backend, false));
       const isAnew = !whole.includes(leader);
       const addEnds = (light: boolean): void =>
         found.default.addEnds(found.defaultRocksDB, light, this.#surveyedEnds, deleted);
@@ -217,7 +222,7 @@ export class QueueLoader {
       if (!bounds.known) bounds.logMinimum = logMinimum;
       // Light queues may have gone to the database only.
       if (config.enableLmq && !isOurs) this.#findings.database = { checkpoint: rocksDb.checkpoint, isAlone: false };
-      // After a crash, a side may be short although it was complete and in use.
+      // After a crash, a backend may be short although it was complete and in use.
       return { whole, filling: ROCKSDB, inUse: clean ? [] : present, filesLackLight: lacks(FILES, true) };
     } finally {
       files.close();
@@ -265,47 +270,47 @@ export class QueueLoader {
     await this.#rocksDb?.beginWrites();
     ends.cut(queueProgress(this.#options, 'truncated'));
     await this.#files.syncCuts();
-    if (queues instanceof CombinedQueues) trimSecondSide(queues, logMinimum);
+    if (queues instanceof CombinedQueues) trimSecondary(queues, logMinimum);
   }
 
   /**
-   * Call this before a checkpoint covers what recovery has built so far. The checkpoint covers the leading side only:
+   * Call this before a checkpoint covers what recovery has built so far. The checkpoint covers the leading backend only:
    * the other one may have fallen behind, or is not written at all. @throws GantryError IO, DISK_FULL.
    */
   noteProgress(): void {
     const state = this.#state(this.#layout.sides.length === 1);
     if (!this.#knowsRocksDb || JSON.stringify(state) === JSON.stringify(this.#saved)) return;
-    saveQueueSides(this.#options.fs, this.#options.root, state);
+    saveBackendState(this.#options.fs, this.#options.root, state);
     this.#saved = state;
   }
 
   async finish({ queues }: LoadedQueues): Promise<void> {
     const { fs, root, logMinimum } = this.#options;
     await this.#files.syncCuts();
-    if (!this.#knowsRocksDb && readQueueSides(fs, root) === undefined) return;
+    if (!this.#knowsRocksDb && readBackendState(fs, root) === undefined) return;
     const fill = queues instanceof CombinedQueues ? queues.fill : undefined;
     if (queues instanceof CombinedQueues) findShortCopies(queues, logMinimum);
     if (this.#metDamage) throw new GantryError('STORE_DAMAGED', `${this.#rocksDb?.path} lacks units`);
     const state = this.#state(fill?.isLevel ?? true);
     if (JSON.stringify(state) !== JSON.stringify(this.#saved)) {
       await promised((done) => queues.flush(done));
-      saveQueueSides(fs, root, state);
+      saveBackendState(fs, root, state);
     }
     await queues.syncCuts?.();
-    fill?.saveStateWith((isComplete) => saveQueueSides(fs, root, this.#state(isComplete)));
+    fill?.saveStateWith((isComplete) => saveBackendState(fs, root, this.#state(isComplete)));
   }
 
-  #state(isComplete: boolean): QueueSides {
+  #state(isComplete: boolean): BackendState {
     const { sides, leader, reader, lightLeader } = this.#layout;
     return {
       whole: isComplete ? [...sides] : [leader],
-      filling: isComplete ? undefined : otherSide(leader),
+      filling: isComplete ? undefined : otherBackend(leader),
       inUse: [...new Set([leader, reader])],
       filesLackLight: lightLeader !== leader,
     };
   }
 
-  /** Closes both sides after a failed start. */
+  /** Closes both backends after a failed start. */
   async close(): Promise<void> {
     this.#files.close();
     await this.#rocksDb?.close();
@@ -324,7 +329,7 @@ export class QueueLoader {
     }
   }
 
-  #newFiles(): ConsumeQueueStore {
+  #allocator(): ConsumeQueueStore {
     return new ConsumeQueueStore({
       ...this.#options,
       root: this.#folder,

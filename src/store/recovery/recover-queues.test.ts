@@ -3,15 +3,15 @@ import { test } from 'node:test';
 import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { readWhole } from '../../io/index.ts';
 import { MemoryFileSystem } from '../../io/memory-file-system.ts';
-import { type ConsumeQueue, ConsumeQueueStore, type QueueKinds } from '../consume-queue/index.ts';
-import { RangeReader, ReadLane } from '../segment/index.ts';
+import { type ConsumeQueue, ConsumeQueueStore, type QueueStores } from '../consume-queue/index.ts';
+import { RangeReader, ReadScheduler } from '../segment/index.ts';
 import { cutToLog, rebuildFrom } from '../truncation/truncate-queues.ts';
 import { belongsToDeletedTopic, QueueEnds } from './recover-queues.ts';
 
 function queues(): { clock: FakeClock; fs: MemoryFileSystem; store: ConsumeQueueStore } {
   const clock = new FakeClock(0);
   const fs = new MemoryFileSystem({ clock, directories: ['/q'] });
-  const lane = new ReadLane({ clock, maxBytes: 65_536, bytesPerSecond: 65_536 });
+  const lane = new ReadScheduler({ clock, maxBytes: 65_536, bytesPerSecond: 65_536 });
   const ranges = new RangeReader(lane, clock);
   return {
     clock,
@@ -37,7 +37,7 @@ function flush(clock: FakeClock, store: ConsumeQueueStore): void {
 }
 
 /** These tests have no batch queues. */
-const kindsOf = (queues: ConsumeQueueStore): QueueKinds => ({ queues }) as unknown as QueueKinds;
+const kindsOf = (queues: ConsumeQueueStore): QueueStores => ({ queues }) as unknown as QueueStores;
 
 test('a queue that begins with fillers gives their offsets to nobody when the log is cut below its first message', () => {
   const { store } = queues();

@@ -10,8 +10,8 @@ import {
   canBeFolder,
   FILLER_SIZE,
   isUnit,
-  type QueueKinds,
   type QueueStore,
+  type QueueStores,
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
@@ -276,7 +276,7 @@ export function recoverQueueStart(
  * end, so that no queue offset is assigned twice. This is unlike RocketMQ, which lets such a queue begin at 0 again.
  */
 export function continueExpiredQueues(
-  kinds: QueueKinds,
+  queueStores: QueueStores,
   bounds: QueueBounds,
   logMinimum: number,
   logger: Logger,
@@ -285,7 +285,7 @@ export function continueExpiredQueues(
   for (const [topic, queueId, saved] of eachBound(bounds.queues, bounds.earlier)) {
     if (!canBeFolder(topic)) continue;
     const { physicalEnd } = saved;
-    const queue = kinds.findOrCreate(topic, queueId);
+    const queue = queueStores.findOrCreate(topic, queueId);
     // Messages past the log's end were truncated, and their offsets are reused. A batch queue saves only the place of
     // its last record, so it continues after that record only if the record can have expired.
     const isTruncated = queue.isBatch ? physicalEnd > logMinimum : saved.minPhysicalOffset >= logEnd;
@@ -294,7 +294,7 @@ export function continueExpiredQueues(
     // The remaining units are older than the lost ones.
     const hasExpired = saved.bound === saved.minOffset || (physicalEnd >= 0 && physicalEnd <= logMinimum);
     if (!queue.isFresh && !(hasExpired && queue.maxPhysicalEnd <= logMinimum)) continue;
-    kinds.continueAt(queue, bound, logMinimum);
+    queueStores.continueAt(queue, bound, logMinimum);
     logger.warn(`${topic} queue ${queueId} was lost; its messages are gone from the log, and it continues at ${bound}`);
   }
 }

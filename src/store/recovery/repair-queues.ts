@@ -4,9 +4,9 @@
 import { makeDirectoryDurably } from '../../io/index.ts';
 import { reportNames, sharedFolders, sharingText } from '../names/index.ts';
 import { type QueueBounds, raiseBound } from '../notes/queue-bounds.ts';
-import { claimNothing } from './claims.ts';
+import { resetCheckpoint } from './checkpoint-position.ts';
 import type { StartPlan } from './plan.ts';
-import { type LostUnits, recoverQueueKinds } from './recover-kinds.ts';
+import { type LostUnits, recoverBatchAndExt } from './recover-batch-and-ext.ts';
 import { belongsToDeletedTopic } from './recover-queues.ts';
 import type { FoundStore } from './survey.ts';
 
@@ -17,15 +17,15 @@ const FINDING_MS = 3_600_000;
  * DISK_FULL.
  */
 export function repairQueues(store: FoundStore, { rebuild }: StartPlan, topics: Iterable<string>): LostUnits[] {
-  const { logger, findings, files, kinds, checkpoint } = store;
+  const { logger, findings, files, queueStores, checkpoint } = store;
   const logMinimum = files[0]?.base ?? 0;
-  const emptied = rebuild.map(({ topic, queueId }) => kinds.queues.find(topic, queueId)!);
-  if (emptied.length > 0) claimNothing(files, checkpoint);
+  const emptied = rebuild.map(({ topic, queueId }) => queueStores.queues.find(topic, queueId)!);
+  if (emptied.length > 0) resetCheckpoint(files, checkpoint);
   for (const queue of emptied) {
     logger.warn(`${queue.folder} has lost its first file: the queue is built again from the log`);
-    kinds.queues.clear(queue);
+    queueStores.queues.clear(queue);
   }
-  const lost = recoverQueueKinds(kinds, logMinimum, store.clean, store.bounds, logger);
+  const lost = recoverBatchAndExt(queueStores, logMinimum, store.clean, store.bounds, logger);
   removeDeletedQueues(store, logMinimum);
   const separated = separateTopics(store, topics);
   reportNames(store.fs, store.root, findings);
@@ -33,13 +33,13 @@ export function repairQueues(store: FoundStore, { rebuild }: StartPlan, topics: 
 }
 
 /** Removes queue files of deleted topics. They are there if the machine went down before their removal was durable. */
-function removeDeletedQueues({ kinds, deleted }: FoundStore, logMinimum: number): void {
-  for (const queue of [...kinds.all()]) {
+function removeDeletedQueues({ queueStores, deleted }: FoundStore, logMinimum: number): void {
+  for (const queue of [...queueStores.all()]) {
     const deletedTo = deleted.endOf(queue.topic);
     const isOld = !queue.isBatch
-      ? belongsToDeletedTopic(kinds.queues, queue, deletedTo, logMinimum)
+      ? belongsToDeletedTopic(queueStores.queues, queue, deletedTo, logMinimum)
       : queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deletedTo;
-    if (isOld) kinds.removeQueue(queue);
+    if (isOld) queueStores.removeQueue(queue);
   }
 }
 
@@ -49,16 +49,16 @@ function removeDeletedQueues({ kinds, deleted }: FoundStore, logMinimum: number)
  * again.
  */
 function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[] {
-  const { fs, findings, root, files, kinds, checkpoint, bounds, durable } = store;
+  const { fs, findings, root, files, queueStores, checkpoint, bounds, durable } = store;
   const lost: LostUnits[] = [];
   for (const shared of sharedFolders(fs, root, namesOf(topics, bounds), durable === undefined)) {
     const { kind, owner, topic } = shared;
-    claimNothing(files, checkpoint);
-    for (const queue of kinds.of(owner)) {
+    resetCheckpoint(files, checkpoint);
+    for (const queue of queueStores.of(owner)) {
       // If the log has no message for the queue any more, it continues at its old end.
       const end = { bound: queue.maxOffset, minOffset: queue.maxOffset, physicalEnd: -1, minPhysicalOffset: -1 };
       if (!bounds.known) raiseBound(bounds.earlier, owner, queue.queueId, end);
-      kinds.clear(queue);
+      queueStores.clear(queue);
       lost.push({ queue, position: files[0]?.base ?? 0 });
     }
     // With a folder of its own, the topic is not separated again.

@@ -12,7 +12,7 @@ import { hasLostBytes } from '../scan/torn-records.ts';
 import { segmentAt } from '../segment/index.ts';
 import { isConfirmedByOthers } from '../store-config.ts';
 import { dropUnitOf, rebuildFrom } from '../truncation/truncate-queues.ts';
-import { claimOf, lowerClaim, recordBeginsAt } from './claims.ts';
+import { checkpointPosition, lowerCheckpoint, recordBeginsAt } from './checkpoint-position.ts';
 import type { DamageCheck } from './damage.ts';
 import type { LogSyncs } from './log-syncs.ts';
 import type { ScanPlan } from './plan.ts';
@@ -45,7 +45,7 @@ export interface Replayed extends ScanResult {
 }
 
 export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed> {
-  const { clock, logger, config, files, kinds, index, dispatcher, damage, clean, rebuilt, bounds } = input;
+  const { clock, logger, config, files, queueStores, index, dispatcher, damage, clean, rebuilt, bounds } = input;
   const indexFrom = index?.durableOffset ?? 0;
   const { dispatchFrom } = plan;
   input.syncs?.also(files.findLastIndex((file) => file.base <= plan.scanFrom));
@@ -53,8 +53,8 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   const total = files.at(-1)!.end - at;
   // The units from `dispatchFrom` on are about to be rewritten, and won't be durable until the next flush, so the
   // checkpoint must not claim them.
-  if (dispatchFrom < claimOf(files, input.checkpoint)) lowerClaim(input.checkpoint, dispatchFrom);
-  kinds.queues.doubtFrom?.(dispatchFrom);
+  if (dispatchFrom < checkpointPosition(files, input.checkpoint)) lowerCheckpoint(input.checkpoint, dispatchFrom);
+  queueStores.queues.doubtFrom?.(dispatchFrom);
   if (dispatchFrom < dispatcher.times.from) dispatcher.times.beginAt(dispatchFrom);
   const recoveryFrom = Math.min(dispatchFrom, bounds.recovered?.from ?? dispatchFrom);
   const saver = new ProgressSaver(input, recoveryFrom, async () => {
@@ -69,13 +69,13 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     onRecovered: (queue, queueOffset, physicalOffset) => {
       if (rebuilt.has(queue)) return;
       rebuilt.add(queue);
-      if (!clean) rebuildFrom(kinds, queue, queueOffset, physicalOffset, dispatchFrom);
+      if (!clean) rebuildFrom(queueStores, queue, queueOffset, physicalOffset, dispatchFrom);
       if (queueOffset <= queue.maxOffset || recoveryFrom <= files[0]!.base) return;
       gap ??= queue;
       saver.stop();
     },
     onSetAside: (record) => {
-      if (!clean) dropUnitOf(kinds, record, rebuilt);
+      if (!clean) dropUnitOf(queueStores, record, rebuilt);
     },
   });
   if (records > 0) {
@@ -120,9 +120,9 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
       saver.lastTime = record.storeTimestamp;
     },
     progress: (scanned) => {
-      while (kinds.sweep());
+      while (queueStores.sweep());
       if (saver.isDue) return saver.save().then(() => showProgress(scanned));
-      return kinds.queues.backlog?.()?.then(() => showProgress(scanned)) ?? showProgress(scanned);
+      return queueStores.queues.backlog?.()?.then(() => showProgress(scanned)) ?? showProgress(scanned);
     },
   });
   dispatcher.observe({});

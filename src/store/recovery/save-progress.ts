@@ -42,8 +42,8 @@ export class ProgressSaver {
   }
 
   get isDue(): boolean {
-    const { clock, kinds, saveEveryMs } = this.#input;
-    const laterMs = saveEveryMs * Math.floor(kinds.queues.toFlush / QUEUES_PER_PERIOD);
+    const { clock, queueStores, saveEveryMs } = this.#input;
+    const laterMs = saveEveryMs * Math.floor(queueStores.queues.toFlush / QUEUES_PER_PERIOD);
     return this.lastOffset > 0 && clock.monotonic() >= this.#dueAt + laterMs;
   }
 
@@ -72,21 +72,21 @@ export class ProgressSaver {
   }
 
   async #flush(): Promise<void> {
-    const { kinds, index, logger } = this.#input;
+    const { queueStores, index, logger } = this.#input;
     // After the rewritten units, the files may still hold old units, some of them torn. The next start would
     // trust these.
-    for (const queue of kinds.queues.all()) cutToLog(kinds, queue, Number.POSITIVE_INFINITY, logger);
-    await kinds.queues.syncCuts?.();
-    await promised((done) => kinds.flush(done));
+    for (const queue of queueStores.queues.all()) cutToLog(queueStores, queue, Number.POSITIVE_INFINITY, logger);
+    await queueStores.queues.syncCuts?.();
+    await promised((done) => queueStores.flush(done));
     // A failed index does not matter here, since its own progress is saved with the bounds.
     if (index !== undefined) await new Promise<void>((resolve) => index.flush(() => resolve()));
   }
 
   #publish(log: Durable): void {
-    const { fs, root, files, kinds, index, checkpoint, deleted, dispatcher, loader } = this.#input;
+    const { fs, root, files, queueStores, index, checkpoint, deleted, dispatcher, loader } = this.#input;
     saveQueueBounds(fs, root, {
       logicsPhysicalOffset: this.lastOffset,
-      queues: kinds.all(),
+      queues: queueStores.all(),
       index: index?.progress,
       deleted,
       logMinimum: files[0]!.base,
@@ -106,10 +106,11 @@ export class ProgressSaver {
 
   /** Returns the saved bounds of the queues that the scan has not yet built up to their former length. */
   #unreached(): BoundsByQueue {
-    const { bounds, kinds } = this.#input;
+    const { bounds, queueStores } = this.#input;
     const unreached: BoundsByQueue = new Map();
     for (const [topic, queueId, saved] of eachBound(bounds.queues, bounds.earlier)) {
-      if ((kinds.find(topic, queueId)?.maxOffset ?? 0) < saved.bound) raiseBound(unreached, topic, queueId, saved);
+      if ((queueStores.find(topic, queueId)?.maxOffset ?? 0) < saved.bound)
+        raiseBound(unreached, topic, queueId, saved);
     }
     return unreached;
   }

@@ -6,7 +6,7 @@ import { type RecordView, Verify } from '../../message/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { scanLog, scanProgress } from '../scan/scan-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
-import { startByTime } from './claims.ts';
+import { startByTime } from './checkpoint-position.ts';
 import { topicOf } from './queue-gaps.ts';
 
 export interface ScanSinceOptions extends BaseDependencies {

@@ -24,11 +24,11 @@
 //   2   the repaired queues,       ──►  planScan: where to scan     ──► check what round 1 has left out,
 //       the end of the index            and to dispatch from            scan and dispatch (replay.ts)
 //   3   the end that the scan      ──►  planCut: what to remove,    ──► truncate log, saved positions,
-//       has found                       which claims to take back       the queues and the index (finish.ts)
+//       has found                       which claims to take back       the queues and the index (truncate-tail.ts)
 //
 // Round 2 is planned anew if damaged records were replaced, or if the scan meets a gap in a queue that the saved notes
 // did not reveal. Two decisions come before round 1, because the queues can't be opened without them: whether the log
-// is missing (missing-log.ts), and whether the queues in files or those in RocksDB are to be trusted (plan-sides.ts).
+// is missing (missing-log.ts), and whether the queues in files or those in RocksDB are to be trusted (choose-backend.ts).
 //
 // Three rules fix the order of the steps:
 //
@@ -55,9 +55,8 @@ import { segmentAt } from '../segment/index.ts';
 import { isConfirmedByOthers } from '../store-config.ts';
 import { assertFitsLog } from '../truncation/invariants.ts';
 import { reserveOffsets, savedConfirmOffset } from '../truncation/unconfirmed.ts';
-import { recordBeginsAt } from './claims.ts';
+import { recordBeginsAt } from './checkpoint-position.ts';
 import { DamageCheck } from './damage.ts';
-import { cutLog, emptyStore, fitDerivedFiles } from './finish.ts';
 import { LogSyncs } from './log-syncs.ts';
 import {
   describeScan,
@@ -73,6 +72,7 @@ import { type Recovery, replay } from './replay.ts';
 import { describeRecovery, emptyReport, type RecoveryReport, type Stopwatch, withProgress } from './report.ts';
 import { checkDeletionsFitLog } from './stale-deletions.ts';
 import { type FoundStore, type Survey, surveyOf } from './survey.ts';
+import { cutLog, emptyStore, fitDerivedFiles } from './truncate-tail.ts';
 
 export interface StartOptions {
   readonly watch: Stopwatch;
@@ -140,7 +140,7 @@ async function recover(
   logSyncs: LogSyncs,
   watch: Stopwatch,
 ): Promise<RecoveryReport> {
-  const { logger, files, kinds, dispatcher, damage } = store;
+  const { logger, files, queueStores, dispatcher, damage } = store;
   for (const queue of survey.shortQueues) {
     logger.warn(
       `${queueName(queue)} ends at ${queue.maxOffset}, but had ${queue.bound} durable units: it is built again from the log`,
@@ -150,7 +150,7 @@ async function recover(
   // If damaged records were replaced, nothing that was derived from the old ones is trusted.
   const clean = store.clean && damage.replacedFrom === Number.POSITIVE_INFINITY;
   const isShared = isConfirmedByOthers(store.config);
-  const confirmed = isShared ? savedConfirmOffset(store.checkpoint, kinds) : Number.POSITIVE_INFINITY;
+  const confirmed = isShared ? savedConfirmOffset(store.checkpoint, queueStores) : Number.POSITIVE_INFINITY;
   const recovery: Recovery = { ...store, clean, confirmed, syncs: clean ? undefined : logSyncs, rebuilt: new Set() };
   if (store.bounds.times === undefined) dispatcher.times.beginAt(plan.dispatchFrom);
   watch.restart();
@@ -221,7 +221,7 @@ function cutChecksums({ fs, root, checkpoint, repairer }: FoundStore, end: numbe
   if (repairer === undefined) return removeChecksums(fs, root);
   const offset = Math.min(end, repairer.trustedEnd);
   if (offset < Number.POSITIVE_INFINITY) repairer.checksums.cut(offset);
-  repairer.book.close(({ start }) => start >= end);
+  repairer.registry.close(({ start }) => start >= end);
   repairer.trustedEnd = Number.POSITIVE_INFINITY;
   if (checkpoint.mark !== undefined) checkpoint.mark.keepsSums = true;
 }

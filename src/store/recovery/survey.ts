@@ -1,18 +1,18 @@
 import { type FailStop, type Findings, isSlaveRole, type RecordEvent } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import type { QueueStores } from '../consume-queue/index.ts';
 import type { LogFolders } from '../folders/index.ts';
 import { DeletedTopics } from '../notes/deleted-topics.ts';
 import { eachBound, loadQueueBounds, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
 import { ChecksumTable, checksumsFolder, type FindSources, Repairer, trustedEnd } from '../repair/index.ts';
-import type { ShareParser } from '../scan/share-parser.ts';
+import type { ScanPool } from '../scan/scan-pool.ts';
 import type { RangeReader, SegmentFile } from '../segment/index.ts';
 import { isConfirmedByOthers, type MessageStoreConfig } from '../store-config.ts';
-import { claimOf } from './claims.ts';
+import { checkpointPosition } from './checkpoint-position.ts';
 import { checkLogIsNotMissing } from './missing-log.ts';
-import { type LoadedQueues, QueueLoader, type SideFindings } from './queue-loader.ts';
-import { openQueueKinds } from './recover-kinds.ts';
+import { type BackendFindings, type LoadedQueues, QueueLoader } from './queue-loader.ts';
+import { openQueueStores } from './recover-batch-and-ext.ts';
 
 /** What every step of a start is given. */
 export interface StartDependencies extends DiskDependencies {
@@ -23,7 +23,7 @@ export interface StartDependencies extends DiskDependencies {
   readonly root: string;
   readonly folders: LogFolders;
   /** The threads that parse the log; undefined if the settings don't ask for them. */
-  readonly parser: ShareParser | undefined;
+  readonly parser: ScanPool | undefined;
   /** The milliseconds after which a long step saves its progress. */
   readonly saveEveryMs: number;
   /** Notes how to close something that was opened, in case the start fails. */
@@ -53,7 +53,7 @@ export interface SavedStore extends StartDependencies {
 export interface FoundStore extends SavedStore {
   readonly loader: QueueLoader;
   readonly plain: LoadedQueues;
-  readonly kinds: QueueKinds;
+  readonly queueStores: QueueStores;
 }
 
 /** No store time is later than this. */
@@ -121,13 +121,19 @@ export async function findQueues(
   const loader = new QueueLoader({ ...saved, ranges, isOurs, logMinimum: files[0]?.base ?? 0 });
   saved.onFailure(() => loader.close());
   const plain = await loader.load();
-  const kinds = openQueueKinds(plain.queues, config, { fs, clock, logger, ranges }, isBatchTopic, loader.isBlocked);
-  saved.onFailure(() => kinds.close());
+  const queueStores = openQueueStores(
+    plain.queues,
+    config,
+    { fs, clock, logger, ranges },
+    isBatchTopic,
+    loader.isBlocked,
+  );
+  saved.onFailure(() => queueStores.close());
   // A replica may have built queues of the wrong kind before it had their topic's config. They can be removed only if
   // Gantry ran last, because the saved bounds are what makes the start build them again.
   const mayRebuild = isOurs && (isSlaveRole(config.brokerRole) || isConfirmedByOthers(config));
-  kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);
-  return { ...saved, loader, plain, kinds };
+  queueStores.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);
+  return { ...saved, loader, plain, queueStores };
 }
 
 export interface QueueName {
@@ -136,14 +142,14 @@ export interface QueueName {
 }
 
 /** All that the plan of a start depends on. Positions are physical offsets. */
-export interface Survey extends SideFindings {
+export interface Survey extends BackendFindings {
   clean: boolean;
   settings: Pick<MessageStoreConfig, 'brokerRole' | 'enableAcceleratedRecovery' | 'gantryDamagedRecord'>;
   files: ReadonlyArray<{ readonly base: number; readonly end: number }>;
   /** The name of a file that only a member of a replicated group has. */
   replicaFile?: string | undefined;
-  /** Below `claim`, every record has its durable units. `basis` names the field of the checkpoint that says so. */
-  checkpoint: { claim: number; basis: 'offset' | 'time' | 'nothing' };
+  /** Below `position`, every record has its durable units. `basis` names the field of the checkpoint that says so. */
+  checkpoint: { position: number; basis: 'offset' | 'time' | 'nothing' };
   bounds: Pick<QueueBounds, 'known' | 'lost' | 'recovered' | 'logMinimum'>;
   /** The end of the newest record that has a unit in any queue. */
   queuesEnd: number;
@@ -163,7 +169,7 @@ export interface Survey extends SideFindings {
 
 /** Without `cutQueues`, the ends of batch queues have not been found yet, so none of them counts as short. */
 export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], indexEnd?: number): Survey {
-  const { fs, root, config, clean, files, checkpoint, bounds, kinds, plain } = store;
+  const { fs, root, config, clean, files, checkpoint, bounds, queueStores, plain } = store;
   const basis = checkpoint.logicsPhysicalOffset > 0 ? 'offset' : checkpoint.logicsMsgTimestamp > 0 ? 'time' : 'nothing';
   const survey: Survey = {
     ...plain.findings,
@@ -171,7 +177,7 @@ export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], ind
     settings: config,
     files,
     replicaFile: fs.list(root).find((name) => name === 'epochFileCheckpoint' || name.startsWith('dledger-')),
-    checkpoint: { claim: files.length === 0 ? 0 : claimOf(files, checkpoint), basis },
+    checkpoint: { position: files.length === 0 ? 0 : checkpointPosition(files, checkpoint), basis },
     bounds,
     queuesEnd: 0,
     shortQueues: [],
@@ -179,7 +185,7 @@ export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], ind
     cutQueues: cutQueues ?? [],
     indexEnd,
   };
-  for (const queue of kinds.all()) {
+  for (const queue of queueStores.all()) {
     const { topic, queueId, maxPhysicalEnd } = queue;
     survey.queuesEnd = Math.max(survey.queuesEnd, maxPhysicalEnd);
     if (queue.isBatch || queue.firstKept === 0) continue;
@@ -189,7 +195,7 @@ export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], ind
   }
   // If all plain queues are built again anyway, short ones are not listed.
   for (const [topic, queueId, { bound }] of survey.rebuildReason === undefined ? eachBound(bounds.queues) : []) {
-    const { isBatch = false, maxOffset = 0, maxPhysicalEnd = -1 } = kinds.find(topic, queueId) ?? {};
+    const { isBatch = false, maxOffset = 0, maxPhysicalEnd = -1 } = queueStores.find(topic, queueId) ?? {};
     if (maxOffset >= bound || (isBatch && cutQueues === undefined)) continue;
     survey.shortQueues.push({ topic, queueId, maxOffset, maxPhysicalEnd, bound });
   }

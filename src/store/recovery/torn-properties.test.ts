@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
-import { Bench, ROOT } from '../consume-queue/queue-kinds.test.support.ts';
+import { Bench, ROOT } from '../consume-queue/queue-stores.test.support.ts';
 import type { PutResult } from '../put/index.ts';
 
 const LOG = `${ROOT}/commitlog/00000000000000000000`;

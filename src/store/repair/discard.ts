@@ -30,7 +30,7 @@ import type { LogParts } from '../dispatch/log-parts.ts';
 import { isPlaceholder, placeholderBytes } from '../scan/placeholder-bytes.ts';
 import { bytesAt, frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
-import { keyOf, type Place } from './damage-book.ts';
+import { keyOf, type Place } from './damage-registry.ts';
 import type { LogCheck } from './log-check.ts';
 import type { Repairer } from './repairer.ts';
 
@@ -91,7 +91,9 @@ export class DamageDiscard {
     this.#offered.number = number;
     if (number !== config.gantryDiscardDamage) {
       const loss = lost.length === 0 ? 'no message' : `${countOf(lost.length, 'message')} (${listText(lost)})`;
-      return repairer.book.offer(`To discard ${loss} and continue, set gantryDiscardDamage=${number} on this broker.`);
+      return repairer.registry.offer(
+        `To discard ${loss} and continue, set gantryDiscardDamage=${number} on this broker.`,
+      );
     }
     const writes = Array.from(replacements, ([at, { bytes }]) => [at, bytes] as const);
     await repairer.overwrite(places, writes, cuts);
@@ -103,7 +105,7 @@ export class DamageDiscard {
   }
 
   #places(): Place[] {
-    const { open } = this.#deps.repairer.book;
+    const { open } = this.#deps.repairer.registry;
     return open.size === 0
       ? []
       : [...open.values()].sort((a, b) => a.start - b.start || b.end - a.end).slice(0, MAX_PLACES);
@@ -183,7 +185,7 @@ export class DamageDiscard {
 
   /** Returns the units of plain queues whose records overlap [start, end), by the start of their frames. */
   async #unitsIn(start: number, end: number, headBytes: number): Promise<Map<number, Unit>> {
-    const { queues } = this.#deps.kinds;
+    const { queues } = this.#deps.queueStores;
     const units = new Map<number, Unit>();
     const bytes = new Uint8Array(CQ_UNIT_BYTES);
     for (const queue of [...queues.all()]) {

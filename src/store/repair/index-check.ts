@@ -8,7 +8,7 @@ import { countOf, type Findings } from '../../common/index.ts';
 import { type RecordView, SysFlag } from '../../message/index.ts';
 import type { RecordProperties } from '../dispatch/record-properties.ts';
 import { type ExpectedKey, type IndexService, keyHash } from '../index-file/index.ts';
-import type { DamageBook } from './damage-book.ts';
+import type { DamageRegistry } from './damage-registry.ts';
 
 const SPACE = 0x20;
 
@@ -17,14 +17,14 @@ export class IndexCheck {
   unmended = 0;
   readonly #index: IndexService;
   readonly #findings: Findings;
-  readonly #book: DamageBook;
+  readonly #registry: DamageRegistry;
   #keys: ExpectedKey[] = [];
   #unmendedInPass = 0;
 
-  constructor(index: IndexService, findings: Findings, book: DamageBook) {
+  constructor(index: IndexService, findings: Findings, registry: DamageRegistry) {
     this.#index = index;
     this.#findings = findings;
-    this.#book = book;
+    this.#registry = registry;
   }
 
   /** Notes the keys of an intact record. Tags are left out, since older versions of RocketMQ do not index them. */
@@ -49,7 +49,7 @@ export class IndexCheck {
     if (lost.length === 0 || !holds()) return;
     for (const key of lost) {
       const line = `the index had lost a key of the record at ${key.physicalOffset}; look-ups find it again`;
-      if (this.#index.keepLost(key)) this.#book.noteMended('index', line);
+      if (this.#index.keepLost(key)) this.#registry.noteMended('index', line);
       else this.unmended = Math.max(this.unmended, ++this.#unmendedInPass);
     }
     if (this.unmended === 0) return;

@@ -11,7 +11,7 @@ import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-r
 import { frameAt } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import { BLOCK_BYTES, isZeros, Rest } from './checksum-table.ts';
-import type { Place } from './damage-book.ts';
+import type { Place } from './damage-registry.ts';
 import { fillerIn } from './frames.ts';
 import type { IndexCheck } from './index-check.ts';
 import type { QueueCheck } from './queue-check.ts';

@@ -8,13 +8,13 @@ import {
   type ConsumeQueue,
   CQ_UNIT_BYTES,
   isExtAddress,
-  type QueueKinds,
+  type QueueStores,
   unitOffset,
   unitSize,
   unitTag,
 } from '../consume-queue/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
-import type { DamageBook } from './damage-book.ts';
+import type { DamageRegistry } from './damage-registry.ts';
 
 /** At most this many wrong units are counted. */
 const MAX_WRONG = 10_000;
@@ -22,8 +22,8 @@ const MAX_WRONG = 10_000;
 export interface QueueCheckDependencies {
   readonly logger: Logger;
   readonly findings: Findings;
-  readonly kinds: QueueKinds;
-  readonly book: DamageBook;
+  readonly queueStores: QueueStores;
+  readonly registry: DamageRegistry;
   readonly deletedBelow: (topic: string) => number;
   /** Returns the intact record at a physical offset, if there is one. */
   readonly recordAt: (offset: number) => Promise<Uint8Array | undefined>;
@@ -52,7 +52,7 @@ export class QueueCheck {
     const { physicalOffset, queueOffset } = record;
     const queue =
       isCounted(record.sysFlag) && !isLightQueue(topic)
-        ? this.#deps.kinds.queues.find(topic, record.queueId)
+        ? this.#deps.queueStores.queues.find(topic, record.queueId)
         : undefined;
     if (queue === undefined || queueOffset < queue.minOffset || physicalOffset < this.#deps.deletedBelow(topic)) return;
     if (queueOffset >= queue.maxOffset) {
@@ -88,16 +88,16 @@ export class QueueCheck {
   }
 
   async #compare({ queue, first, units }: Expected, holds: () => boolean): Promise<void> {
-    const { kinds, book } = this.#deps;
+    const { queueStores, registry } = this.#deps;
     const isCurrent = (offset: number): boolean =>
-      holds() && kinds.queues.find(queue.topic, queue.queueId) === queue && offset >= queue.minOffset;
+      holds() && queueStores.queues.find(queue.topic, queue.queueId) === queue && offset >= queue.minOffset;
     const count = units.length / 3;
     const bytes = new Uint8Array(count * CQ_UNIT_BYTES);
     const view = viewOf(bytes);
     for (let read = 0; read < count; ) {
       if (!isCurrent(first + read)) return;
       const target = bytes.subarray(read * CQ_UNIT_BYTES);
-      const got = Math.floor(await kinds.queues.readUnitsOnce(queue, first + read, count - read, target));
+      const got = Math.floor(await queueStores.queues.readUnitsOnce(queue, first + read, count - read, target));
       if (got <= 0) return;
       read += got;
     }
@@ -123,14 +123,14 @@ export class QueueCheck {
       writeI64(viewOf(unit), 0, position);
       viewOf(unit).setInt32(8, size);
       if (hasTag) viewOf(unit).setBigInt64(12, BigInt(tag));
-      if (kinds.queues.mendUnit?.(queue, first + i, unit) !== true) {
+      if (queueStores.queues.mendUnit?.(queue, first + i, unit) !== true) {
         this.#cannotMend(queue, position);
         continue;
       }
       this.wrong.delete(position);
       const old = Buffer.from(bytes.subarray(at, at + CQ_UNIT_BYTES)).toString('hex');
       const name = `${queue.topic} queue ${queue.queueId}: the unit of offset ${first + i}`;
-      book.noteMended('queues', `${name} was corrupt (${old}), and names the record at ${position} again`);
+      registry.noteMended('queues', `${name} was corrupt (${old}), and names the record at ${position} again`);
     }
   }
 

@@ -34,10 +34,10 @@ import {
   isZeros,
   Rest,
 } from './checksum-table.ts';
-import { DamageBook, keyOf, type Place } from './damage-book.ts';
+import { DamageRegistry, keyOf, type Place } from './damage-registry.ts';
 import { fillerIn, framesOf, soundRecordsIn } from './frames.ts';
-import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
+import { MAX_KEPT_BYTES, Quarantine } from './quarantine.ts';
 
 /** The sources are looked up again after this time. */
 const SOURCES_MS = 2000;
@@ -78,18 +78,18 @@ const OVERTAKEN = new GantryError('REMOVED', 'the log has changed meanwhile');
 
 export class Repairer {
   readonly checksums: ChecksumTable;
-  readonly book: DamageBook;
+  readonly registry: DamageRegistry;
   readonly hasSources: boolean;
   /** During a start, the checksums from this offset on may be those of bytes that another broker has cut. */
   trustedEnd: number = Number.POSITIVE_INFINITY;
   /** The places that the start has repaired. What was derived from them is checked once the store runs. */
   readonly mendedAtStart: Place[] = [];
   readonly #deps: RepairerDependencies;
-  readonly #kept: KeptBytes;
+  readonly #kept: Quarantine;
   #log: MendedLog = { cuts: 0, changed: (_, place) => this.mendedAtStart.push(place), syncFailed: () => {} };
   /** The repairs that run or wait, by kind and start. */
   readonly #asked = new Map<string, Promise<boolean>>();
-  readonly #turns = new WorkQueue();
+  readonly #pipeline = new WorkQueue();
   #found: { at: number; sources: readonly LogSource[]; failure?: string } | undefined;
   readonly #away = new Map<string, { at: number; why: string }>();
   #isStopped = false;
@@ -98,9 +98,9 @@ export class Repairer {
   constructor(deps: RepairerDependencies) {
     this.#deps = deps;
     this.checksums = deps.checksums;
-    this.book = new DamageBook(deps.logger, deps.findings, deps.clock);
+    this.registry = new DamageRegistry(deps.logger, deps.findings, deps.clock);
     this.hasSources = deps.sources !== undefined;
-    this.#kept = new KeptBytes(deps.fs, deps.clock, deps.root);
+    this.#kept = new Quarantine(deps.fs, deps.clock, deps.root);
   }
 
   follow(log: MendedLog): void {
@@ -111,7 +111,7 @@ export class Repairer {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#endWait?.();
-    await this.#turns.ended;
+    await this.#pipeline.ended;
   }
 
   /**
@@ -139,7 +139,7 @@ export class Repairer {
     if (asked !== undefined) return asked;
     if (this.hasFailedLately(place)) return Promise.resolve(false);
     const { cuts } = this.#log;
-    const repair = this.#turns.run(() => this.#try(place, cuts)).finally(() => this.#asked.delete(key));
+    const repair = this.#pipeline.run(() => this.#try(place, cuts)).finally(() => this.#asked.delete(key));
     this.#asked.set(key, repair);
     return repair;
   }
@@ -154,7 +154,7 @@ export class Repairer {
     writes: ReadonlyArray<readonly [number, Uint8Array]>,
     cuts: number,
   ): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#pipeline.run(async () => {
       for (const [start, bytes] of writes) {
         const place = { ...places[0]!, start, end: start + bytes.length };
         const currentFile = this.#fileGetterAt(start, cuts);
@@ -166,12 +166,12 @@ export class Repairer {
         this.#log.changed(this.#fileGetterAt(place.start, cuts)(), place);
         this.checksums.drop(place.start, place.end);
       }
-      this.book.close((open) => places.some((place) => keyOf(open) === keyOf(place)));
+      this.registry.close((open) => places.some((place) => keyOf(open) === keyOf(place)));
     });
   }
 
   hasFailedLately(place: Place): boolean {
-    const open = this.book.open.get(keyOf(place));
+    const open = this.registry.open.get(keyOf(place));
     return open !== undefined && this.#deps.clock.monotonic() - open.triedAt < SLOW_RETRY_MS;
   }
 
@@ -216,8 +216,9 @@ export class Repairer {
       if (!(error instanceof GantryError) || error.code === 'INVARIANT') throw error;
       why = error.message;
     }
-    if (why !== undefined) this.book.noteOpen(place, why);
-    else this.book.close((open) => keyOf(open) === keyOf(place) || (open.kind === 'records' && overlap(open, place)));
+    if (why !== undefined) this.registry.noteOpen(place, why);
+    else
+      this.registry.close((open) => keyOf(open) === keyOf(place) || (open.kind === 'records' && overlap(open, place)));
     return why === undefined;
   }
 
@@ -498,7 +499,7 @@ export class Repairer {
   }
 
   #tell(file: SegmentFile, { start, end, reason }: Place, origin: string, kept: string): void {
-    this.book.noteMended(
+    this.registry.noteMended(
       'log',
       `${file.path}: the bytes from offset ${start} to ${end} were corrupt (${reason}), and are replaced with ${origin}; ${kept}`,
     );

@@ -15,8 +15,8 @@ import { loadSegments, segmentName } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { trustedEnd } from './at-start.ts';
 import { ChecksumTable } from './checksum-table.ts';
-import { KeptBytes, MAX_KEPT_FILES } from './kept-bytes.ts';
 import type { LogSource } from './log-source.ts';
+import { MAX_KEPT_FILES, Quarantine } from './quarantine.ts';
 import { alter, flip, flipMany, logBytes } from './rot.test.support.ts';
 
 /** The last block of a file is shorter than the others. */
@@ -427,7 +427,7 @@ test('old blocks that Java leaves behind its cut do not make the checksums befor
     paths: [LOG],
     size: FILE,
     setting: '',
-    derived: false,
+    checkpointer: false,
     logger: world.lines,
   });
   const end = trustedEnd(new ChecksumTable(world.fs, '/s', FILE), files);
@@ -554,7 +554,7 @@ test('a block that the disk cannot read is written again', async (t) => {
 test('only the newest of the replaced bytes are kept', () => {
   const clock = new FakeClock();
   const fs = new MemoryFileSystem({ clock });
-  const kept = new KeptBytes(fs, clock, '/s');
+  const kept = new Quarantine(fs, clock, '/s');
   const paths = Array.from({ length: MAX_KEPT_FILES + 2 }, (_, i) => kept.keep(i, new Uint8Array(1)));
   assert.deepEqual(
     fs

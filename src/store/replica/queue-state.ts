@@ -2,17 +2,17 @@
 // where a queue ends whose records have expired. A copy gets both beside the log (docs/design/primary-state.md).
 
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
-import type { DerivedFlush } from '../flush/derived-flush.ts';
+import { canBeFolder, type QueueStores } from '../consume-queue/index.ts';
+import type { Checkpointer } from '../flush/checkpointer.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { TopicDeletion } from '../retention/index.ts';
 
 export interface QueueStateDependencies {
   readonly log: CommitLog;
-  readonly kinds: QueueKinds;
+  readonly queueStores: QueueStores;
   readonly deleted: DeletedTopics;
   readonly deletion: TopicDeletion;
-  readonly derived: DerivedFlush;
+  readonly checkpointer: Checkpointer;
 }
 
 export interface QueueEnd {
@@ -41,7 +41,7 @@ export class QueueState {
   /** Yields each topic that has queues, once. */
   *topics(): Generator<string> {
     let last: string | undefined;
-    for (const { topic } of this.#deps.kinds.all()) {
+    for (const { topic } of this.#deps.queueStores.all()) {
       if (topic !== last) yield topic;
       last = topic;
     }
@@ -52,20 +52,20 @@ export class QueueState {
    * log, or -1 if that is not known.
    */
   endsOf(topic: string): Array<QueueEnd & { readonly maxPhysicalEnd: number }> {
-    const { kinds } = this.#deps;
-    return kinds.has(topic) ? kinds.of(topic).filter(({ maxOffset }) => maxOffset > 0) : [];
+    const { queueStores } = this.#deps;
+    return queueStores.has(topic) ? queueStores.of(topic).filter(({ maxOffset }) => maxOffset > 0) : [];
   }
 
   /** Returns the ids of a topic's queues for which the log has records that are not dispatched yet. */
   awaitingDispatch(topic: string): number[] {
-    const { kinds } = this.#deps;
-    const queues = kinds.has(topic) ? kinds.of(topic) : [];
+    const { queueStores } = this.#deps;
+    const queues = queueStores.has(topic) ? queueStores.of(topic) : [];
     return queues.filter(({ maxOffset, nextOffset }) => nextOffset > maxOffset).map(({ queueId }) => queueId);
   }
 
   /** Returns the first queue offset whose record is in this log. */
   minOffsetOf(topic: string, queueId: number): number {
-    return this.#deps.kinds.find(topic, queueId)?.minOffset ?? 0;
+    return this.#deps.queueStores.find(topic, queueId)?.minOffset ?? 0;
   }
 
   /**
@@ -73,14 +73,14 @@ export class QueueState {
    * @throws GantryError IO, DISK_FULL.
    */
   async continueQueues(ends: readonly QueueEnd[]): Promise<void> {
-    const { derived, kinds, log } = this.#deps;
+    const { checkpointer, queueStores, log } = this.#deps;
     if (ends.length === 0) return;
-    await derived.changeQueues(() => {
+    await checkpointer.changeQueues(() => {
       for (const { topic, queueId, maxOffset } of ends) {
-        const queue = canBeFolder(topic) ? kinds.findOrCreate(topic, queueId) : undefined;
+        const queue = canBeFolder(topic) ? queueStores.findOrCreate(topic, queueId) : undefined;
         if (queue === undefined || queue.maxOffset >= maxOffset) continue;
         if (queue.maxOffset > 0 && (queue.isBatch || queue.maxPhysicalEnd >= 0)) continue;
-        kinds.continueAt(queue, maxOffset, log.minimum);
+        queueStores.continueAt(queue, maxOffset, log.minimum);
       }
     });
   }

@@ -29,11 +29,11 @@ import type { FileSystem } from '../../io/index.ts';
 import type { ConsumeQueue } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
-import type { DerivedFlush } from '../flush/derived-flush.ts';
-import { type DiskGuard, DiskLevel } from '../flush/disk-guard.ts';
+import type { Checkpointer } from '../flush/checkpointer.ts';
+import { DiskLevel, type DiskMonitor } from '../flush/disk-monitor.ts';
 import type { IndexService } from '../index-file/index.ts';
 import type { MessageAppender } from '../put/index.ts';
-import type { OlderReads } from '../read/older-reads.ts';
+import type { TieredReads } from '../read/tiered-reads.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { DiskGrace, type DiskLimits } from './grace.ts';
@@ -59,11 +59,11 @@ export interface RetentionDependencies extends LogParts {
   /** The settings are read at each use, since most may change while the store runs. */
   config: MessageStoreConfig;
   index: IndexService | undefined;
-  disk: DiskGuard;
-  derived: DerivedFlush;
+  disk: DiskMonitor;
+  checkpointer: Checkpointer;
   dispatcher: LogDispatcher;
   appender: MessageAppender;
-  older: OlderReads;
+  older: TieredReads;
   isCompactionTopic: (topic: string) => boolean;
 }
 
@@ -186,10 +186,10 @@ export class Retention {
    * are in use, because their groups' offsets would be beyond the new end.
    */
   async removeExpiredQueues(mayGo: (topic: string, queueId: number) => boolean): Promise<number> {
-    const { log, logger, kinds, derived, dispatcher } = this.#deps;
+    const { log, logger, queueStores, checkpointer, dispatcher } = this.#deps;
     let removed = 0;
     const slice = new TimeSlice(this.#deps.clock, QUEUES_PER_TURN);
-    for (const queue of kinds.all()) {
+    for (const queue of queueStores.all()) {
       if (slice.step()) await slice.next();
       const { topic, queueId, maxPhysicalEnd } = queue;
       const isEmpty = queue.minOffset === queue.maxOffset && queue.nextOffset === queue.maxOffset;
@@ -197,14 +197,14 @@ export class Retention {
       if (this.#deps.older.minOffset(topic, queueId) < queue.minOffset || !mayGo(topic, queueId)) continue;
       // A compaction log still has the queue's messages, and would ignore new ones that reuse their offsets.
       if (this.#deps.isCompactionTopic(topic)) continue;
-      kinds.removeQueue(queue);
+      queueStores.removeQueue(queue);
       dispatcher.forgetQueues();
       this.#deps.appender.forgetQueues();
       removed++;
       logger.info(`${topic} queue ${queueId} is removed: its messages are gone from the log`);
     }
     // The flush saves the bounds without the removed queues. Otherwise the next start would think that they were lost.
-    if (removed > 0) await new Promise<void>((resolve) => derived.flush(() => resolve()));
+    if (removed > 0) await new Promise<void>((resolve) => checkpointer.flush(() => resolve()));
     return removed;
   }
 
@@ -272,19 +272,20 @@ export class Retention {
 
   /** Removes the oldest file if possible. Returns false if it stays, or is still on disk. */
   async #removeFirst(): Promise<boolean> {
-    const { log, derived, config, disk, dispatcher, failStop } = this.#deps;
+    const { log, checkpointer, config, disk, dispatcher, failStop } = this.#deps;
     const file = log.files[0]!;
     // Unlike RocketMQ, which removes up to deleteFileBatchMax files by force, this measures the disk before each file.
     const forced = config.cleanFileForciblyEnable && disk.probe() >= DiskLevel.FORCED;
     const expired = this.#isExpired(file);
     if (log.files.length < 2 || !(expired || forced)) return false;
-    if (!(await derived.makeDurable(file.end))) return false;
+    if (!(await checkpointer.makeDurable(file.end))) return false;
     for (const floor of this.#floorsOf(file.base, file.end)) {
       await floor.prepare?.({ start: file.base, end: file.end, forced });
     }
     const starts = await this.#queueStarts(file.end);
     // From here to the end of this step there must be no `await`.
-    if (this.#stopped || log.files.length < 2 || log.files[0] !== file || derived.durableTo < file.end) return false;
+    if (this.#stopped || log.files.length < 2 || log.files[0] !== file || checkpointer.durableTo < file.end)
+      return false;
     const removal = this.#removalOf(file, forced, starts);
     if (!this.#mayGo(removal)) return false;
     assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', failStop);
@@ -321,7 +322,7 @@ export class Retention {
    * this may block.
    */
   #removalOf(file: SegmentFile, forced: boolean, starts: readonly Move[]): Removal {
-    const { batch } = this.#deps.kinds;
+    const { batch } = this.#deps.queueStores;
     const moves = starts.map(({ move }) => move);
     try {
       for (const queue of batch.all()) {
@@ -337,10 +338,10 @@ export class Retention {
 
   /** Lets batch queues and extended units follow the log, and removes their files that are not needed any more. */
   #moveOtherKinds(minimum: number, starts: ReadonlyArray<{ queue: ConsumeQueue }>): void {
-    const { kinds } = this.#deps;
+    const { queueStores } = this.#deps;
     try {
-      for (const queue of kinds.batch.all()) kinds.batch.correctMinimum(queue, minimum);
-      for (const { queue } of starts) kinds.ext?.dropBelowMinimum(kinds.queues, queue);
+      for (const queue of queueStores.batch.all()) queueStores.batch.correctMinimum(queue, minimum);
+      for (const { queue } of starts) queueStores.ext?.dropBelowMinimum(queueStores.queues, queue);
     } catch (error) {
       this.#warnOfKinds(error);
     }
@@ -363,7 +364,7 @@ export class Retention {
 
   /** Returns the queues that will begin later if the log begins at `logMinimum`, and where. */
   async #queueStarts(logMinimum: number): Promise<Move[]> {
-    const queues = this.#deps.kinds.queues;
+    const queues = this.#deps.queueStores.queues;
     const starts: Move[] = [];
     const slice = new TimeSlice(this.#deps.clock, QUEUES_PER_TURN);
     for (const queue of queues.all()) {
@@ -460,7 +461,7 @@ export class Retention {
   /** Works like `cleanDerived`, for a log that begins at `minimum`. Returns false if something is left to do. */
   async #cleanDerivedTo(minimum: number): Promise<boolean> {
     const { index, config } = this.#deps;
-    const queues = this.#deps.kinds.queues;
+    const queues = this.#deps.queueStores.queues;
     let whole = true;
     const slice = new TimeSlice(this.#deps.clock, QUEUES_PER_TURN);
     for (const queue of queues.all()) {
@@ -477,7 +478,7 @@ export class Retention {
 
   /** Removes the expired files of a queue. Returns their number, or -1 if one could not be removed. */
   async #cleanQueue(queue: ConsumeQueue): Promise<number> {
-    const queues = this.#deps.kinds.queues;
+    const queues = this.#deps.queueStores.queues;
     let removed = 0;
     try {
       while (this.#mayFollow && queues.hasExpired(queue)) removed += await queues.removeExpired(queue);

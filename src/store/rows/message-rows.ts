@@ -46,12 +46,12 @@ export class MessageRows {
   #users = 1;
 
   constructor(deps: MessageRowsDependencies, wasLost: boolean) {
-    const { config, kinds, clock, logger } = deps;
+    const { config, queueStores, clock, logger } = deps;
     this.wasLost = wasLost;
     this.#deps = deps;
     this.#warnings = new RateLimitedWarning(clock, logger);
     this.index = new IndexRows(deps);
-    this.trans = new TransRows(deps, (topic) => kinds.find(topic, 0)?.maxPhysicalEnd ?? 0);
+    this.trans = new TransRows(deps, (topic) => queueStores.find(topic, 0)?.maxPhysicalEnd ?? 0);
     this.timer = new TimerRows(deps);
     this.#followers = [this.trans.follower];
     if (config.messageIndexEnable && config.indexRocksDBEnable) this.#followers.push(this.index.follower);

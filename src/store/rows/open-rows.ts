@@ -22,8 +22,8 @@ export async function openRows(deps: OpenDependencies): Promise<MessageRows | un
 }
 
 async function loadLeftOver(deps: OpenDependencies): Promise<MessageRows | undefined> {
-  const { fs, config, kinds, logger } = deps;
-  const hasHalves = (kinds.find(ROCKSDB_TRANS_HALF_TOPIC, 0)?.maxPhysicalEnd ?? 0) > deps.log.minimum;
+  const { fs, config, queueStores, logger } = deps;
+  const hasHalves = (queueStores.find(ROCKSDB_TRANS_HALF_TOPIC, 0)?.maxPhysicalEnd ?? 0) > deps.log.minimum;
   if (!hasHalves && !holdsRows(fs, config.storePathRootDir)) return undefined;
   try {
     return await loadOrReplace(deps, `the folder ${ROWS_FOLDER}`);
@@ -57,13 +57,13 @@ async function loadOrReplace(deps: OpenDependencies, neededBy: string): Promise<
 }
 
 async function load(deps: OpenDependencies, neededBy: string, wasLost: boolean): Promise<MessageRows> {
-  const { log, config, kinds } = deps;
+  const { log, config, queueStores } = deps;
   const db = openRowDatabase(deps, config.storePathRootDir, neededBy);
   try {
     const rows = new MessageRows({ ...deps, db }, wasLost);
     await rows.index.load();
     await rows.trans.load(deps.isCleanStart);
-    await rows.timer.load(log.committed, kinds.find(TIMER_TOPIC, 0)?.nextOffset ?? 0);
+    await rows.timer.load(log.committed, queueStores.find(TIMER_TOPIC, 0)?.nextOffset ?? 0);
     return rows;
   } catch (error) {
     await db.close();

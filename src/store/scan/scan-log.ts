@@ -5,9 +5,9 @@ import { type Clock, type Logger, nextTurn, onceEvery } from '../../common/index
 import { BLANK_BYTES, RecordView, Verify } from '../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { Found, LogReader, ZEROS } from './log-reader.ts';
+import { ParallelScan } from './parallel-scan.ts';
 import { frameAt, isFiller } from './resync.ts';
-import { SharesScan } from './scan-shares.ts';
-import type { ShareParser } from './share-parser.ts';
+import type { ScanPool } from './scan-pool.ts';
 import { looksTorn, propertyCrcHolds } from './torn-records.ts';
 
 /** The number of bytes in one read. */
@@ -61,7 +61,7 @@ export interface ScanOptions {
   /** Called after each window with the number of bytes read so far. The scan continues when the promise resolves. */
   progress?: (scannedBytes: number) => Promise<void> | undefined;
   /** The threads that parse the log if there is much to read. */
-  parser?: ShareParser | undefined;
+  parser?: ScanPool | undefined;
 }
 
 /**
@@ -99,17 +99,17 @@ export async function scanLog(options: ScanOptions): Promise<ScanResult> {
   if (parser === undefined || end - from < parser.minBytes) {
     return await new LogScan(options).run();
   }
-  const shares = await new SharesScan(options, parser).run();
-  const before = { records: shares.records, scannedBytes: shares.scannedBytes };
-  if (shares.ended) {
-    return { ...before, end: shares.at, lastRecord: shares.lastRecord, fillerEnd: shares.at, damage: undefined };
+  const ranges = await new ParallelScan(options, parser).run();
+  const before = { records: ranges.records, scannedBytes: ranges.scannedBytes };
+  if (ranges.ended) {
+    return { ...before, end: ranges.at, lastRecord: ranges.lastRecord, fillerEnd: ranges.at, damage: undefined };
   }
   // `LogScan` continues with the first thing that is not a plain intact record, and judges it.
   const progress = (scanned: number) => options.progress?.(before.scannedBytes + scanned);
-  const rest = await new LogScan({ ...options, from: shares.at, progress }).run();
+  const rest = await new LogScan({ ...options, from: ranges.at, progress }).run();
   rest.records += before.records;
   rest.scannedBytes += before.scannedBytes;
-  if (rest.lastRecord < 0) rest.lastRecord = shares.lastRecord;
+  if (rest.lastRecord < 0) rest.lastRecord = ranges.lastRecord;
   return rest;
 }
 

@@ -1,5 +1,5 @@
 export { RangeRead, RangeReader, type RangeVisitor } from './range-reader.ts';
-export { ReadLane } from './read-lane.ts';
+export { ReadScheduler } from './read-scheduler.ts';
 export { ReadWindow } from './read-window.ts';
 export {
   BLOCK_BYTES,

@@ -2,7 +2,7 @@
 //
 //   ranges    ▪ ▪▪ ▪            ▪            ▪ ▪          ▪  ▪
 //   spans     ──────            ─            ───          (in the tail, which is in memory)
-//             from the page cache, on the loop ─► from the first miss on: one trip to a thread (read-lane.ts)
+//             from the page cache, on the loop ─► from the first miss on: one trip to a thread (read-scheduler.ts)
 //
 // A span is one read of a file. It covers ranges that are so near that copying their gaps costs less than more reads.
 // Where the system cannot be asked what its page cache has, known-pages.ts decides what is read on the loop.
@@ -13,7 +13,7 @@
 import { type Clock, setBytes, viewOf } from '../../common/index.ts';
 import { type FileHandle, gatherCached, hasCachedReads } from '../../io/index.ts';
 import { KnownPages } from './known-pages.ts';
-import type { Gathered, ReadLane } from './read-lane.ts';
+import type { Gathered, ReadScheduler } from './read-scheduler.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import type { Chunk } from './segment-memory.ts';
 import type { Steps } from './steps.ts';
@@ -115,13 +115,13 @@ export class RangeReader {
   /** Counts the reads on the loop that may have gone to the disk unnoticed (known-pages.ts). */
   blockingReads = 0;
   readonly #known: KnownPages;
-  readonly #lane: ReadLane;
+  readonly #lane: ReadScheduler;
   readonly #clock: Clock;
   /** It never holds bytes across a wait, so all reads share it. */
   #scratch: { readonly bytes: Uint8Array; readonly view: DataView } | undefined;
   #turnBytes = 0;
 
-  constructor(lane: ReadLane, clock: Clock) {
+  constructor(lane: ReadScheduler, clock: Clock) {
     this.#lane = lane;
     this.#clock = clock;
     this.#known = new KnownPages(clock);
@@ -138,7 +138,7 @@ export class RangeReader {
   }
 
   /** Reads all that is left of `read`. @throws GantryError IO, REMOVED: `read.next` is the first range that is missing. */
-  *read(source: RangeSource, read: RangeRead, lane: ReadLane = this.#lane): Steps {
+  *read(source: RangeSource, read: RangeRead, lane: ReadScheduler = this.#lane): Steps {
     if (this.isTurnSpent) yield* this.nextTurn();
     while (!this.readCached(source, read)) {
       const batch = nextBatch(source, read, MERGE_BYTES.inThread);

@@ -150,7 +150,7 @@ export interface SegmentFolder {
    * True if the files can be rebuilt from the log. Files after a gap or an unfinished file are then removed
    * instead of causing an error.
    */
-  derived: boolean;
+  checkpointer: boolean;
   /**
    * For derived files: tells whether a file with this unexpected length is damaged. If not, the setting was changed.
    */
@@ -178,12 +178,12 @@ export function loadSegments(folder: SegmentFolder): SegmentFile[] {
     const length = fs.stat(full)?.size ?? 0;
     const previous = files.at(-1);
     const gap = previous !== undefined && previous.end !== Number(name);
-    if (length === 0 && (index === ours.length - 1 || folder.derived)) {
+    if (length === 0 && (index === ours.length - 1 || folder.checkpointer)) {
       logger.warn(`${full} has length 0 (the last run ended while it was being created); it is removed`);
       removeFrom(index);
       break;
     }
-    if (gap && folder.derived) {
+    if (gap && folder.checkpointer) {
       logger.warn(`${path}: ${segmentName(previous.end)} is missing; what follows it is built again from the log`);
       removeFrom(index);
       break;

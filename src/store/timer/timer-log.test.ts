@@ -63,14 +63,14 @@ test('a scan in turns looks at 4,096 units in each, and sees what is appended me
   append(10_000);
   await log.flush();
   const seen: number[] = [];
-  const turns: number[] = [];
+  const pipeline: number[] = [];
   const visit = (_position: number, { offset }: TimerUnit): boolean => seen.push(offset) > 0;
   const stop = await log.scanInTurns(0, visit, async () => {
-    turns.push(seen.length);
-    if (turns.length === 1) append(500);
+    pipeline.push(seen.length);
+    if (pipeline.length === 1) append(500);
     return true;
   });
-  assert.deepEqual(turns, [4096, 8192]);
+  assert.deepEqual(pipeline, [4096, 8192]);
   assert.deepEqual(
     seen,
     Array.from({ length: 10_500 }, (_, i) => i),

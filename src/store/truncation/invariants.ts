@@ -3,16 +3,16 @@
 
 import { assert, type FailStop } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import type { QueueStores } from '../consume-queue/index.ts';
 
 /**
  * Asserts that neither a queue nor the checkpoint reaches beyond `logEnd`, and that each queue's offsets are in order.
  */
 export function assertFitsLog(
-  { kinds, checkpoint, failStop }: { failStop: FailStop; kinds: QueueKinds; checkpoint: StoreCheckpoint },
+  { queueStores, checkpoint, failStop }: { failStop: FailStop; queueStores: QueueStores; checkpoint: StoreCheckpoint },
   logEnd: number,
 ): void {
-  for (const queue of kinds.all()) {
+  for (const queue of queueStores.all()) {
     assert(queue.maxPhysicalEnd <= logEnd, 'I1: a queue points behind the end of the log', failStop);
     assert(queue.maxOffset <= queue.nextOffset, 'I2: a queue would give out an offset that it has already', failStop);
     // The first offset of a batch queue is read from a unit on disk, which may be damaged.

@@ -1,7 +1,7 @@
 // Finds where a queue ended when the log ended at a given physical offset.
 
 import { firstReached, unlessFailing } from '../../common/index.ts';
-import { type BatchQueue, BatchUnit, type ConsumeQueue, type QueueKinds } from '../consume-queue/index.ts';
+import { type BatchQueue, BatchUnit, type ConsumeQueue, type QueueStores } from '../consume-queue/index.ts';
 import { readUnit } from './truncate-queues.ts';
 
 /**
@@ -9,21 +9,21 @@ import { readUnit } from './truncate-queues.ts';
  * first local message. A unit that can't be read counts as such a message, so the result errs on the low side. It may
  * block on the disk, for a binary search.
  */
-export function offsetAtPosition(kinds: QueueKinds, topic: string, queueId: number, position: number): number {
-  const queue = kinds.find(topic, queueId);
+export function offsetAtPosition(queueStores: QueueStores, topic: string, queueId: number, position: number): number {
+  const queue = queueStores.find(topic, queueId);
   if (queue === undefined) return 0;
   if (queue.maxPhysicalEnd <= position) return queue.maxOffset;
-  return queue.isBatch ? inBatchQueue(kinds, queue, position) : inPlainQueue(kinds, queue, position);
+  return queue.isBatch ? inBatchQueue(queueStores, queue, position) : inPlainQueue(queueStores, queue, position);
 }
 
-function inPlainQueue({ queues }: QueueKinds, queue: ConsumeQueue, position: number): number {
+function inPlainQueue({ queues }: QueueStores, queue: ConsumeQueue, position: number): number {
   return firstNotBefore(queue.minOffset, queue.maxOffset, (at) => {
     const unit = readUnit(queues, queue, at);
     return unit?.namesRecord === true && unit.start < position;
   });
 }
 
-function inBatchQueue({ batch }: QueueKinds, queue: BatchQueue, position: number): number {
+function inBatchQueue({ batch }: QueueStores, queue: BatchQueue, position: number): number {
   const unit = new BatchUnit();
   let end = queue.minOffset;
   firstNotBefore(queue.firstUnit, queue.endUnit, (at) => {

@@ -9,8 +9,8 @@ import {
   CQ_UNIT_BYTES,
   FILLER_SIZE,
   isUnit,
-  type QueueKinds,
   type QueueStore,
+  type QueueStores,
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
@@ -21,7 +21,7 @@ import {
  * queue. If the queue still has units for them, a power failure has damaged the record properties that named the queue.
  */
 export function cutToLog(
-  { queues: store }: QueueKinds,
+  { queues: store }: QueueStores,
   queue: ConsumeQueue,
   logEnd: number,
   logger: Logger,
@@ -48,7 +48,7 @@ export function cutToLog(
  * later ones. From a plain queue it also drops units of any record at or after `dispatchFrom`.
  */
 export function rebuildFrom(
-  { queues: store, batch }: QueueKinds,
+  { queues: store, batch }: QueueStores,
   queue: AnyQueue,
   queueOffset: number,
   physicalOffset: number,
@@ -70,15 +70,15 @@ export function rebuildFrom(
 
 /** Drops the unit of a record with a torn topic, and all later units. Adds their queue to `rebuilt`. */
 export function dropUnitOf(
-  kinds: QueueKinds,
+  queueStores: QueueStores,
   { queueId, queueOffset, physicalOffset }: RecordView,
   rebuilt: Set<AnyQueue>,
 ): void {
-  for (const queue of kinds.all()) {
+  for (const queue of queueStores.all()) {
     if (queue.queueId !== queueId) continue;
-    if (!queue.isBatch && readUnit(kinds.queues, queue, queueOffset)?.start !== physicalOffset) continue;
+    if (!queue.isBatch && readUnit(queueStores.queues, queue, queueOffset)?.start !== physicalOffset) continue;
     rebuilt.add(queue);
-    rebuildFrom(kinds, queue, queueOffset, physicalOffset);
+    rebuildFrom(queueStores, queue, queueOffset, physicalOffset);
   }
 }
 

@@ -3,29 +3,29 @@
 
 import { Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import type { QueueStores } from '../consume-queue/index.ts';
 import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { scanLog } from '../scan/scan-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
 /** Returns the confirm offset at a start. The checkpoint may be old, but whatever is in a queue was confirmed. */
-export function savedConfirmOffset(checkpoint: StoreCheckpoint, kinds: QueueKinds): number {
+export function savedConfirmOffset(checkpoint: StoreCheckpoint, queueStores: QueueStores): number {
   let offset = Math.max(checkpoint.confirmPhyOffset, checkpoint.logicsPhysicalOffset);
-  for (const queue of kinds.all()) offset = Math.max(offset, queue.maxPhysicalEnd);
+  for (const queue of queueStores.all()) offset = Math.max(offset, queue.maxPhysicalEnd);
   return offset;
 }
 
 /** Sets the next offset of every queue, given that the records in [from, to) are not dispatched. */
 export async function reserveOffsets(
-  { kinds, deleted }: { kinds: QueueKinds; deleted: DeletedTopics },
+  { queueStores, deleted }: { queueStores: QueueStores; deleted: DeletedTopics },
   files: readonly SegmentFile[],
   from: number,
   to: number,
 ): Promise<void> {
-  for (const queue of kinds.all()) queue.nextOffset = queue.maxOffset;
+  for (const queue of queueStores.all()) queue.nextOffset = queue.maxOffset;
   if (from >= to) return;
-  const offsets = new ReservedOffsets(kinds, (topic) => deleted.endOf(topic));
+  const offsets = new ReservedOffsets(queueStores, (topic) => deleted.endOf(topic));
   await scanLog({
     files: files.filter((file) => file.base < to),
     from,

@@ -15,7 +15,7 @@ import {
 } from '../../../src/common/index.ts';
 import type { MemoryFileSystem } from '../../../src/io/index.ts';
 import type { MessageStore } from '../../../src/store/index.ts';
-import { OlderReads, type OlderReadsDependencies } from '../../../src/store/read/older-reads.ts';
+import { TieredReads, type TieredReadsDependencies } from '../../../src/store/read/tiered-reads.ts';
 import { COLD_FILE_BYTES, type Disk, RESERVED_HOURS } from './cold-model.ts';
 
 const LOOK_MS = 500;
@@ -47,7 +47,7 @@ export class ColdBroker {
   readonly name: string;
   readonly uploader: Uploader;
   readonly cold: ColdTier;
-  readonly older: OlderReads;
+  readonly older: TieredReads;
   readonly config: {
     brokerClusterName: string;
     brokerName: string;
@@ -217,7 +217,7 @@ export class ColdBroker {
   }
 
   /** Readers ask only for messages that have left the disk, so the store's own reader finds none. */
-  #newOlderReads(logger: Logger, failStop: FailStop): OlderReads {
+  #newOlderReads(logger: Logger, failStop: FailStop): TieredReads {
     const { disk } = this;
     const offsetByTime = async (topic: string, queueId: number, time: number): Promise<number> =>
       disk.messagesOf(topic, queueId).filter((each) => each.position < disk.minimum || each.timeMs < time).length;
@@ -239,7 +239,7 @@ export class ColdBroker {
       reads: { charge: () => 0 },
       reader: { selectSteps: () => [], recordAt: async () => undefined, offsetByTime },
     };
-    return new OlderReads(deps as unknown as OlderReadsDependencies);
+    return new TieredReads(deps as unknown as TieredReadsDependencies);
   }
 
   /** As in a store, a queue is another object after its topic was deleted. */

@@ -5,7 +5,7 @@ import type { Mutation } from '../mutation-list.ts';
 const LEADER = 'cluster/replication/dledger/leader.js';
 const FOLLOWER = 'cluster/replication/dledger/follower.js';
 const MEMBER = 'cluster/replication/dledger/ledger-member.js';
-const STANDING = 'store/replica/standing.js';
+const STANDING = 'store/replica/election-eligibility.js';
 const LEDGER = 'store/ledger/ledger.js';
 
 const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string, from?: number]> = [

@@ -5,7 +5,7 @@ import { GantryError } from '../../../common/index.ts';
 import { nodeFileSystem } from '../../../io/index.ts';
 import { requireRocksDbLibrary } from '../../../io/rocksdb/index.ts';
 import { RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
-import { checkedDatabasePath, type QueueLayout, queueLayout, SIDE_NAMES } from '../../../store/index.ts';
+import { BACKEND_NAMES, checkedDatabasePath, type QueueLayout, queueLayout } from '../../../store/index.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { CheckStatus, type Comparison } from '../doublewrite/double-write-check.ts';
@@ -76,7 +76,7 @@ export function checkQueueLayout(
   const side = (['leader', 'reader'] as const).find((role) => next[role] !== now.leader && next[role] !== now[role]);
   if (side !== undefined && objection !== undefined) {
     const advice = `gantry store migrate --to ${next[side] === 'default' ? 'file' : 'rocksdb'} tells the next step`;
-    const text = `the switch to ${SIDE_NAMES[next[side]]} is not safe: ${objection}; ${advice}`;
+    const text = `the switch to ${BACKEND_NAMES[next[side]]} is not safe: ${objection}; ${advice}`;
     throw new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: ResponseCode.NO_PERMISSION });
   }
   if (!next.sides.includes('defaultRocksDB')) return;

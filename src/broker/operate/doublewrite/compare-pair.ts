@@ -4,11 +4,11 @@ import { errorText, GantryError, javaStringHash, viewOf } from '../../../common/
 import { PropertyName } from '../../../message/index.ts';
 import { isLightQueue, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import {
+  BACKEND_NAMES,
   type ConsumeQueue,
   CQ_UNIT_BYTES,
   type MessageStore,
-  type QueueSide,
-  SIDE_NAMES,
+  type QueueBackend,
   unitDifference,
   unitOffset,
   unitSize,
@@ -20,12 +20,12 @@ import { messageAt } from '../../base/store-reads.ts';
 const SAMPLES = 16;
 const RUN_UNITS = 64;
 
-export type Pair = Record<QueueSide, ConsumeQueue>;
+export type Pair = Record<QueueBackend, ConsumeQueue>;
 
 export interface PairResult {
   readonly units: number;
   /** `wrongSide` is the one that disagrees with the log. */
-  readonly difference?: { readonly reason: string; readonly wrongSide: QueueSide };
+  readonly difference?: { readonly reason: string; readonly wrongSide: QueueBackend };
 }
 
 /**
@@ -44,8 +44,8 @@ export async function comparePair(
   const exists = (): boolean => store.doubleWrite!.find(queue.topic, queue.queueId) === queue;
   if (!exists()) return { units: 0 };
   if (copy.minOffset > queue.minOffset || copy.maxOffset !== queue.maxOffset) {
-    const range = (side: QueueSide): string =>
-      `${pair[side].minOffset} to ${pair[side].maxOffset} in ${SIDE_NAMES[side]}`;
+    const range = (side: QueueBackend): string =>
+      `${pair[side].minOffset} to ${pair[side].maxOffset} in ${BACKEND_NAMES[side]}`;
     return {
       units: 0,
       difference: { reason: `it has the offsets ${range(leader)}, and ${range(follower)}`, wrongSide: follower },
@@ -88,7 +88,7 @@ async function compareRun(
     const field = unitDifference(ours, at, theirs, at);
     if (field === undefined) continue;
     const wrongSide = (await fitsLog(store, pair[leader], offset, ours, at)) ? follower : leader;
-    return { reason: `offset ${offset} has the wrong ${field} in ${SIDE_NAMES[wrongSide]}`, wrongSide };
+    return { reason: `offset ${offset} has the wrong ${field} in ${BACKEND_NAMES[wrongSide]}`, wrongSide };
   }
   return undefined;
 }
@@ -97,7 +97,7 @@ async function compareRun(
 async function read(
   store: MessageStore,
   pair: Pair,
-  side: QueueSide,
+  side: QueueBackend,
   from: number,
   to: number,
 ): Promise<DataView | string> {
@@ -106,12 +106,12 @@ async function read(
     for (let offset = from; offset < to; ) {
       const rest = units.subarray((offset - from) * CQ_UNIT_BYTES);
       const count = await store.doubleWrite!.sides[side].readUnitsOnce(pair[side], offset, to - offset, rest);
-      if (count <= 0) return `offset ${offset} is missing in ${SIDE_NAMES[side]}`;
+      if (count <= 0) return `offset ${offset} is missing in ${BACKEND_NAMES[side]}`;
       offset += count;
     }
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;
-    return `it cannot be read in ${SIDE_NAMES[side]} (${errorText(error)})`;
+    return `it cannot be read in ${BACKEND_NAMES[side]} (${errorText(error)})`;
   }
   return viewOf(units);
 }

@@ -4,7 +4,7 @@
 // CombineConsumeQueueStore.doCheckCqWriteProgress.
 
 import { type Clock, countOf, errorText, type Logger, nextTurn, type Timer } from '../../../common/index.ts';
-import { type MessageStore, queueName, SIDE_NAMES } from '../../../store/index.ts';
+import { BACKEND_NAMES, type MessageStore, queueName } from '../../../store/index.ts';
 import { comparePair, type Pair } from './compare-pair.ts';
 
 /** RocketMQ calls this CheckRocksdbCqWriteResult.CheckStatus. */
@@ -65,7 +65,7 @@ export class DoubleWriteCheck {
     if (this.#store.doubleWrite === undefined) return 'the broker writes only one kind of queues';
     const { progress, follower } = this.#store.doubleWrite;
     if (progress.isComplete) return undefined;
-    return `the queues in ${SIDE_NAMES[follower]} are not complete yet (${countOf(progress.unitsLeft, 'unit')} to copy)`;
+    return `the queues in ${BACKEND_NAMES[follower]} are not complete yet (${countOf(progress.unitsLeft, 'unit')} to copy)`;
   }
 
   /** Begins a comparison, whose result goes to the log. Returns false if one is already running. */

@@ -12,7 +12,7 @@ import {
 } from '../../../common/index.ts';
 import type { DiskDependencies } from '../../../io/index.ts';
 import type { LogStart } from '../../../protocol/index.ts';
-import type { Ledger, MessageStore, Standing } from '../../../store/index.ts';
+import type { ElectionEligibility, Ledger, MessageStore } from '../../../store/index.ts';
 import { Election, type Members, type VoteRequest } from '../../raft/index.ts';
 import { BallotFile } from './ballot-file.ts';
 import { Follower } from './follower.ts';
@@ -63,7 +63,7 @@ export class LedgerMember {
   readonly #ballots: BallotFile;
   readonly #election: Election;
   readonly #follower: Follower;
-  readonly #standing: Standing;
+  readonly #standing: ElectionEligibility;
   readonly #probation: Probation;
   readonly #oldLog: OldLog;
   readonly #warnings: RateLimitedWarning;

@@ -15,11 +15,11 @@
 // That wait can run out while the network is down. So until there has been a leader, it also lasts for 2 s after the
 // first contact with another member, or for 10 s if all have answered. The newest log then wins.
 
-import type { Ledger, Standing } from '../../../store/index.ts';
+import type { ElectionEligibility, Ledger } from '../../../store/index.ts';
 import { type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';
 
 export interface ProbationHost {
-  readonly standing: Standing;
+  readonly standing: ElectionEligibility;
   readonly ledger: Ledger;
   readonly others: readonly string[];
   /** Sends a request for a vote. */
