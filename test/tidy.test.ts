@@ -62,6 +62,7 @@ const FLOORS: Record<string, string[]> = {
     'scan',
     'commit-log',
     'consume-queue',
+    'rocksdb-queues',
     'index-file',
     'timer',
     'time-order',

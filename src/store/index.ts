@@ -69,12 +69,14 @@ export type { QueueEnd } from './replica/queue-state.ts';
 export { markAsCopy } from './replica/replica-identity.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';
 export { isTimeToDelete, type Limit, nextLimit } from './retention/index.ts';
+export * from './rocksdb-queues/index.ts';
 export * from './rows/index.ts';
 export { openRowDatabase } from './rows/row-database.ts';
 export { openTimedInRows } from './rows/timed-in-rows.ts';
 export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from './scan/log-reader.ts';
 export { isPlaceholder, PLACEHOLDER_HOST } from './scan/placeholder-bytes.ts';
 export type { DamagedRun } from './scan/resync.ts';
+export { STORE_TIME_HEAD_BYTES, storeTimeIn } from './scan/store-time.ts';
 export { basesIn, RangeReader, ReadScheduler, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {
   type BrokerRole,

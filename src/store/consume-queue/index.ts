@@ -1,3 +1,6 @@
+// The ConsumeQueues, which list the positions of each queue's messages in the log. These files keep queues on disk in
+// RocketMQ's layout, and ../rocksdb-queues implements the same QueueStore in a database.
+
 export { isLightQueue } from '../../protocol/index.ts';
 export {
   BATCH_UNIT_BYTES,
@@ -8,8 +11,6 @@ export {
   writeBatchUnit,
 } from './batch-queue.ts';
 export { isPossibleQueueId } from './by-queue-id.ts';
-export { CombinedQueues } from './combined-queues.ts';
-export { queueName, unitDifference } from './compare-units.ts';
 export { ConsumeQueue, UnitPut } from './consume-queue.ts';
 export {
   ConsumeQueueExt,
@@ -20,12 +21,8 @@ export {
   isExtAddress,
 } from './consume-queue-ext.ts';
 export { ConsumeQueueStore } from './consume-queue-store.ts';
-export * from './queue-database.ts';
 export * from './queue-layout.ts';
-export * from './queue-rows.ts';
 export type { QueueStore } from './queue-store.ts';
 export { type AnyQueue, isOneLightName, QueueStores } from './queue-stores.ts';
 export { canBeFolder, highestEnd } from './queue-table.ts';
-export { RocksDbQueues } from './rocksdb-queues.ts';
-export { STORE_TIME_HEAD_BYTES, storeTimeIn } from './store-times.ts';
 export { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize, unitTag } from './unit.ts';

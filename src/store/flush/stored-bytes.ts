@@ -1,14 +1,9 @@
 // Sums up the lengths of a store's files. RocketMQ calls this DefaultMessageStore#getMajorFileSize.
 
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import {
-  BATCH_UNIT_BYTES,
-  CombinedQueues,
-  CQ_UNIT_BYTES,
-  EXT_UNIT_BYTES,
-  type QueueStores,
-} from '../consume-queue/index.ts';
+import { BATCH_UNIT_BYTES, CQ_UNIT_BYTES, EXT_UNIT_BYTES, type QueueStores } from '../consume-queue/index.ts';
 import type { IndexService } from '../index-file/index.ts';
+import { CombinedQueues } from '../rocksdb-queues/index.ts';
 
 /** Returns the bytes of log, queues and index together. */
 export function storedBytes(log: CommitLog, queueStores: QueueStores, index: IndexService | undefined): number {

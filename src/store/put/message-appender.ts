@@ -19,14 +19,9 @@ import {
   writeRecord,
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import {
-  type AnyQueue,
-  canBeFolder,
-  clashesWithDatabase,
-  type QueueStore,
-  type QueueStores,
-} from '../consume-queue/index.ts';
+import { type AnyQueue, canBeFolder, type QueueStore, type QueueStores } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
+import { clashesWithDatabase } from '../rocksdb-queues/index.ts';
 import type { Chunk } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { BatchEncoder } from './batch-encoder.ts';

@@ -18,12 +18,12 @@ import {
   isExtAddress,
   type QueueStore,
   type QueueStores,
-  storeTimeIn,
   unitOffset,
 } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
 import type { IndexService, IndexType, KeySearch } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { storeTimeIn } from '../scan/store-time.ts';
 import { consistently, run, type Steps, waitFor } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { TimeOrder, TimeSurvey } from '../time-order/index.ts';

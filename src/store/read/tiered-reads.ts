@@ -7,10 +7,10 @@
 
 import { errorText, GantryError, javaHashUtf8, pause, queueOffset, viewOf } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { storeTimeIn } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { storeTimeIn } from '../scan/store-time.ts';
 import { type ReadScheduler, type Steps, waitFor } from '../segment/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere, type TagFilter } from './get.ts';
 import type { MessageReader } from './message-reader.ts';

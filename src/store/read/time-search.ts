@@ -2,16 +2,9 @@
 
 import { viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES } from '../../message/index.ts';
-import {
-  type ConsumeQueue,
-  CQ_UNIT_BYTES,
-  FILLER_SIZE,
-  STORE_TIME_HEAD_BYTES,
-  storeTimeIn,
-  unitOffset,
-  unitSize,
-} from '../consume-queue/index.ts';
+import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../scan/store-time.ts';
 import type { Steps } from '../segment/index.ts';
 import type { Stretch } from '../time-order/index.ts';
 import { canBeRecord } from './record-peek.ts';

@@ -4,7 +4,7 @@
 import { peekI64, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
-import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../consume-queue/index.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../scan/store-time.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 
 /** Whether the bytes at an offset look like the head of a record. */

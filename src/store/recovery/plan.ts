@@ -1,7 +1,7 @@
 // Decides what a start does. Every function here is pure: it reads a survey (survey.ts) or the result of the scan, and
 // returns a plain value that start.ts carries out. All positions are physical offsets.
 
-import { queueName } from '../consume-queue/index.ts';
+import { queueName } from '../rocksdb-queues/index.ts';
 import type { QueueName, Survey } from './survey.ts';
 
 export interface StartPlan {

@@ -8,29 +8,31 @@
 import { errorText, GantryError, promised, silentLogger } from '../../common/index.ts';
 import type { StateFile } from '../../io/index.ts';
 import {
-  CombinedQueues,
   ConsumeQueueStore,
-  checkedDatabasePath,
-  clashesWithDatabase,
   FILES,
-  hasQueueDatabase,
   isLightQueue,
   otherBackend,
   QUEUE_BACKENDS,
   type QueueBackend,
   type QueueLayout,
   type QueueStore,
-  queueDatabasePath,
   queueLayout,
   ROCKSDB,
-  RocksDbQueues,
-  removeQueueDatabase,
-  topicFolders,
 } from '../consume-queue/index.ts';
 import { nameRulesOf, TopicFolders } from '../names/index.ts';
 import { isSameBoot } from '../notes/boot.ts';
 import { type BackendState, damageNote, readBackendState, saveBackendState } from '../notes/queue-backends.ts';
 import { noBounds, type QueueBounds } from '../notes/queue-bounds.ts';
+import {
+  CombinedQueues,
+  checkedDatabasePath,
+  clashesWithDatabase,
+  hasQueueDatabase,
+  queueDatabasePath,
+  RocksDbQueues,
+  removeQueueDatabase,
+  topicFolders,
+} from '../rocksdb-queues/index.ts';
 import type { RangeReader } from '../segment/index.ts';
 import { chooseBackend } from './choose-backend.ts';
 import { SurveyedBackend } from './compare-backends.ts';

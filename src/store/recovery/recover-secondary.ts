@@ -1,7 +1,8 @@
 // With double writes, makes sure at the start that the second copy of a queue holds only units that the leading copy
 // has too (combined-queues.ts).
 
-import type { CombinedQueues, ConsumeQueue, QueueStore } from '../consume-queue/index.ts';
+import type { ConsumeQueue, QueueStore } from '../consume-queue/index.ts';
+import type { CombinedQueues } from '../rocksdb-queues/index.ts';
 import { lastPhysicalEnd } from '../truncation/truncate-queues.ts';
 import { recoverQueueStart } from './recover-queues.ts';
 

@@ -46,11 +46,11 @@
 
 import { assert } from '../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
-import { queueName } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import { protectNewStore } from '../folders/index.ts';
 import type { IndexService } from '../index-file/index.ts';
 import { removeChecksums } from '../repair/index.ts';
+import { queueName } from '../rocksdb-queues/index.ts';
 import { segmentAt } from '../segment/index.ts';
 import { isConfirmedByOthers } from '../store-config.ts';
 import { assertFitsLog } from '../truncation/invariants.ts';

@@ -5,7 +5,7 @@
 import { bytesText, type Clock, GantryError, type Logger, promised, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, frameSizeAt, headBytesAt, isFillerAt, MIN_RECORD_BYTES } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../consume-queue/index.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../scan/store-time.ts';
 import { TimeOrder } from './time-order.ts';
 
 const WINDOW_BYTES = 1024 * 1024;

@@ -4,8 +4,8 @@
 import { type Clock, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { type Compression, type Database, openDatabase } from '../../io/rocksdb/index.ts';
+import { queueLayout } from '../consume-queue/queue-layout.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import { queueLayout } from './queue-layout.ts';
 import { BOUND_FAMILY, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';
 
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;

@@ -6,12 +6,12 @@
 
 import type { Done } from '../../io/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
+import { type ConsumeQueue, UnitPut } from '../consume-queue/consume-queue.ts';
+import type { ConsumeQueueStore } from '../consume-queue/consume-queue-store.ts';
+import { FILES, otherBackend, type QueueBackend, type QueueLayout } from '../consume-queue/queue-layout.ts';
+import type { CreationListener, QueueStore, TopicQueues } from '../consume-queue/queue-store.ts';
 import type { Steps } from '../segment/index.ts';
 import { BackFill, type FillProgress } from './back-fill.ts';
-import { type ConsumeQueue, UnitPut } from './consume-queue.ts';
-import type { ConsumeQueueStore } from './consume-queue-store.ts';
-import { FILES, otherBackend, type QueueBackend, type QueueLayout } from './queue-layout.ts';
-import type { CreationListener, QueueStore, TopicQueues } from './queue-store.ts';
 import type { RocksDbQueues } from './rocksdb-queues.ts';
 
 export class CombinedQueues implements QueueStore {

@@ -1,13 +1,11 @@
 // Looks up the store times of records, for a reader that goes through the log from its start to its end.
 
-import { peekI64, promised, viewOf } from '../../common/index.ts';
+import { promised, viewOf } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
-import { SysFlag } from '../../message/index.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../scan/store-time.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 
 const WINDOW_BYTES = 16 * 1024 * 1024;
-/** These bytes of a record include its store time. */
-export const STORE_TIME_HEAD_BYTES = 76;
 /**
  * Records within this distance of the log's end were just written, and are read immediately. If the reader waited for
  * the window to reach them, it would never catch up with a busy queue.
@@ -60,9 +58,4 @@ export class StoreTimes {
     this.#start = offset;
     this.#end = offset + length;
   }
-}
-
-/** Returns the store time of the record at `at`. */
-export function storeTimeIn(view: DataView, at: number): number {
-  return peekI64(view, at + (view.getInt32(at + 36) & SysFlag.BORNHOST_V6 ? 68 : 56));
 }

@@ -22,17 +22,17 @@ import {
 } from '../../common/index.ts';
 import type { DiskDependencies, Done } from '../../io/index.ts';
 import { type Database, isDamage } from '../../io/rocksdb/index.ts';
+import type { ConsumeQueue, UnitPut } from '../consume-queue/consume-queue.ts';
+import type { QueueStore } from '../consume-queue/queue-store.ts';
+import { highestEnd, QueueTable, readTail } from '../consume-queue/queue-table.ts';
+import { CQ_UNIT_BYTES, unitOffset } from '../consume-queue/unit.ts';
 import type { Steps } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 import { loadRows } from './load-rows.ts';
 import { openQueueDatabase } from './queue-database.ts';
 import { BOUND_FAMILY, CHECKPOINT_KEY, parseCheckpoint, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';
-import type { QueueStore } from './queue-store.ts';
-import { highestEnd, QueueTable, readTail } from './queue-table.ts';
 import { RowReader } from './row-reader.ts';
 import { RowWriter } from './row-writer.ts';
-import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
 /** A compaction rewrites all rows, so it runs only when the deleted rows exceed this fraction of the remaining ones. */
 const COMPACTED_SHARE = 1 / 4;

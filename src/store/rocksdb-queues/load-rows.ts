@@ -2,7 +2,10 @@
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import type { Database } from '../../io/rocksdb/index.ts';
-import type { ConsumeQueue } from './consume-queue.ts';
+import type { ConsumeQueue } from '../consume-queue/consume-queue.ts';
+import type { QueueStore } from '../consume-queue/queue-store.ts';
+import { canBeFolder } from '../consume-queue/queue-table.ts';
+import { FILLER_SIZE, isUnit, unitOffset, unitSize } from '../consume-queue/unit.ts';
 import {
   BOUND_FAMILY,
   type BoundRow,
@@ -13,9 +16,6 @@ import {
   unitKey,
   unitRange,
 } from './queue-rows.ts';
-import type { QueueStore } from './queue-store.ts';
-import { canBeFolder } from './queue-table.ts';
-import { FILLER_SIZE, isUnit, unitOffset, unitSize } from './unit.ts';
 
 /**
  * Loads the queues, and returns those whose `min` row is wrong. `isOurs` says that Gantry wrote the database last. If

@@ -7,7 +7,7 @@
 //   offset    CHECKPOINT_KEY                             i64: all records that end by this offset have their units
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
-import { CQ_UNIT_BYTES } from './unit.ts';
+import { CQ_UNIT_BYTES } from '../consume-queue/unit.ts';
 
 export const UNIT_FAMILY = 'default';
 export const BOUND_FAMILY = 'offset';

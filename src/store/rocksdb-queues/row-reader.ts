@@ -3,10 +3,10 @@
 
 import { GantryError, setNewest } from '../../common/index.ts';
 import type { Database, Family, RowVisitor } from '../../io/rocksdb/index.ts';
+import type { ConsumeQueue } from '../consume-queue/consume-queue.ts';
+import { CQ_UNIT_BYTES } from '../consume-queue/unit.ts';
 import { type Steps, waitFor } from '../segment/index.ts';
-import type { ConsumeQueue } from './consume-queue.ts';
 import { queueOffsetOfKey, ROW_UNIT_BYTES, UNIT_FAMILY, unitRange } from './queue-rows.ts';
-import { CQ_UNIT_BYTES } from './unit.ts';
 
 const BLOCK_UNITS = 256;
 const MIN_BLOCKS = 16;

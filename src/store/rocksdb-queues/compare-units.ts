@@ -1,7 +1,7 @@
 // Helps to compare two copies of a queue, in a running broker and in a stopped store.
 
-import { isExtAddress } from './consume-queue-ext.ts';
-import { isUnit, unitOffset, unitSize } from './unit.ts';
+import { isExtAddress } from '../consume-queue/consume-queue-ext.ts';
+import { isUnit, unitOffset, unitSize } from '../consume-queue/unit.ts';
 
 const TAGS_AT = 12;
 

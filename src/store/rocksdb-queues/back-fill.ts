@@ -18,10 +18,10 @@ import {
   viewOf,
 } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
-import type { ConsumeQueue } from './consume-queue.ts';
-import type { QueueStore } from './queue-store.ts';
+import type { ConsumeQueue } from '../consume-queue/consume-queue.ts';
+import type { QueueStore } from '../consume-queue/queue-store.ts';
+import { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from '../consume-queue/unit.ts';
 import { StoreTimes, type TimesSource } from './store-times.ts';
-import { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from './unit.ts';
 
 /** These limit the units that are read ahead, for one queue and for all together. */
 const MAX_READ_UNITS = 2048;

@@ -6,7 +6,8 @@
 
 import { type FailStop, Fifo, SharedRun, viewOf, writeI64 } from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../io/rocksdb/index.ts';
-import type { ConsumeQueue } from './consume-queue.ts';
+import type { ConsumeQueue } from '../consume-queue/consume-queue.ts';
+import { CQ_UNIT_BYTES, unitOffset } from '../consume-queue/unit.ts';
 import {
   BOUND_FAMILY,
   boundKey,
@@ -18,7 +19,6 @@ import {
   unitKey,
   unitRange,
 } from './queue-rows.ts';
-import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
 /** Building a batch of this many rows takes about a millisecond. */
 const BATCH_ROWS = 8192;
