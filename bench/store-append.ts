@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { Store } from '../src/store/embedded/index.ts';
 import { MessageStore, PutResult } from '../src/store/index.ts';
-import { putRequest } from '../src/store/put/put-request.test.support.ts';
+import { putRequest } from '../src/store/write/put/put-request.test.support.ts';
 
 const IN_FLIGHT = 1000;
 const ROUNDS = 200;

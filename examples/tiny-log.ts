@@ -31,7 +31,7 @@ export function crc32(bytes: Uint8Array): number {
 
 export class TinyLog {
   readonly #fd: number;
-  /** Positions of the messages 0, 16, 32, … See src/store/consume-queue/, which has an entry for each message of a queue. */
+  /** Positions of the messages 0, 16, 32, … See src/store/derived/consume-queue/, which has an entry for each message of a queue. */
   readonly #index: number[] = [];
   #count = 0;
   #end = 0;
@@ -52,7 +52,7 @@ export class TinyLog {
 
   /**
    * Adds a message and returns its number. It survives a crash of the process, but not yet one of the machine (ASYNC_FLUSH).
-   * See src/store/put/message-appender.ts and src/store/commit-log/commit-log.ts, which write many messages at once.
+   * See src/store/write/put/message-appender.ts and src/store/log/commit-log/commit-log.ts, which write many messages at once.
    */
   append(payload: Uint8Array): number {
     if (payload.length === 0 || payload.length > MAX_BYTES) throw new RangeError(`1 to ${MAX_BYTES} bytes, please`);
@@ -67,7 +67,7 @@ export class TinyLog {
   }
 
   /**
-   * After this, all messages so far survive a power cut (SYNC_FLUSH). See src/store/flush/, where many messages share a sync.
+   * After this, all messages so far survive a power cut (SYNC_FLUSH). See src/store/write/flush/, where many messages share a sync.
    * If it fails, stop writing: a later sync may succeed although the data of the first one is lost.
    */
   sync(): void {
@@ -88,7 +88,7 @@ export class TinyLog {
 
   /**
    * Reads the whole log to find its end and to build the index.
-   * See src/store/recovery/, where a checkpoint says from where on it must read.
+   * See src/store/recovery/startup/, where a checkpoint says from where on it must read.
    */
   #recover(): void {
     for (;;) {

@@ -19,7 +19,7 @@ const LAYERS = [
   'protocol/filter',
   'protocol/heartbeat',
   'message',
-  'store/log-history',
+  'store/log/history',
   'store',
   'store/embedded',
   'store/tables',
@@ -56,30 +56,30 @@ const LAYERS = [
 /** The floors inside the large folders, lowest first. The sub-folders of all others must have no circle. */
 const FLOORS: Record<string, string[]> = {
   store: [
-    'segment',
-    'checkpoint',
-    'folders',
-    'scan',
-    'commit-log',
-    'consume-queue',
-    'rocksdb-queues',
-    'index-file',
-    'timer',
-    'time-order',
-    'names',
-    'notes',
-    'dispatch',
+    'log/segment',
+    'log/checkpoint',
+    'log/disks',
+    'log/scan',
+    'log/commit-log',
+    'derived/consume-queue',
+    'derived/rocksdb-queues',
+    'derived/index-file',
+    'derived/time-order',
+    'derived/queue-names',
+    'derived/dispatch',
+    'state-files',
     'read',
-    'truncation',
-    'repair',
-    'recovery',
-    'put',
-    'flush',
+    'recovery/truncation',
+    'recovery/repair',
+    'recovery/startup',
+    'write/put',
+    'write/flush',
     'retention',
     'compaction',
-    'rows',
-    'replica',
-    'ledger',
+    'rocksdb-index',
+    'replication/replica',
+    'replication/dledger',
+    'timer',
   ],
   client: ['message', 'connection', 'producer', 'offsets', 'fetch', 'rebalance', 'consumer', 'operations', 'admin'],
   proxy: ['protocol', 'transport', 'messages', 'brokers', 'clients', 'calls', 'remoting'],
@@ -119,8 +119,9 @@ const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
     return { path, text, imports: targets.map(([, target]) => posix.join(posix.dirname(path), target!)) };
   });
 
+/** In the store, this is the whole path of a file's folder. */
 function subFolderOf(path: string): string | undefined {
-  return /^src\/[\w-]+\/([\w-]+)\//.exec(path)?.[1];
+  return (/^src\/store\/([\w/-]+)\//.exec(path) ?? /^src\/[\w-]+\/([\w-]+)\//.exec(path))?.[1];
 }
 
 /** The places at which code, not a comment, matches a pattern, outside the files that are allowed to. */

@@ -4,7 +4,7 @@
 import { type Findings, GantryError, SharedRun } from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
 import type { MessageStore } from '../store/index.ts';
-import { hasBytes } from '../store/log-history/index.ts';
+import { hasBytes } from '../store/log/history/index.ts';
 import { compareLogs, divergenceOf, type UploadDependencies, type Uploader } from './backup/index.ts';
 import { Catalog, forkIn } from './cold/index.ts';
 import { type BucketLog, epochOf, firstForkAfter, type Manifest, readStoreNote } from './format/index.ts';

@@ -1,4 +1,4 @@
-// Opens a store: makes the parts that a start needs, runs the start (recovery/start.ts), and closes them again if it
+// Opens a store: makes the parts that a start needs, runs the start (recovery/startup/start.ts), and closes them again if it
 // fails.
 
 import {
@@ -16,30 +16,30 @@ import {
   systemRandom,
 } from '../common/index.ts';
 import { type DiskDependencies, type FileSystem, nodeFileSystem } from '../io/index.ts';
-import type { StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
-import type { QueueStores } from './consume-queue/index.ts';
-import { parseDelayLevels } from './dispatch/delay-levels.ts';
-import { LogDispatcher } from './dispatch/dispatcher.ts';
-import type { FilterBits } from './dispatch/queue-dispatch.ts';
-import { diskLimits } from './flush/disk-monitor.ts';
-import { LogFolders } from './folders/index.ts';
-import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
-import { loadLogFiles, logFoldersOf } from './ledger/ledger-folders.ts';
-import { withTopicFolders } from './names/index.ts';
-import type { DeletedTopics } from './notes/deleted-topics.ts';
-import { storeTimeAt } from './recovery/checkpoint-position.ts';
-import { type RecoveryReport, Stopwatch } from './recovery/report.ts';
-import { SAVE_EVERY_MS } from './recovery/save-progress.ts';
-import { startStore } from './recovery/start.ts';
-import { findQueues, readNotes, type SavedStore, type StartDependencies } from './recovery/survey.ts';
-import type { FindSources, Repairer } from './repair/index.ts';
+import type { QueueStores } from './derived/consume-queue/index.ts';
+import { parseDelayLevels } from './derived/dispatch/delay-levels.ts';
+import { LogDispatcher } from './derived/dispatch/dispatcher.ts';
+import type { FilterBits } from './derived/dispatch/queue-dispatch.ts';
+import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './derived/index-file/index.ts';
+import { withTopicFolders } from './derived/queue-names/index.ts';
+import { TimeOrder } from './derived/time-order/index.ts';
+import type { StoreCheckpoint } from './log/checkpoint/index.ts';
+import { LogFolders } from './log/disks/index.ts';
+import { ScanPool } from './log/scan/scan-pool.ts';
+import { planSegments, RangeReader, ReadScheduler, type SegmentFile, type SegmentPlan } from './log/segment/index.ts';
+import type { FindSources, Repairer } from './recovery/repair/index.ts';
+import { storeTimeAt } from './recovery/startup/checkpoint-position.ts';
+import { type RecoveryReport, Stopwatch } from './recovery/startup/report.ts';
+import { SAVE_EVERY_MS } from './recovery/startup/save-progress.ts';
+import { startStore } from './recovery/startup/start.ts';
+import { findQueues, readNotes, type SavedStore, type StartDependencies } from './recovery/startup/survey.ts';
+import { loadLogFiles, logFoldersOf } from './replication/dledger/ledger-folders.ts';
 import { parseHours } from './retention/index.ts';
-import { ScanPool } from './scan/scan-pool.ts';
-import { planSegments, RangeReader, ReadScheduler, type SegmentFile, type SegmentPlan } from './segment/index.ts';
+import type { DeletedTopics } from './state-files/deleted-topics.ts';
 import type { MessageStoreConfig } from './store-config.ts';
 import { defaultStoreConfig } from './store-config.ts';
-import { TimeOrder } from './time-order/index.ts';
+import { diskLimits } from './write/flush/disk-monitor.ts';
 
 /** What the caller can pass in. Everything has a default: the real disk, clock and so on. */
 export interface StoreDependencies extends SharedReporters {
@@ -251,7 +251,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   };
 }
 
-/** Names each folder of the log whose reads cannot ask what the page cache has (segment/known-pages.ts). */
+/** Names each folder of the log whose reads cannot ask what the page cache has (log/segment/known-pages.ts). */
 function logReadPath({ config, fs, logger }: StartDependencies, files: readonly SegmentFile[]): void {
   const root = config.storePathRootDir;
   const samples = new Map(files.map(({ folder, path }) => [folder, path]));

@@ -4,7 +4,6 @@ import { type Clock, CollectingLogger, FakeClock, StandingFindings, systemClock 
 import { until } from '../common/until.test.support.ts';
 import { type FileHandle, type FileSystem, MemoryFileSystem } from '../io/index.ts';
 import { decodeMessages } from '../message/index.ts';
-import { StoreCheckpoint } from './checkpoint/index.ts';
 import {
   GetMessageStatus,
   GetResult,
@@ -14,7 +13,8 @@ import {
   PutResult,
   type StoreDependencies,
 } from './index.ts';
-import { putRequest } from './put/put-request.test.support.ts';
+import { StoreCheckpoint } from './log/checkpoint/index.ts';
+import { putRequest } from './write/put/put-request.test.support.ts';
 
 const ALL = { all: true, codes: new Set<number>() };
 

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, SeededRandom, viewOf } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/memory-file-system.ts';
-import { StoreCheckpoint } from '../../src/store/checkpoint/index.ts';
 import { MessageStore } from '../../src/store/index.ts';
+import { StoreCheckpoint } from '../../src/store/log/checkpoint/index.ts';
 import { overwrite, packed } from './golden.ts';
 import { append, durable, ROOT } from './open-store.ts';
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StoreCheckpoint } from '../../src/store/checkpoint/index.ts';
+import { StoreCheckpoint } from '../../src/store/log/checkpoint/index.ts';
 import { FILE_STORES, goldenManifest } from './golden.ts';
 import { goldenDisk, ROOT } from './open-store.ts';
 

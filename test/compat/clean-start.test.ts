@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StoreCheckpoint } from '../../src/store/checkpoint/index.ts';
+import { StoreCheckpoint } from '../../src/store/log/checkpoint/index.ts';
 import { FILE_STORES, goldenFiles, goldenManifest, packed } from './golden.ts';
 import { goldenDisk, openStore, ROOT } from './open-store.ts';
 

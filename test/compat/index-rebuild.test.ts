@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/memory-file-system.ts';
-import { IndexLayout, IndexService, keyHash, topicSeeds } from '../../src/store/index-file/index.ts';
+import { IndexLayout, IndexService, keyHash, topicSeeds } from '../../src/store/derived/index-file/index.ts';
 import { FILE_STORES, type GoldenManifest, goldenFiles, goldenManifest, packed } from './golden.ts';
 
 const SYS_TRANSACTION = 0xc;

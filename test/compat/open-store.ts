@@ -4,6 +4,8 @@ import assert from 'node:assert/strict';
 import { CollectingLogger, FakeClock, NO_FAIL_STOP } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/memory-file-system.ts';
 import { hostField } from '../../src/message/index.ts';
+import { IndexLayout, IndexService, type IndexType } from '../../src/store/derived/index-file/index.ts';
+import { unitsOf } from '../../src/store/derived/index-file/key-search.ts';
 import {
   type FilterBits,
   GetResult,
@@ -14,8 +16,6 @@ import {
   PutRequest,
   PutResult,
 } from '../../src/store/index.ts';
-import { IndexLayout, IndexService, type IndexType } from '../../src/store/index-file/index.ts';
-import { unitsOf } from '../../src/store/index-file/key-search.ts';
 import { type GoldenManifest, type GoldenQueue, type GoldenRead, goldenFiles, packed, unpack } from './golden.ts';
 
 export const ROOT = '/golden/store';

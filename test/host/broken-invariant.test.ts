@@ -8,13 +8,13 @@ import { fileURLToPath } from 'node:url';
 import { base, Run } from '../../src/cli/run.test.support.ts';
 import { Producer } from '../../src/client/index.ts';
 import { assert as assertInvariant, CollectingLogger } from '../../src/common/index.ts';
-import { CommitLog } from '../../src/store/commit-log/commit-log.ts';
+import { CommitLog } from '../../src/store/log/commit-log/commit-log.ts';
 import { startBroker } from '../../src/testing/index.ts';
 
 const BROKEN = /bug of its own \(broken invariant: a file of the log is dropped that is still needed\)/;
 
 test('a server stops with one line and leaves `abort`, even if a catch block swallows the error', async () => {
-  const commitLog = new URL('../../src/store/commit-log/commit-log.js', import.meta.url);
+  const commitLog = new URL('../../src/store/log/commit-log/commit-log.js', import.meta.url);
   const bug = `import { CommitLog } from '${commitLog}';
     CommitLog.prototype.appended = function () { try { this.dropFirst(); } catch {} };`;
   writeFileSync(`${base}/bug.mjs`, bug);

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { Broker } from '../../src/broker/index.ts';
 import { runCommand } from '../../src/cli/commands.test.support.ts';
 import { PutResult } from '../../src/store/index.ts';
-import { putRequest } from '../../src/store/put/put-request.test.support.ts';
+import { putRequest } from '../../src/store/write/put/put-request.test.support.ts';
 
 async function backup(exitCode: number, ...words: string[]): Promise<string> {
   const { code, stdout, stderr } = await runCommand(['backup', ...words]);

@@ -10,7 +10,7 @@ import { after, test } from 'node:test';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { checkCrcs, startCrcThread } from '../../src/offline/verify/crc-thread.ts';
 import { MessageStore, PutResult } from '../../src/store/index.ts';
-import { putRequest } from '../../src/store/put/put-request.test.support.ts';
+import { putRequest } from '../../src/store/write/put/put-request.test.support.ts';
 import { fingerprint, flip, flipInLog, golden } from './stores.ts';
 
 const STORE = ['dist/lib/gantry.js', 'store'];

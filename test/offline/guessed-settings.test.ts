@@ -8,7 +8,7 @@ import { checkStore, StoreDirectory } from '../../src/offline/index.ts';
 import { settingsOf } from '../../src/offline/settings.ts';
 import { listIndexFiles } from '../../src/offline/verify/index.ts';
 import { MessageStore, PutResult } from '../../src/store/index.ts';
-import { putRequest } from '../../src/store/put/put-request.test.support.ts';
+import { putRequest } from '../../src/store/write/put/put-request.test.support.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { MEMORY_DIR } from '../../src/testing/start-parts.ts';
 import { assertSound, flip, ROOT } from './stores.ts';

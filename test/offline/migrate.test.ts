@@ -8,7 +8,7 @@ import { type HexRows, readRows } from '../../src/io/rocksdb/rows.test.support.t
 import { checkStore, type Migration, migrateStore, StoreDirectory, undoLast } from '../../src/offline/index.ts';
 import type { QueueKind } from '../../src/offline/verify/index.ts';
 import { MessageStore, PutResult, refuseHalfChangedStore } from '../../src/store/index.ts';
-import { putRequest } from '../../src/store/put/put-request.test.support.ts';
+import { putRequest } from '../../src/store/write/put/put-request.test.support.ts';
 import { overwrite } from '../compat/golden.ts';
 import { assertStarts, cloneOf, contentOf, rangesOf, simulated } from './rocksdb-stores.ts';
 import { assertSound, fingerprint, flip, flipInLog, golden, ROOT } from './stores.ts';

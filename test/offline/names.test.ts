@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { CollectingLogger, FakeClock, SeededRandom, StandingFindings } from '../../src/common/index.ts';
 import { ANY_NAME, type FileSystem, MemoryFileSystem, writeWhole } from '../../src/io/index.ts';
 import { checkStore, inspectStore, StoreDirectory } from '../../src/offline/index.ts';
-import { Bench, ROOT } from '../../src/store/consume-queue/queue-stores.test.support.ts';
+import { Bench, ROOT } from '../../src/store/derived/consume-queue/queue-stores.test.support.ts';
 import { assertSound, repair } from './stores.ts';
 
 const WINDOWS = { ignoresCase: true, isWindows: true };

@@ -18,7 +18,7 @@ import {
   undoLast,
 } from '../../src/offline/index.ts';
 import { LogCursor } from '../../src/offline/verify/index.ts';
-import { boundKey, unitKey } from '../../src/store/rocksdb-queues/index.ts';
+import { boundKey, unitKey } from '../../src/store/derived/rocksdb-queues/index.ts';
 import { contentOf, rangesOf, simulated } from './rocksdb-stores.ts';
 import { assertSound, fingerprint, flip, flipInLog, golden, messagesOf, ROOT, repair } from './stores.ts';
 

@@ -10,7 +10,7 @@ import { escapeValue } from '../../src/common/config/index.ts';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { StoreDirectory } from '../../src/offline/index.ts';
 import { MessageStore, PutResult, RESTORE_STATE } from '../../src/store/index.ts';
-import { putRequest } from '../../src/store/put/put-request.test.support.ts';
+import { putRequest } from '../../src/store/write/put/put-request.test.support.ts';
 import { fingerprint, flipInLog } from './stores.ts';
 
 const SIZES = {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type Logger, type Random, SeededRandom } from '../../src/common/index.ts';
-import { FILES, queueLayout } from '../../src/store/consume-queue/index.ts';
+import { FILES, queueLayout } from '../../src/store/derived/consume-queue/index.ts';
 import type { DamagedRecordPolicy, MessageStoreConfig } from '../../src/store/index.ts';
 import { damageDerived, rotQueue } from './damage.ts';
 import { openStore, smallConfig } from './engine.ts';

@@ -3,9 +3,9 @@
 
 import { type Random, silentLogger } from '../../src/common/index.ts';
 import { type MemoryFileSystem, readWhole } from '../../src/io/index.ts';
-import { StoreCheckpoint } from '../../src/store/checkpoint/index.ts';
-import { DeletedTopics } from '../../src/store/notes/deleted-topics.ts';
-import { loadQueueBounds, type QueueBounds } from '../../src/store/notes/queue-bounds.ts';
+import { StoreCheckpoint } from '../../src/store/log/checkpoint/index.ts';
+import { DeletedTopics } from '../../src/store/state-files/deleted-topics.ts';
+import { loadQueueBounds, type QueueBounds } from '../../src/store/state-files/queue-bounds.ts';
 import { ROOT } from './engine.ts';
 import { logFiles, readConsumeQueue } from './store-files.ts';
 

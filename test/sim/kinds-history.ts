@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
 import { GantryError, SeededRandom } from '../../src/common/index.ts';
 import type { InjectedFault, MemoryFileSystem } from '../../src/io/index.ts';
-import { Bench, ROOT } from '../../src/store/consume-queue/queue-stores.test.support.ts';
+import { Bench, ROOT } from '../../src/store/derived/consume-queue/queue-stores.test.support.ts';
 import { PutMessageStatus, type PutResult } from '../../src/store/index.ts';
 import { packed } from '../compat/golden.ts';
 

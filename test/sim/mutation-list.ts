@@ -28,12 +28,12 @@ export interface Mutation {
   from?: number;
 }
 
-const LOG_SYNC = 'store/commit-log/log-sync.js';
+const LOG_SYNC = 'store/log/commit-log/log-sync.js';
 const STORE = 'store/message-store.js';
 const ENGINE = 'store/engine.js';
-const TURNS = 'store/flush/write-pipeline.js';
-const TRUNCATION = 'store/truncation/truncation.js';
-const SEGMENTS = 'store/segment/segment-directory.js';
+const TURNS = 'store/write/flush/write-pipeline.js';
+const TRUNCATION = 'store/recovery/truncation/truncation.js';
+const SEGMENTS = 'store/log/segment/segment-directory.js';
 const SAVE = 'io/whole-file.js';
 const REVIVE_QUEUE = 'broker/consume/unordered/revive/revive-queue.js';
 
@@ -63,7 +63,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'checkpoint early: it covers the queues before they are synced',
     changes: [
       {
-        file: 'store/flush/checkpointer.js',
+        file: 'store/write/flush/checkpointer.js',
         find: 'compaction.flush();\n        await promised((done) => kinds.flush(done));',
         replace: 'compaction.flush();',
       },
@@ -84,7 +84,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'checkpoint late: a cut of the log leaves its claims',
     changes: [
       {
-        file: 'store/flush/checkpointer.js',
+        file: 'store/write/flush/checkpointer.js',
         find: 'if (checkpoint.logicsPhysicalOffset <= end)',
         replace: 'if (true)',
       },
@@ -95,7 +95,7 @@ export const MUTATIONS: readonly Mutation[] = [
     from: 700,
     changes: [
       {
-        file: 'store/dispatch/dispatcher.js',
+        file: 'store/derived/dispatch/dispatcher.js',
         find: 'Math.min(this.lastPhysicalOffset, offset)',
         replace: 'this.lastPhysicalOffset',
       },
@@ -137,18 +137,18 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'no CRC on recovery',
-    changes: [{ file: 'store/recovery/damage.js', find: '!config.checkCRCOnRecover', replace: 'true' }],
+    changes: [{ file: 'store/recovery/startup/damage.js', find: '!config.checkCRCOnRecover', replace: 'true' }],
   },
   {
     name: 'drop a pin: of a file that is being read',
     changes: [
       {
-        file: 'store/segment/read-scheduler.js',
+        file: 'store/log/segment/read-scheduler.js',
         find: 'file.pin();\n        this.#waiting.push',
         replace: 'this.#waiting.push',
       },
       {
-        file: 'store/segment/read-scheduler.js',
+        file: 'store/log/segment/read-scheduler.js',
         find: 'file.unpin();\n            this.#reads--',
         replace: 'this.#reads--',
       },
@@ -158,7 +158,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'reuse a queue offset: after a start',
     changes: [
       {
-        file: 'store/consume-queue/consume-queue.js',
+        file: 'store/derived/consume-queue/consume-queue.js',
         find: 'this.maxOffset = offset;\n        this.nextOffset = offset;',
         replace: 'this.maxOffset = offset;\n        this.nextOffset = Math.max(0, offset - 1);',
       },
@@ -210,13 +210,13 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "forget the directory's fsync: of the marker that says that the store runs",
-    changes: [{ file: 'store/recovery/start.js', find: 'fs.syncDirectory(root);', replace: '{}' }],
+    changes: [{ file: 'store/recovery/startup/start.js', find: 'fs.syncDirectory(root);', replace: '{}' }],
   },
   {
     name: "forget the directory's fsync: of queue files",
     changes: [
       {
-        file: 'store/consume-queue/unsynced-files.js',
+        file: 'store/derived/consume-queue/unsynced-files.js',
         find: 'fs.syncDirectoryLater(folder, (error) => {',
         replace: '((done) => this.#options.clock.soon(() => done(undefined)))((error) => {',
       },

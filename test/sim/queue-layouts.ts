@@ -3,8 +3,8 @@
 import type { Random } from '../../src/common/index.ts';
 import { type FileSystem, readWhole } from '../../src/io/index.ts';
 import { isDatabase, openDatabase } from '../../src/io/rocksdb/index.ts';
+import { boundKey, queueOffsetOfKey, unitRange } from '../../src/store/derived/rocksdb-queues/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';
-import { boundKey, queueOffsetOfKey, unitRange } from '../../src/store/rocksdb-queues/index.ts';
 import { ROOT } from './engine.ts';
 import { type ConsumeQueueUnit, readConsumeQueue } from './store-files.ts';
 

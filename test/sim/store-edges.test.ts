@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StoreCheckpoint } from '../../src/store/checkpoint/index.ts';
 import { PutMessageStatus } from '../../src/store/index.ts';
+import { StoreCheckpoint } from '../../src/store/log/checkpoint/index.ts';
 import { ROOT } from './engine.ts';
 import { LOG, SmallStore } from './small-store.ts';
 

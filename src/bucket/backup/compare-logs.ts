@@ -2,7 +2,7 @@
 
 import { crc32, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, frameSizeAt, MIN_RECORD_BYTES } from '../../message/index.ts';
-import { type Comparison, commonEnd, findSharedEnd, hasBytes, withEnds } from '../../store/log-history/index.ts';
+import { type Comparison, commonEnd, findSharedEnd, hasBytes, withEnds } from '../../store/log/history/index.ts';
 import type { BucketLog, Manifest, Piece } from '../format/index.ts';
 import { readLocal, type UploadDependencies } from './source.ts';
 

@@ -3,7 +3,7 @@
 import { type FailStop, type Findings, GantryError, type Random } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import type { MessageStore } from '../../store/index.ts';
-import { type Epoch, readLog } from '../../store/log-history/index.ts';
+import { type Epoch, readLog } from '../../store/log/history/index.ts';
 import type { Bucket } from '../target/index.ts';
 
 export interface TableSource {

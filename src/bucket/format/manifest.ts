@@ -4,7 +4,7 @@
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { crc32, errorText, GantryError, isRecord, viewOf } from '../../common/index.ts';
-import type { Epoch } from '../../store/log-history/index.ts';
+import type { Epoch } from '../../store/log/history/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { BucketDamage, getNeeded } from './damage.ts';
 import { type ManifestName, manifestKey, parseManifestKey, type Range, WRITER } from './names.ts';

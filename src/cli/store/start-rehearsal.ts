@@ -1,5 +1,5 @@
 // Finds out whether a broker would start on a store, by running the start itself on a disk that refuses every change.
-// Whatever can refuse a start comes before its first change (store/recovery/start.ts), so the rehearsal ends there.
+// Whatever can refuse a start comes before its first change (store/recovery/startup/start.ts), so the rehearsal ends there.
 
 import { type BrokerConfig, defaultBrokerConfig, openBrokerStore, withDefaults } from '../../broker/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';

@@ -6,9 +6,9 @@ import { CollectingLogger, FakeClock, SeededRandom, viewOf, writeI64 } from '../
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { encodeBatch, SysFlag } from '../../message/index.ts';
 import { MessageStore } from '../../store/message-store.ts';
-import { PutMessageStatus, PutResult } from '../../store/put/index.ts';
-import { putRequest } from '../../store/put/put-request.test.support.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../../store/store-config.ts';
+import { PutMessageStatus, PutResult } from '../../store/write/put/index.ts';
+import { putRequest } from '../../store/write/put/put-request.test.support.ts';
 import { type Fault, repairStore, type StoreReport, verifyStore } from './index.ts';
 
 const ROOT = '/store';

@@ -4,9 +4,9 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { CollectingLogger, FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { MessageStore } from '../../store/message-store.ts';
-import { PutMessageStatus, PutResult } from '../../store/put/index.ts';
-import { putRequest } from '../../store/put/put-request.test.support.ts';
 import { defaultStoreConfig } from '../../store/store-config.ts';
+import { PutMessageStatus, PutResult } from '../../store/write/put/index.ts';
+import { putRequest } from '../../store/write/put/put-request.test.support.ts';
 import { type Fault, repairStore, type StoreReport, verifyStore } from './index.ts';
 
 const ROOT = '/store';

@@ -5,10 +5,10 @@ import { CollectingLogger, FakeClock, GantryError, SeededRandom, viewOf } from '
 import { type FileSystem, MemoryFileSystem } from '../../io/index.ts';
 import { parsePropertyBytes, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { MessageStore } from '../message-store.ts';
-import { PutMessageStatus, PutResult } from '../put/index.ts';
-import { putRequest } from '../put/put-request.test.support.ts';
 import { GetResult, getStatusName, type TagFilter } from '../read/get.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import { PutMessageStatus, PutResult } from '../write/put/index.ts';
+import { putRequest } from '../write/put/put-request.test.support.ts';
 
 export const ROOT = '/s';
 export const TOPIC = 'K';

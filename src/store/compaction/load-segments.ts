@@ -13,7 +13,7 @@
 import { firstReached, GantryError, type Logger, viewOf } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, withFile } from '../../io/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { basesIn, isBlank, type SegmentFile, segmentName } from '../segment/index.ts';
+import { basesIn, isBlank, type SegmentFile, segmentName } from '../log/segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import {
   COMPACTING_FOLDER,

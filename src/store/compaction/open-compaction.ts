@@ -2,12 +2,12 @@
 
 import { availableParallelism } from 'node:os';
 import { type Findings, GantryError, promised } from '../../common/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
-import { canBeFolder, type QueueStores } from '../consume-queue/index.ts';
-import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { canBeFolder, type QueueStores } from '../derived/consume-queue/index.ts';
+import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import type { RangeReader } from '../log/segment/index.ts';
 import { repeatableUnits } from '../read/callback-reads.ts';
 import type { MessageReader } from '../read/message-reader.ts';
-import type { RangeReader } from '../segment/index.ts';
+import type { DeletedTopics } from '../state-files/deleted-topics.ts';
 import { COMPACTION_FOLDER } from './compaction-format.ts';
 import type { CompactionSource } from './compaction-log.ts';
 import { CompactionPositions } from './compaction-positions.ts';

@@ -2,7 +2,7 @@
 
 import { type Clock, nextTurn, promised, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import type { ReadScheduler, SegmentFile } from '../segment/index.ts';
+import type { ReadScheduler, SegmentFile } from '../log/segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionSegment } from './segment-list.ts';
 

@@ -9,7 +9,7 @@
 
 import { promised } from '../../common/index.ts';
 import { type FileSystem, StateFile, syncFolder } from '../../io/index.ts';
-import { segmentName } from '../segment/index.ts';
+import { segmentName } from '../log/segment/index.ts';
 import { COMPACTING_FOLDER, DELETE_SUFFIX } from './compaction-format.ts';
 
 /** One replacement. Files are identified by their first position in the log. */

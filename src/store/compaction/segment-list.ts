@@ -8,8 +8,8 @@
 import { viewOf } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, syncFolder, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
-import { writeBatchUnit } from '../consume-queue/index.ts';
-import { SegmentFile } from '../segment/index.ts';
+import { writeBatchUnit } from '../derived/consume-queue/index.ts';
+import { SegmentFile } from '../log/segment/index.ts';
 import { type CompactionSizes, END_UNIT, UNIT_BYTES } from './compaction-format.ts';
 import { copyWithPosition } from './record-copy.ts';
 

@@ -3,7 +3,7 @@
 
 import { firstReached, unlessFailing, viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES, RecordOutcome, type RecordView, readRecord, Verify } from '../../message/index.ts';
-import { type SegmentFile, zeroTail } from '../segment/index.ts';
+import { type SegmentFile, zeroTail } from '../log/segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionSegment, SegmentList } from './segment-list.ts';
 

@@ -4,7 +4,7 @@
 import { viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { MIN_RECORD_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { basesIn, segmentName } from '../segment/index.ts';
+import { basesIn, segmentName } from '../log/segment/index.ts';
 import {
   COMPACTING_FOLDER,
   COMPACTION_FOLDER,

@@ -7,9 +7,9 @@ import { readBrokerSettings } from '../../common/config/index.ts';
 import { CollectingLogger, SeededRandom } from '../../common/index.ts';
 import { lockStore, MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import { crashDisk } from '../../testing/crash.ts';
-import { diskLimits } from '../flush/disk-monitor.ts';
 import { brokerNameInTopics, defaultStoreConfig, MessageStore, PutMessageStatus, PutResult } from '../index.ts';
-import { putRequest } from '../put/put-request.test.support.ts';
+import { diskLimits } from '../write/flush/disk-monitor.ts';
+import { putRequest } from '../write/put/put-request.test.support.ts';
 import { Store, type StoreMessage } from './index.ts';
 
 const SMALL = {

@@ -11,7 +11,7 @@ import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeOffsetMessageId } from '../../message/index.ts';
 import { startBroker } from '../../testing/index.ts';
 import type { MessageStoreConfig } from '../index.ts';
-import { flip } from '../repair/rot.test.support.ts';
+import { flip } from '../recovery/repair/rot.test.support.ts';
 import { Store, type StoreMessage } from './index.ts';
 
 const SMALL = {

@@ -4,8 +4,8 @@
 // A pull gets whole records. If its offset is inside a record, the client skips the record's messages before that
 // offset.
 
-import { BATCH_UNIT_BYTES, type BatchQueue, BatchUnit, isBeforeByVote } from '../consume-queue/index.ts';
-import { type RangeRead, ReadWindow, type Steps } from '../segment/index.ts';
+import { BATCH_UNIT_BYTES, type BatchQueue, BatchUnit, isBeforeByVote } from '../derived/consume-queue/index.ts';
+import { type RangeRead, ReadWindow, type Steps } from '../log/segment/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import type { QueueScanOptions } from './queue-scan.ts';
 import { canBeRecord, isRecordAt, judge } from './record-peek.ts';

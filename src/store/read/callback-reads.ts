@@ -2,7 +2,7 @@
 // repeated when `ready` runs. The read itself goes on meanwhile, and its outcome is kept for the repeated call.
 
 import { GantryError } from '../../common/index.ts';
-import { type Ready, resume, runAtOnce, type Steps } from '../segment/index.ts';
+import { type Ready, resume, runAtOnce, type Steps } from '../log/segment/index.ts';
 import { type GetRequest, GetResult, type RecordFilter, type RecordsElsewhere } from './get.ts';
 import { QueueUnits } from './queue-units.ts';
 

@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { FakeClock, silentLogger } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import { GetResult, MessageStore, PutResult } from '../index.ts';
-import { putRequest } from '../put/put-request.test.support.ts';
+import { putRequest } from '../write/put/put-request.test.support.ts';
 
 const PAGE = 4096;
 const ALL = { all: true, codes: new Set<number>() };

@@ -1,7 +1,7 @@
 // Warns of damage that reads find: once for each place in the log.
 
 import type { Logger } from '../../common/index.ts';
-import type { AnyQueue } from '../consume-queue/index.ts';
+import type { AnyQueue } from '../derived/consume-queue/index.ts';
 
 export const NOT_NAMED = 'what lies there is not the record that its queue names';
 

@@ -5,10 +5,10 @@
 //   copy     reads those records into that memory, and checks them
 //
 // A unit is RocketMQ's name for an entry of a queue: the position, size and tag hash of one record. All bytes come
-// through ../segment/range-reader.ts, which reads from the page cache until the first miss, and the rest in a thread.
+// through ../log/segment/range-reader.ts, which reads from the page cache until the first miss, and the rest in a thread.
 //
 // Each call returns undefined if it has finished, which it does while the bytes are in memory or in the page cache.
-// Otherwise it returns a promise, and continues where it has waited (../segment/steps.ts). Until then the request, the
+// Otherwise it returns a promise, and continues where it has waited (../log/segment/steps.ts). Until then the request, the
 // result and the target belong to the cursor. Every failure to read rejects the promise.
 //
 // Messages may be truncated, expire or be deleted during a wait. A selection then begins again. A copy whose records
@@ -16,9 +16,9 @@
 // after each wait, and restarts the steps if it has changed.
 
 import { type FailStop, GantryError, reportBroken } from '../../common/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
-import { removed } from '../commit-log/log-reads.ts';
-import { consistently, resume, runAtOnce, type Steps } from '../segment/index.ts';
+import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import { removed } from '../log/commit-log/log-reads.ts';
+import { consistently, resume, runAtOnce, type Steps } from '../log/segment/index.ts';
 import type { GetRequest, GetResult } from './get.ts';
 import type { MessageReader } from './message-reader.ts';
 import type { QueueUnits } from './queue-units.ts';

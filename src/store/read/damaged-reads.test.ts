@@ -7,7 +7,7 @@ import { CollectingLogger, type GantryError } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetMessageStatus, GetResult, MessageStore, PutMessageStatus, PutResult } from '../index.ts';
-import { putRequest } from '../put/put-request.test.support.ts';
+import { putRequest } from '../write/put/put-request.test.support.ts';
 import { CorruptionWarnings } from './corruption-warnings.ts';
 
 const FILE = '/store/commitlog/00000000000000000000';

@@ -19,7 +19,7 @@ import {
   segmentName,
   type TagFilter,
 } from '../index.ts';
-import { putRequest } from '../put/put-request.test.support.ts';
+import { putRequest } from '../write/put/put-request.test.support.ts';
 
 const KIB = 1024;
 const IN_FLIGHT_BYTES = 256 * KIB;

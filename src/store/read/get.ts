@@ -1,7 +1,7 @@
 // This is the request and the result of a read.
 
 import type { GantryError, QueueOffset } from '../../common/index.ts';
-import type { Steps } from '../segment/index.ts';
+import type { Steps } from '../log/segment/index.ts';
 
 /** How a read has ended. The names are those of RocketMQ's GetMessageStatus. */
 export const GetMessageStatus = {

@@ -11,7 +11,6 @@ import {
   readRecord,
   Verify,
 } from '../../message/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
   type AnyQueue,
   CQ_UNIT_BYTES,
@@ -19,14 +18,15 @@ import {
   type QueueStore,
   type QueueStores,
   unitOffset,
-} from '../consume-queue/index.ts';
-import type { LogParts } from '../dispatch/log-parts.ts';
-import type { IndexService, IndexType, KeySearch } from '../index-file/index.ts';
-import type { DeletedTopics } from '../notes/deleted-topics.ts';
-import { storeTimeIn } from '../scan/store-time.ts';
-import { consistently, run, type Steps, waitFor } from '../segment/index.ts';
+} from '../derived/consume-queue/index.ts';
+import type { LogParts } from '../derived/dispatch/log-parts.ts';
+import type { IndexService, IndexType, KeySearch } from '../derived/index-file/index.ts';
+import type { TimeOrder, TimeSurvey } from '../derived/time-order/index.ts';
+import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import { storeTimeIn } from '../log/scan/store-time.ts';
+import { consistently, run, type Steps, waitFor } from '../log/segment/index.ts';
+import type { DeletedTopics } from '../state-files/deleted-topics.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import type { TimeOrder, TimeSurvey } from '../time-order/index.ts';
 import { BatchReader } from './batch-reader.ts';
 import { ColdPages } from './cold-pages.ts';
 import { CorruptionWarnings } from './corruption-warnings.ts';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Bench } from '../consume-queue/queue-stores.test.support.ts';
+import { Bench } from '../derived/consume-queue/queue-stores.test.support.ts';
 
 const TIMES = [500, 1000, 5500, 10_000, 11_000];
 const ROW: Record<string, [lower: number[], upper: number[]]> = {

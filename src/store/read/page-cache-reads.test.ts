@@ -10,7 +10,7 @@ import { assert as assertInvariant, CollectingLogger, promised } from '../../com
 import { type FileHandle, type FileSystem, MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetResult, MessageStore, PutResult } from '../index.ts';
-import { putRequest } from '../put/put-request.test.support.ts';
+import { putRequest } from '../write/put/put-request.test.support.ts';
 
 const BODIES = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 4 === 0 ? 100 : 3000 + i, '.'));
 const ALL = { all: true, codes: new Set<number>() };

@@ -2,7 +2,6 @@
 // that match. So a filter fetches the records of its candidates together.
 
 import { assert, type FailStop, GantryError, viewOf } from '../../common/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
   type ConsumeQueue,
   type ConsumeQueueExt,
@@ -15,9 +14,10 @@ import {
   unitOffset,
   unitSize,
   unitTag,
-} from '../consume-queue/index.ts';
-import type { LogParts } from '../dispatch/log-parts.ts';
-import type { Steps } from '../segment/index.ts';
+} from '../derived/consume-queue/index.ts';
+import type { LogParts } from '../derived/dispatch/log-parts.ts';
+import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import type { Steps } from '../log/segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { CorruptionWarnings } from './corruption-warnings.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordFilter, type TagFilter } from './get.ts';

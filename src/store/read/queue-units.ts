@@ -1,7 +1,7 @@
 // Holds a queue's units as they are, for callers such as the delay levels that need each message's place and tagsCode.
 
 import { viewOf } from '../../common/index.ts';
-import { CQ_UNIT_BYTES } from '../consume-queue/index.ts';
+import { CQ_UNIT_BYTES } from '../derived/consume-queue/index.ts';
 
 /** At most this many units are read in one call. */
 const MAX_UNITS = 1024;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { GantryError } from '../../common/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { CommitLog } from '../log/commit-log/commit-log.ts';
 import { RawReader } from './raw-reader.ts';
 
 test('a replica gets nothing that was cut while it was read', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
-import { run } from '../segment/index.ts';
+import { run } from '../log/segment/index.ts';
 import { type Estimates, firstReaching } from './search.ts';
 
 const COUNT = 100_000;

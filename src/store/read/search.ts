@@ -1,7 +1,7 @@
 // Searches a queue for a value that rises with the index, such as the store time. Each probe may read a file, so the
 // search interpolates. That takes about half the probes of a binary search.
 
-import type { Steps } from '../segment/index.ts';
+import type { Steps } from '../log/segment/index.ts';
 
 /** After this many probes the values are too uneven for it, and the search only bisects. */
 const MAX_INTERPOLATED = 12;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { GetMessageStatus, GetResult, MessageStore, PutResult } from '../index.ts';
-import { putRequest } from '../put/put-request.test.support.ts';
+import { putRequest } from '../write/put/put-request.test.support.ts';
 
 /** Units in a queue file. */
 const PER_FILE = 10;

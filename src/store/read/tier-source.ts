@@ -1,6 +1,6 @@
 // The interface through which the store reads messages that have left its log, for example from a bucket.
 
-import type { IndexType } from '../index-file/index.ts';
+import type { IndexType } from '../derived/index-file/index.ts';
 import type { GetRequest } from './get.ts';
 
 export interface OlderRecord {

@@ -2,11 +2,11 @@
 
 import { viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES } from '../../message/index.ts';
-import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from '../consume-queue/index.ts';
-import type { LogParts } from '../dispatch/log-parts.ts';
-import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../scan/store-time.ts';
-import type { Steps } from '../segment/index.ts';
-import type { Stretch } from '../time-order/index.ts';
+import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from '../derived/consume-queue/index.ts';
+import type { LogParts } from '../derived/dispatch/log-parts.ts';
+import type { Stretch } from '../derived/time-order/index.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../log/scan/store-time.ts';
+import type { Steps } from '../log/segment/index.ts';
 import { canBeRecord } from './record-peek.ts';
 import { type Estimates, firstReaching } from './search.ts';
 

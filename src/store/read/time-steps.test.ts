@@ -6,8 +6,8 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { SeededRandom, viewOf } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { LogFiles, LogTimes, readMarks } from '../../offline/verify/index.ts';
-import { Bench, ROOT } from '../consume-queue/queue-stores.test.support.ts';
-import { TimeOrder } from '../time-order/index.ts';
+import { Bench, ROOT } from '../derived/consume-queue/queue-stores.test.support.ts';
+import { TimeOrder } from '../derived/time-order/index.ts';
 
 const NOW = 1_700_000_000_000;
 const STORE_TIME_AT = 56;

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RecordView } from '../../message/index.ts';
-import { Bench } from '../consume-queue/queue-stores.test.support.ts';
+import { Bench } from '../derived/consume-queue/queue-stores.test.support.ts';
 
 async function withPool(): Promise<Bench> {
   const bench = new Bench(1000, { transientStorePoolEnable: true });

@@ -9,7 +9,7 @@ import {
   type QueueStore,
   unitOffset,
   unitSize,
-} from '../consume-queue/index.ts';
+} from '../derived/consume-queue/index.ts';
 
 const FILLER_STEP_UNITS = 1024;
 

@@ -26,16 +26,16 @@ import {
   Waiter,
 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import type { ConsumeQueue } from '../consume-queue/index.ts';
-import type { LogDispatcher } from '../dispatch/dispatcher.ts';
-import type { LogParts } from '../dispatch/log-parts.ts';
-import type { Checkpointer } from '../flush/checkpointer.ts';
-import { DiskLevel, type DiskMonitor } from '../flush/disk-monitor.ts';
-import type { IndexService } from '../index-file/index.ts';
-import type { MessageAppender } from '../put/index.ts';
+import type { ConsumeQueue } from '../derived/consume-queue/index.ts';
+import type { LogDispatcher } from '../derived/dispatch/dispatcher.ts';
+import type { LogParts } from '../derived/dispatch/log-parts.ts';
+import type { IndexService } from '../derived/index-file/index.ts';
+import type { SegmentFile } from '../log/segment/index.ts';
 import type { TieredReads } from '../read/tiered-reads.ts';
-import type { SegmentFile } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import type { Checkpointer } from '../write/flush/checkpointer.ts';
+import { DiskLevel, type DiskMonitor } from '../write/flush/disk-monitor.ts';
+import type { MessageAppender } from '../write/put/index.ts';
 import { DiskGrace, type DiskLimits } from './grace.ts';
 import { isTimeToDelete } from './hours.ts';
 import { beginsBelow, findQueueStart, type QueueStart } from './queue-minimum.ts';

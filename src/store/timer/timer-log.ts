@@ -15,7 +15,7 @@ import {
   withFileAsync,
   writeAt,
 } from '../../io/index.ts';
-import { basesIn, segmentName, zeroBytes } from '../segment/index.ts';
+import { basesIn, segmentName, zeroBytes } from '../log/segment/index.ts';
 import {
   FILLER_BYTES,
   FILLER_MAGIC,

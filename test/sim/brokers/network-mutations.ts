@@ -62,6 +62,8 @@ export const NETWORK_MUTATIONS: readonly Mutation[] = [
     name: 'slow: a heartbeat stands for a working disk',
     histories: '--brokers --mode controller',
     episode: 'disk hangs',
-    changes: [{ file: 'store/replica/disk-progress.js', find: 'return ms >= ', replace: 'return false && ms >= ' }],
+    changes: [
+      { file: 'store/replication/replica/disk-progress.js', find: 'return ms >= ', replace: 'return false && ms >= ' },
+    ],
   },
 ];

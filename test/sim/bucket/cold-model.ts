@@ -2,7 +2,7 @@
 // nothing of catalogs and sections. It follows only sends, deletions, retention times and full disks.
 
 import { ENTRY_HEAD_BYTES } from '../../../src/message/index.ts';
-import type { Epoch } from '../../../src/store/log-history/index.ts';
+import type { Epoch } from '../../../src/store/log/history/index.ts';
 import { type Frame, Replica, type Surroundings } from './replica.ts';
 
 export const COLD_FILE_BYTES = 2048;

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { javaHashUtf8 } from '../../../src/common/index.ts';
 import { GetResult } from '../../../src/store/index.ts';
-import { run } from '../../../src/store/segment/index.ts';
+import { run } from '../../../src/store/log/segment/index.ts';
 import type { ColdBroker } from './cold-broker.ts';
 import type { Message, Model } from './cold-model.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AutoSwitchHAService } from '../../../src/cluster/replication/ha/index.ts';
 import { type MessageStoreConfig, PutMessageStatus as Status } from '../../../src/store/index.ts';
-import { flip } from '../../../src/store/repair/rot.test.support.ts';
+import { flip } from '../../../src/store/recovery/repair/rot.test.support.ts';
 import type { Machine } from './machine.ts';
 import { i32, i64, Pair } from './pair.ts';
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { flip } from '../../../src/store/repair/rot.test.support.ts';
+import { flip } from '../../../src/store/recovery/repair/rot.test.support.ts';
 import { backupOf, restore } from '../cluster/backup.ts';
 import { Group, type Node } from './group.ts';
 import { assertSameEverywhere, isAcknowledged } from './history.ts';

@@ -5,8 +5,8 @@ import type { Mutation } from '../mutation-list.ts';
 const LEADER = 'cluster/replication/dledger/leader.js';
 const FOLLOWER = 'cluster/replication/dledger/follower.js';
 const MEMBER = 'cluster/replication/dledger/ledger-member.js';
-const STANDING = 'store/replica/election-eligibility.js';
-const LEDGER = 'store/ledger/ledger.js';
+const STANDING = 'store/replication/replica/election-eligibility.js';
+const LEDGER = 'store/replication/dledger/ledger.js';
 
 const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string, from?: number]> = [
   ['the leader commits alone', LEADER, 'majorityValue(reached)', 'reached[0]'],

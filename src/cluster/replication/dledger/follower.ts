@@ -8,7 +8,7 @@
 import { errorText, GantryError, viewOf } from '../../../common/index.ts';
 import { type EntryHead, RecordView, readEntryHead } from '../../../message/index.ts';
 import { checkEntry, type Ledger, type MessageStore } from '../../../store/index.ts';
-import { hasBytes } from '../../../store/log-history/index.ts';
+import { hasBytes } from '../../../store/log/history/index.ts';
 import { LedgerCode, type Packet, type Reply } from './protocol.ts';
 
 const { SUCCESS, INCONSISTENT_STATE } = LedgerCode;

@@ -2,7 +2,7 @@
 
 import { errorText, GantryError } from '../../../common/index.ts';
 import type { Entries, Ledger } from '../../../store/index.ts';
-import { findSharedEnd } from '../../../store/log-history/index.ts';
+import { findSharedEnd } from '../../../store/log/history/index.ts';
 import { LedgerCode, LedgerRequest, type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';
 
 /** While this many pushes wait for answers, new entries are collected for a single later push. */

@@ -3,7 +3,7 @@
 
 import { assert } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
-import { type EpochEntry, withEnds } from '../../../store/log-history/index.ts';
+import { type EpochEntry, withEnds } from '../../../store/log/history/index.ts';
 import { EpochFile, epochFilePath } from './epoch-file.ts';
 import type { Objection } from './follower.ts';
 import { type HAOptions, HAService } from './ha-service.ts';

@@ -4,7 +4,7 @@
 import { assert, crc32, type FailStop, type Logger } from '../../../common/index.ts';
 import { type FileSystem, StateFile } from '../../../io/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
-import { type Epoch, follows } from '../../../store/log-history/index.ts';
+import { type Epoch, follows } from '../../../store/log/history/index.ts';
 
 export function epochFilePath({ storePathEpochFile, storePathRootDir }: MessageStoreConfig): string {
   return storePathEpochFile || `${storePathRootDir}/epochFileCheckpoint`;

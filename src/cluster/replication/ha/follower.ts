@@ -26,7 +26,7 @@ import {
 } from '../../../common/index.ts';
 import { bornHostBytes, FIXED_BYTES, SYS_FLAG_AT, storeHostBytes } from '../../../message/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
-import { commonEnd, type Epoch, follows, LogComparer, withEnds } from '../../../store/log-history/index.ts';
+import { commonEnd, type Epoch, follows, LogComparer, withEnds } from '../../../store/log/history/index.ts';
 import type { EpochFile } from './epoch-file.ts';
 import { MasterLink, type Piece } from './master-link.ts';
 import type { HANetwork } from './network.ts';

@@ -1,7 +1,7 @@
 // The bytes of both replication streams (docs/formats/replication.md). `elected` chooses the stream with epochs.
 
 import { GantryError, peekI64, viewOf, writeI64 } from '../../../common/index.ts';
-import type { Epoch } from '../../../store/log-history/index.ts';
+import type { Epoch } from '../../../store/log/history/index.ts';
 
 /** The states of a connection. RocketMQ calls them HAConnectionState. */
 const HANDSHAKE = 1;

@@ -6,7 +6,7 @@
 
 import { type Clock, GantryError } from '../../../common/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
-import type { Epoch } from '../../../store/log-history/index.ts';
+import type { Epoch } from '../../../store/log/history/index.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import {
   decodeEpochs,

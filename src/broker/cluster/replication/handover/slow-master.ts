@@ -1,6 +1,6 @@
 // Makes a master hand over whose disk is far slower than those of enough other replicas. Such a master still
 // acknowledges sends, so only a handover is sure to lose none. One that acknowledges nothing is unfit instead
-// (store/replica/election-eligibility.ts), and an election replaces it.
+// (store/replication/replica/election-eligibility.ts), and an election replaces it.
 
 import { BackOff, durationText, isFarSlower, Rounds } from '../../../../common/index.ts';
 import type { Elector } from '../role/elector.ts';

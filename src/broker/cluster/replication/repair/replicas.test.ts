@@ -15,7 +15,7 @@ import {
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
-import { flip, flipMany, logBytes } from '../../../../store/repair/rot.test.support.ts';
+import { flip, flipMany, logBytes } from '../../../../store/recovery/repair/rot.test.support.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import type { Broker } from '../../../broker.ts';
 import { replicationState } from '../../../operate/diagnosis/replication.ts';

@@ -18,7 +18,7 @@ import {
   ResponseCode,
   toJsonBytes,
 } from '../../../../remoting/index.ts';
-import type { EpochEntry } from '../../../../store/log-history/index.ts';
+import type { EpochEntry } from '../../../../store/log/history/index.ts';
 import { readInteger, readList, readObject, toInteger } from '../../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import type { Elector } from './elector.ts';

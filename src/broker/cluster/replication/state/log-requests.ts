@@ -4,7 +4,7 @@ import { GantryError } from '../../../../common/index.ts';
 import { QUEUE_OFFSET_AT } from '../../../../message/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { GetMessageStatus, type MessageStore } from '../../../../store/index.ts';
-import { readLog } from '../../../../store/log-history/index.ts';
+import { readLog } from '../../../../store/log/history/index.ts';
 import { answerLater, type HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import { copyLater, selectLater } from '../../../base/store-reads.ts';
 

@@ -4,7 +4,7 @@
 
 import { errorText, GantryError } from '../../../../common/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
-import { hasBytes } from '../../../../store/log-history/index.ts';
+import { hasBytes } from '../../../../store/log/history/index.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { registeredSlaves } from '../role/registered-members.ts';

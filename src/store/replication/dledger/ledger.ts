@@ -1,0 +1,370 @@
+// Shows the log as numbered entries (`MessageStore.ledger`), for a member of a DLedger group. Entries are sent exactly
+// as they are stored in the log, without fillers. Any method may throw a GantryError if the disk fails.
+
+import {
+  errorText,
+  type Findings,
+  GantryError,
+  promised,
+  saveFailed,
+  saveSucceeded,
+  type Timer,
+  viewOf,
+} from '../../../common/index.ts';
+import { makeDirectoryDurably, StateFile } from '../../../io/index.ts';
+import {
+  BLANK_BYTES,
+  ENTRY_HEAD_BYTES,
+  type EntryHead,
+  frameSizeAt,
+  headBytesAt,
+  RecordOutcome,
+  RecordView,
+  readFrame,
+  Verify,
+} from '../../../message/index.ts';
+import type { LogParts } from '../../derived/dispatch/log-parts.ts';
+import { ReservedOffsets } from '../../derived/dispatch/reserved-offsets.ts';
+import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { LogFolders } from '../../log/disks/index.ts';
+import { RawReader } from '../../read/raw-reader.ts';
+import type { AckQueue } from '../../write/flush/ack-queue.ts';
+import type { AdmissionControl } from '../../write/flush/admission.ts';
+import type { WritePipeline } from '../../write/flush/write-pipeline.ts';
+import type { MessageAppender } from '../../write/put/index.ts';
+import type { Replication } from '../replica/replication.ts';
+import type { EntryIndex } from './entry-index.ts';
+import type { EntryWriter } from './entry-writer.ts';
+import { LedgerCheckpoint, type LedgerCheckpointDependencies } from './ledger-checkpoint.ts';
+import { ledgerFolderOf } from './ledger-folders.ts';
+
+const CHECKPOINT_MS = 3_000;
+
+/** Holds whole entries in a row, up to and including the index `last`. */
+export interface Entries {
+  readonly bytes: Uint8Array;
+  readonly last: number;
+}
+
+export interface LedgerDependencies extends LogParts, LedgerCheckpointDependencies {
+  readonly findings: Findings;
+  folders: LogFolders;
+  appender: MessageAppender;
+  acks: AckQueue;
+  admission: AdmissionControl;
+  pipeline: WritePipeline;
+  writer: EntryWriter;
+  replication: Replication;
+}
+
+export class Ledger {
+  readonly folder: string;
+  /** The last entry that a majority is known to have, or -1 if there is none. */
+  committedIndex = -1;
+  readonly #deps: LedgerDependencies;
+  readonly #log: CommitLog;
+  readonly #index: EntryIndex;
+  readonly #checkpoint: LedgerCheckpoint;
+  readonly #reader: RawReader;
+  readonly #offsets: ReservedOffsets;
+  readonly #record = new RecordView();
+  /** The start of the log when `index.begin` was last adjusted to it. */
+  #minimum = 0;
+  /** Holds where the plain log ended, once it has expired. The log alone looks like one that never had it. */
+  readonly #expiryFile: StateFile;
+  #plainExpiredTo = 0;
+  #isCutting = false;
+  #timer: Timer | undefined;
+
+  constructor(deps: LedgerDependencies) {
+    this.folder = ledgerFolderOf(deps.config);
+    this.#expiryFile = new StateFile(deps.fs, `${this.folder}/gantry-plain-expired`, 'never');
+    this.#deps = deps;
+    this.#log = deps.log;
+    this.#index = deps.writer.index;
+    this.#checkpoint = new LedgerCheckpoint(deps, this.#index);
+    this.#reader = new RawReader(deps.log);
+    this.#offsets = new ReservedOffsets(deps.queueStores);
+  }
+
+  /**
+   * Recovers the index. If the entries continue a plain log, the last file of that log is first closed with a filler.
+   */
+  async open(): Promise<void> {
+    const { fs, clock, logger, findings, folders, report } = this.#deps;
+    makeDirectoryDurably(fs, `${this.folder}/index`);
+    const log = this.#log;
+    log.entriesFrom = log.files.findLast((file) => folders.list.older.includes(file.folder))?.end ?? 0;
+    this.#plainExpiredTo = this.#expiryFile.load(Number, (problem) => logger.warn(problem)) ?? 0;
+    if (log.wrote < log.entriesFrom) {
+      log.endFile();
+      await this.#deps.replication.settle();
+    }
+    this.#confirm(Math.max(log.entriesFrom, report.confirmed));
+    const end = await this.#checkpoint.recoverIndex(this.#firstOffset, log.wrote);
+    if (end < log.wrote) {
+      logger.warn(
+        `the entries from ${end} on are out of order; they are kept in ${await this.#deps.replication.cutAndKeep(end)}`,
+      );
+    }
+    this.committedIndex = this.#index.lastBelow(report.confirmed);
+    await this.cutLastFiller();
+    await this.#save();
+    this.#timer = clock.every(CHECKPOINT_MS, () => {
+      this.#save().then(
+        () => saveSucceeded(findings, this.folder),
+        (error) => saveFailed(findings, this.folder, error),
+      );
+    });
+  }
+
+  /** Called after the log has closed. */
+  async close(): Promise<void> {
+    const wasOpened = this.#timer !== undefined;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    if (wasOpened) await this.#save().catch((error) => this.#deps.logger.warn(`${this.folder}: ${errorText(error)}`));
+    this.#index.close();
+  }
+
+  get beginIndex(): number {
+    this.#forgetExpired();
+    return this.#index.begin;
+  }
+
+  /** Returns the physical offset of the log's oldest record. */
+  get firstRecord(): number {
+    const { minimum, entriesFrom } = this.#log;
+    return minimum < entriesFrom ? minimum : minimum + ENTRY_HEAD_BYTES;
+  }
+
+  get endIndex(): number {
+    return this.#index.end;
+  }
+
+  get endTerm(): number {
+    return this.#index.endTerm;
+  }
+
+  /** From this physical offset on the log consists of entries. */
+  get entriesFrom(): number {
+    return this.#log.entriesFrom;
+  }
+
+  /**
+   * Tells whether this member has the plain log from before an upgrade in place, which DLedger does not replicate. It is
+   * undefined if there was none, or if it has expired.
+   * @internal
+   */
+  get plainLog(): 'present' | 'missing' | undefined {
+    const { minimum, entriesFrom } = this.#log;
+    if (minimum < entriesFrom) return 'present';
+    const hasExpired = entriesFrom > 0 || minimum === this.#plainExpiredTo;
+    return !hasExpired && minimum > 0 && this.beginIndex === 0 ? 'missing' : undefined;
+  }
+
+  /** Returns the last entry that can be read. */
+  get writtenIndex(): number {
+    return this.#index.lastBelow(this.#log.committed);
+  }
+
+  /** Returns the last entry that this member may acknowledge: synced under SYNC_FLUSH, otherwise written. */
+  get safeIndex(): number {
+    const isSync = this.#deps.config.flushDiskType === 'SYNC_FLUSH';
+    return this.#index.lastBelow(isSync ? this.#log.flushed : this.#log.committed);
+  }
+
+  /** After a fatal error the log accepts no entries until a restart. */
+  get hasFailed(): boolean {
+    return this.#log.status.error !== undefined;
+  }
+
+  /** Sets the reason for which puts are refused. With undefined they are accepted. */
+  set refusal(reason: string | undefined) {
+    this.#deps.writer.refusal = reason;
+  }
+
+  /** Returns the number of bytes of the log that follow an entry. */
+  bytesAfter(index: number): number {
+    return this.#log.wrote - (index < Math.max(0, this.beginIndex) ? this.#firstOffset : this.#index.endOf(index));
+  }
+
+  /** Appends a new leader's first entry. Puts belong to this term from now on. */
+  beginTerm(term: number): void {
+    const { appender, pipeline } = this.#deps;
+    appender.lastStoreTimestamp = Math.max(appender.lastStoreTimestamp, this.#deps.clock.now());
+    this.#deps.writer.beginTerm(term, appender.lastStoreTimestamp);
+    pipeline.ask();
+  }
+
+  /** Answers the senders of all entries up to `index`, and lets consumers see them. */
+  commit(index: number): void {
+    if (index <= this.committedIndex || index < this.beginIndex) return;
+    this.committedIndex = index;
+    this.#confirm(this.#index.endOf(index));
+  }
+
+  /** Fails all answers that wait for a majority. */
+  abandon(reason: string): void {
+    this.#deps.acks.abandonReplicas(-1, reason);
+  }
+
+  /** Reads about `maxBytes`, at least one entry. `index` must be between `beginIndex` and `writtenIndex`. */
+  read(index: number, maxBytes: number): Entries | Promise<Entries> {
+    const { pos, size } = this.#index.get(index);
+    const bytes = Buffer.allocUnsafe(Math.min(Math.max(size, maxBytes), this.#log.committed - pos));
+    let copied = -1;
+    const fromDisk = promised<number>((done) => (copied = this.#reader.read(pos, bytes, done)));
+    return copied >= 0
+      ? wholeEntries(bytes, copied, index)
+      : fromDisk.then((length) => wholeEntries(bytes, length, index));
+  }
+
+  /** Appends a leader's entries, except those up to `endIndex`. Returns the index of the last one. */
+  append(bytes: Uint8Array): number {
+    const { admission, appender, pipeline } = this.#deps;
+    if (admission.unwritableReason !== undefined) throw new GantryError('STORE_UNWRITABLE', admission.unwritableReason);
+    const log = this.#log;
+    const record = this.#record;
+    const view = viewOf(bytes);
+    pipeline.ask();
+    for (let at = 0; at < bytes.length; at += record.frameSize) {
+      checkEntry(bytes, view, at, record);
+      if (record.entryIndex <= this.#index.end) continue;
+      this.#checkPlace(record);
+      if (record.frameOffset > log.wrote) log.endFile();
+      const chunk = log.reserve(record.frameSize);
+      chunk.bytes.set(bytes.subarray(at, at + record.frameSize), chunk.used);
+      log.appended(chunk, record.frameSize);
+      this.#index.add(record.entryIndex, record.entryTerm, record.frameOffset, record.frameSize);
+      appender.lastStoreTimestamp = record.storeTimestamp;
+      this.#offsets.add(bytes, record);
+    }
+    return record.entryIndex;
+  }
+
+  /** Durably cuts all entries after `index`, and keeps their bytes in `gantry/cut`. With -1 it cuts all entries. */
+  async cutAfter(index: number): Promise<void> {
+    if (index >= this.#index.end) return;
+    const offset = index < this.beginIndex ? this.#firstOffset : this.#index.endOf(index);
+    const text = `the entries after ${index}, up to ${this.#index.end}, are not in the leader's log`;
+    await this.#cut(index, async () => {
+      this.#deps.logger.warn(`${text}; they are kept in ${await this.#deps.replication.cutAndKeep(offset)}`);
+    });
+  }
+
+  /** Cuts a filler whose next entry was lost. Other members may have a shorter entry in the filler's place. */
+  async cutLastFiller(): Promise<void> {
+    const { end } = this.#index;
+    const offset = end < 0 ? -1 : this.#index.endOf(end);
+    if (offset <= this.#log.minimum || offset >= this.#log.wrote) return;
+    await this.#cut(end, () => this.#deps.replication.cutAndKeep(offset));
+  }
+
+  /** Empties the log, so that it can begin with the oldest entry that the leader still has. */
+  async restartAt({ index, pos }: EntryHead): Promise<void> {
+    const log = this.#log;
+    if (pos % log.fileSize !== 0 || pos < 0) throw misplaced(index, pos, 'the start of a file');
+    if (pos === this.#firstOffset) return this.cutAfter(-1);
+    if (pos < log.entriesFrom || (this.#index.end < 0 && log.wrote > log.minimum)) {
+      const advice = "give this member a copy of the leader's store, or an empty one";
+      throw new GantryError(
+        'STORE_DAMAGED',
+        `the leader's entries begin at ${pos}, not after this plain log; ${advice}`,
+      );
+    }
+    await this.cutAfter(Math.min(this.committedIndex, index - 1));
+    this.#deps.logger.warn(`the leader's log begins with entry ${index} at ${pos}; this log starts from scratch there`);
+    await this.#cut(-1, async () => {
+      await this.#deps.replication.truncateAll();
+      await this.#deps.replication.beginAt(pos);
+      log.entriesFrom = 0;
+    });
+  }
+
+  get #firstOffset(): number {
+    return Math.max(this.#log.minimum, this.#log.entriesFrom);
+  }
+
+  #checkPlace({ entryIndex, entryTerm, frameOffset, frameSize }: RecordView): void {
+    const { end, endTerm } = this.#index;
+    if ((end >= 0 && entryIndex !== end + 1) || entryTerm < endTerm) {
+      throw new GantryError(
+        'MESSAGE',
+        `entry ${entryIndex} of term ${entryTerm} cannot follow ${end} of term ${endTerm}`,
+      );
+    }
+    const { wrote, fileSize } = this.#log;
+    const room = fileSize - (wrote % fileSize);
+    // After a failed write, the leader may have closed its file early, because a longer entry than this one did not
+    // fit.
+    const isInNextFile = frameSize + BLANK_BYTES > room || (room < fileSize && frameOffset === wrote + room);
+    const place = isInNextFile ? wrote + room : wrote;
+    if (frameOffset !== place || !this.#log.fits(frameSize)) throw misplaced(entryIndex, frameOffset, place);
+  }
+
+  async #cut(index: number, cut: () => Promise<unknown>): Promise<void> {
+    this.#isCutting = true;
+    try {
+      await this.#deps.replication.settle();
+      await this.#checkpoint.save(index, this.committedIndex);
+      await cut();
+    } finally {
+      this.#isCutting = false;
+    }
+  }
+
+  /** The store calls this when the log has lost its bytes from `offset` on. */
+  logCut(offset: number): void {
+    this.#index.cutAfter(this.#index.lastBelow(offset));
+    this.committedIndex = Math.min(this.committedIndex, this.#index.end);
+    this.#deps.acks.abandonReplicas(offset, 'the log was truncated');
+  }
+
+  #confirm(offset: number): void {
+    this.#deps.replication.confirm(offset);
+    this.#deps.acks.replicated([offset]);
+  }
+
+  #forgetExpired(): void {
+    const index = this.#index;
+    if (this.#minimum === this.#log.minimum || index.end < 0) return;
+    this.#minimum = this.#log.minimum;
+    index.begin = Math.min(index.end, Math.max(index.begin, index.lastBelow(this.#minimum) + 1));
+  }
+
+  async #save(): Promise<void> {
+    if (this.#isCutting || this.hasFailed) return;
+    this.#forgetExpired();
+    await this.#checkpoint.save(this.#index.lastBelow(this.#log.flushed), this.committedIndex);
+    const { entriesFrom, minimum } = this.#log;
+    if (entriesFrom === 0 || minimum < entriesFrom || entriesFrom === this.#plainExpiredTo) return;
+    this.#expiryFile.save(`${entriesFrom}\n`);
+    this.#plainExpiredTo = entriesFrom;
+  }
+}
+
+/** Reads the entry at `at` into `record`. @throws GantryError MESSAGE if there is no valid entry. */
+export function checkEntry(bytes: Uint8Array, view: DataView, at: number, record: RecordView): void {
+  const outcome = readFrame(bytes, view, at, bytes.length, Verify.STRUCTURE, record);
+  const isEntry = outcome === RecordOutcome.RECORD && record.headBytes > 0;
+  if (isEntry && record.entryIndex >= 0 && Number.isSafeInteger(record.entryIndex + record.entryTerm)) return;
+  const reason = outcome === RecordOutcome.BAD ? record.reason : 'no whole entry';
+  throw new GantryError('MESSAGE', `byte ${at} of the leader's entries: ${reason}`);
+}
+
+function misplaced(index: number, pos: number, here: number | string): GantryError {
+  const advice = 'all members need the same mappedFileSizeCommitLog';
+  return new GantryError('STORE_FILE_SIZE', `the leader has entry ${index} at ${pos}, not at ${here}; ${advice}`);
+}
+
+function wholeEntries(bytes: Uint8Array, length: number, first: number): Entries {
+  const view = viewOf(bytes);
+  let at = 0;
+  let last = first - 1;
+  for (; at + ENTRY_HEAD_BYTES <= length && headBytesAt(view, at) > 0 && at + frameSizeAt(view, at) <= length; last++) {
+    at += frameSizeAt(view, at);
+  }
+  if (at === 0) throw new GantryError('STORE_DAMAGED', `the log has no entry ${first} where its index says`);
+  return { bytes: bytes.subarray(0, at), last };
+}

@@ -1,0 +1,178 @@
+// Decides whether the store accepts a message at all, before its content is looked at, and whether heavy senders should
+// pause. The checks come in the order of RocketMQ's checkBeforePutMessage.
+
+import { type Clock, isSlaveRole } from '../../../common/index.ts';
+import { isRetryTopic, MAX_RETRY_TOPIC_LENGTH, MAX_TOPIC_LENGTH } from '../../../protocol/index.ts';
+import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
+import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { MessageStoreConfig } from '../../store-config.ts';
+import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
+import { requestFault } from '../put/request-fault.ts';
+import type { Checkpointer } from './checkpointer.ts';
+import type { DiskMonitor } from './disk-monitor.ts';
+import type { PoolCommit } from './pool-commit.ts';
+import type { ReplicaState } from './replica-state.ts';
+
+/** Heavy senders are asked to pause when more bytes than this wait to be written, or to be dispatched. */
+const PRESSED_UNCOMMITTED_BYTES = 2 * 1024 * 1024;
+const PRESSED_HELD_BYTES = 32 * 1024 * 1024;
+
+/** The causes for which puts are refused. */
+const REFUSAL_CAUSES = [
+  'closing',
+  'slave',
+  'tooFewReplicas',
+  'syncFailed',
+  'writeFailed',
+  'diskFull',
+  'dispatchBehind',
+  'topicDeleted',
+  'poolExhausted',
+  'diskStalls',
+] as const;
+export type RefusalCause = (typeof REFUSAL_CAUSES)[number];
+
+export interface AdmissionDependencies {
+  clock: Clock;
+  config: MessageStoreConfig;
+  log: CommitLog;
+  disk: DiskMonitor;
+  dispatcher: LogDispatcher;
+  pool: PoolCommit | undefined;
+  replicas: ReplicaState;
+  checkpointer: Checkpointer;
+  /** These topics are being deleted. */
+  deleting: ReadonlySet<string>;
+}
+
+export class AdmissionControl {
+  /** Set when the store begins to close. From then on it accepts no messages. */
+  closing = false;
+  /** Counts the refused puts since the start, by cause. */
+  readonly refusals: Map<RefusalCause, number> = new Map(REFUSAL_CAUSES.map((cause) => [cause, 0]));
+  readonly #deps: AdmissionDependencies;
+
+  constructor(deps: AdmissionDependencies) {
+    this.#deps = deps;
+  }
+
+  /** `MessageStore.unwritableReason` describes this. */
+  get unwritableReason(): string | undefined {
+    const cause = this.#unwritable();
+    return cause === undefined ? undefined : this.#inWords(cause);
+  }
+
+  #unwritable(): RefusalCause | undefined {
+    if (this.closing) return 'closing';
+    if (this.#deps.log.status.error !== undefined) return 'syncFailed';
+    const { fault } = this.#deps.disk;
+    if (fault !== undefined) return fault;
+    return this.#behind > this.#deps.config.gantryMaxDispatchBehindBytes ? 'dispatchBehind' : undefined;
+  }
+
+  get #behind(): number {
+    // This measures the bytes that must stay in memory. Bytes that wait for replicas can be read back from the disk, so
+    // where there may be some, only those that wait for the index count.
+    const end = this.#deps.replicas.mayWait ? this.#deps.dispatcher.dispatched : this.#deps.log.committed;
+    return end - this.#deps.dispatcher.doneOffset;
+  }
+
+  /** Returns the number of bytes that wait for dispatch. Those that wait for replicas don't count. */
+  get #undispatched(): number {
+    return Math.min(this.#deps.log.wrote, this.#deps.replicas.limit) - this.#deps.dispatcher.dispatched;
+  }
+
+  #inWords(cause: RefusalCause): string {
+    const { config, disk, log } = this.#deps;
+    switch (cause) {
+      case 'closing':
+        return 'the store is being closed';
+      case 'syncFailed':
+        return log.status.reason!;
+      case 'dispatchBehind':
+        return `dispatch is ${this.#behind} bytes behind, the limit gantryMaxDispatchBehindBytes is ${config.gantryMaxDispatchBehindBytes}`;
+      default:
+        return disk.reason ?? cause;
+    }
+  }
+
+  #refuse(cause: RefusalCause, result: PutResult, reason: string, status: PutMessageStatus): PutMessageStatus {
+    this.refusals.set(cause, (this.refusals.get(cause) ?? 0) + 1);
+    result.reason = reason;
+    return status;
+  }
+
+  /** `MessageStore.pressed` describes this. */
+  get pressed(): boolean {
+    const { wrote, committed } = this.#deps.log;
+    const isBehind = wrote - committed > PRESSED_UNCOMMITTED_BYTES || this.#undispatched > PRESSED_HELD_BYTES;
+    return isBehind && this.unwritableReason === undefined;
+  }
+
+  /** `MessageStore.pressedBy` describes this. */
+  get pressedBy(): string {
+    const { stallReason } = this.#deps.checkpointer;
+    if (stallReason !== undefined) return stallReason;
+    const { wrote, committed } = this.#deps.log;
+    const unwritten = wrote - committed;
+    if (unwritten > PRESSED_UNCOMMITTED_BYTES) {
+      return `${unwritten} bytes wait to be written to the log, the limit is ${PRESSED_UNCOMMITTED_BYTES}`;
+    }
+    return `the queues are ${this.#undispatched} bytes behind the log, the limit is ${PRESSED_HELD_BYTES}`;
+  }
+
+  /**
+   * Returns PUT_OK or a refusal, with its reason in `result`. `inTurn` says that this turn of the event loop has
+   * appended something already.
+   */
+  check(request: PutRequest, result: PutResult, inTurn: boolean): PutMessageStatus {
+    const { clock, config, checkpointer, log, pool, replicas, deleting } = this.#deps;
+    const unwritable = this.#unwritable();
+    if (unwritable !== undefined) {
+      return this.#refuse(unwritable, result, this.#inWords(unwritable), PutMessageStatus.SERVICE_NOT_AVAILABLE);
+    }
+    if (isSlaveRole(config.brokerRole)) {
+      return this.#refuse('slave', result, 'this broker is a slave', PutMessageStatus.SERVICE_NOT_AVAILABLE);
+    }
+    const { shortage } = replicas;
+    if (shortage !== undefined && request.waitStoreMsgOK) {
+      return this.#refuse('tooFewReplicas', result, shortage, PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH);
+    }
+    const fault = request.isTrusted || request.isOwn ? undefined : requestFault(request);
+    if (fault !== undefined) {
+      result.reason = fault;
+      return PutMessageStatus.MESSAGE_ILLEGAL;
+    }
+    const topicBytes = request.topicBytes.length;
+    if (topicBytes === 0 || (topicBytes > MAX_TOPIC_LENGTH && topicBytes > topicLimit(request.topic))) {
+      result.reason = `the topic has ${topicBytes} bytes, the limit is ${topicLimit(request.topic)}`;
+      return PutMessageStatus.MESSAGE_ILLEGAL;
+    }
+    if (deleting.size > 0 && deleting.has(request.topic)) {
+      const reason = `the topic ${request.topic} is being deleted`;
+      return this.#refuse('topicDeleted', result, reason, PutMessageStatus.SERVICE_NOT_AVAILABLE);
+    }
+    if (pool !== undefined) {
+      if (pool.free > 0) return PutMessageStatus.PUT_OK;
+      const cause = checkpointer.stallReason ?? `${log.wrote - log.committed} bytes wait to be written`;
+      const reason = `the transient store pool has no buffer left: ${cause}, transientStorePoolSize is ${config.transientStorePoolSize}`;
+      const status = config.fastFailIfNoBufferInStorePool
+        ? PutMessageStatus.CREATE_MAPPED_FILE_FAILED
+        : PutMessageStatus.OS_PAGE_CACHE_BUSY;
+      return this.#refuse('poolExhausted', result, reason, status);
+    }
+    // One check in each turn is enough, because bytes that were appended in this turn cannot have waited long.
+    if (log.uncommittedSince !== 0 && !inTurn) {
+      const age = clock.monotonic() - log.uncommittedSince;
+      if (age > config.osPageCacheBusyTimeOutMills) {
+        const reason = `${checkpointer.stallReason ?? 'the disk stalls'}: the oldest append has waited ${Math.round(age)} ms to be written, the limit is ${config.osPageCacheBusyTimeOutMills} ms`;
+        return this.#refuse('diskStalls', result, reason, PutMessageStatus.OS_PAGE_CACHE_BUSY);
+      }
+    }
+    return PutMessageStatus.PUT_OK;
+  }
+}
+
+function topicLimit(topic: string): number {
+  return isRetryTopic(topic) ? MAX_RETRY_TOPIC_LENGTH : MAX_TOPIC_LENGTH;
+}

@@ -1,0 +1,232 @@
+// Watches how full the disk is. That decides when old files are removed and when sends are refused. The disk is
+// measured periodically, so sends are accepted again as soon as there is space. RocketMQ, by contrast, measures only
+// between deletions (isSpaceToDelete).
+//
+//         diskMaxUsedSpaceRatio     diskSpaceCleanForciblyRatio    diskSpaceWarningLevelRatio
+//    0 % ----------- 75 % --------------------- 85 % ----------------------- 90 % ---------- 100 %
+//      ROOM          EXPIRED: expired files go  FORCED: the oldest go        FULL: and sends are refused
+//                    at any hour
+//
+// As in RocketMQ, the limits apply to the emptiest of the log's disks, since new files go there. If the disk with the
+// store's other files is fuller than that, they apply to that disk.
+//
+// With replicasPerDiskPartition above 1, several brokers share the partition. The store then compares the size of its
+// own files with an equal share of the partition, so that it doesn't remove files early just because the others use
+// space. The limits for FORCED and FULL still apply to the whole partition as well.
+
+import { RateLimitedWarning, RETRY_MS } from '../../../common/index.ts';
+import { type DiskDependencies, type FileSystem, writeWhole } from '../../../io/index.ts';
+import type { MessageStoreConfig } from '../../store-config.ts';
+
+/** This is short enough that sends are accepted again within 10 s after there is space. */
+const PROBE_MS = 9000;
+const PROBE_BYTES = 64 * 1024;
+/** The value of gantryDiskMinFreeBytes without a configuration file. It is room for two files of the log. */
+export const UNCONFIGURED_FREE_BYTES: number = 2 * 1024 ** 3;
+const MAX_FULL = 0.9;
+const MAX_FORCED = 0.85;
+
+/** The level says what is allowed. Each level includes those before it. */
+export const DiskLevel = {
+  ROOM: 0,
+  /** Expired files may go at any hour. */
+  EXPIRED: 1,
+  /** The oldest files may go before their time. */
+  FORCED: 2,
+  /** Nothing may be written. */
+  FULL: 3,
+} as const;
+export type DiskLevel = (typeof DiskLevel)[keyof typeof DiskLevel];
+
+export interface DiskMonitorDependencies extends DiskDependencies {
+  /** The store's root folder. */
+  root: string;
+  /** New files of the log are made in these folders. */
+  folders: readonly string[];
+  /** The settings are read at each measurement, since they may change while the store runs. */
+  config: Pick<
+    MessageStoreConfig,
+    | 'gantryDiskFullRatio'
+    | 'gantryDiskMinFreeBytes'
+    | 'diskMaxUsedSpaceRatio'
+    | 'diskSpaceCleanForciblyRatio'
+    | 'diskSpaceWarningLevelRatio'
+    | 'replicasPerDiskPartition'
+    | 'logicalDiskSpaceCleanForciblyThreshold'
+  >;
+  /** Returns the bytes of this store's files. */
+  storedBytes: () => number;
+  /** Returns the file that the log waits for, or else the one that gets the next write. */
+  fileToWrite: () => { readonly folder: string; readonly ready: boolean } | undefined;
+}
+
+export class DiskMonitor {
+  /** The used fraction at the last measurement, or -1 if the system does not report it. */
+  used = 0;
+  /** Why the last write failed. Sends are refused until a write succeeds. */
+  #writeFault: string | undefined;
+  #full: string | undefined;
+  #closed = false;
+  #partitionBytes = -1;
+  #timer: { cancel(): void } | undefined;
+  readonly #deps: DiskMonitorDependencies;
+  readonly #warnings: RateLimitedWarning;
+
+  constructor(deps: DiskMonitorDependencies) {
+    this.#deps = deps;
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
+  }
+
+  /** Returns why nothing may be written, with the measured values. It is undefined if writes are allowed. */
+  get reason(): string | undefined {
+    return this.#writeFault ?? this.#full;
+  }
+
+  /** Returns the kind of `reason`. */
+  get fault(): 'writeFailed' | 'diskFull' | undefined {
+    if (this.#writeFault !== undefined) return 'writeFailed';
+    return this.#full === undefined ? undefined : 'diskFull';
+  }
+
+  start(): void {
+    this.#timer = this.#deps.clock.every(PROBE_MS, () => this.probe());
+    this.probe();
+  }
+
+  stop(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+  }
+
+  /** Called when a write of the log failed. From now on a write is tried every second. */
+  writeFailed(reason: string): void {
+    const isTried = this.#writeFault !== undefined;
+    this.#writeFault = reason;
+    this.#warnings.warn('write', `${reason}; sends are refused until it can be again`);
+    if (!isTried) this.#deps.clock.after(RETRY_MS, () => this.#tryWrite());
+  }
+
+  #tryWrite(): void {
+    if (this.#closed) return;
+    const { clock, logger } = this.#deps;
+    if (!this.#takesWrites()) {
+      clock.after(RETRY_MS, () => this.#tryWrite());
+      return;
+    }
+    this.#writeFault = undefined;
+    logger.info('the disk takes writes again');
+    this.probe();
+  }
+
+  /**
+   * Tests the disk by writing a trial file below the store's root. If the log is on another disk, only that disk's free
+   * space is checked. No trial file is written there, because a crash could leave it behind, and RocketMQ does not
+   * start with a foreign file in a folder of the log.
+   */
+  #takesWrites(): boolean {
+    const { fs, root, fileToWrite } = this.#deps;
+    const { folder = root, ready = true } = fileToWrite() ?? {};
+    const path = `${root}/gantry/probe`;
+    try {
+      const used = fs.usedFraction(folder);
+      const bytes = fs.partitionBytes(folder);
+      if (!ready || (bytes > 0 && (1 - used) * bytes < PROBE_BYTES)) return false;
+      writeWhole(fs, path, new Uint8Array(PROBE_BYTES), true);
+      fs.remove(path);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Measures the disk and returns what it allows. */
+  probe(): DiskLevel {
+    const { fs, root, folders, logger } = this.#deps;
+    const { path, used } = decidingDisk(fs, root, folders);
+    this.used = used;
+    this.#partitionBytes = fs.partitionBytes(path);
+    const { setting, full, forced, expired } = this.limits();
+    if (this.used > full) {
+      const hint = setting !== 'gantryDiskFullRatio' && full >= MAX_FULL ? ', which gantryDiskFullRatio can raise' : '';
+      this.#full = `the disk is full: ${percent(this.used)} of the partition is used, the limit ${setting} is ${percent(full)}${hint}`;
+      this.#warnings.warn('full', `${this.#full}; sends are refused until there is space`);
+      return DiskLevel.FULL;
+    }
+    // If the system reports no usage this time, the last result stands.
+    if (this.#full !== undefined && this.used >= 0) {
+      this.#full = undefined;
+      logger.info(`the disk has space again (${percent(this.used)} used)`);
+    }
+    if (this.used > forced) return DiskLevel.FORCED;
+    if (this.#deps.config.replicasPerDiskPartition > 1) return this.#levelOfShare(expired);
+    return this.used < 0 || this.used > expired || this.#writeFault !== undefined ? DiskLevel.EXPIRED : DiskLevel.ROOM;
+  }
+
+  /**
+   * Returns the level if several brokers share the partition. A partition of unknown size is assumed to have room.
+   * RocketMQ does this in isSpaceToDelete.
+   */
+  #levelOfShare(expired: number): DiskLevel {
+    const { config, folders, fs, storedBytes } = this.#deps;
+    const partitions = new Map(folders.map((folder) => [fs.stat(folder)?.device ?? folder, fs.partitionBytes(folder)]));
+    const share = [...partitions.values()].reduce((sum, bytes) => sum + bytes) / config.replicasPerDiskPartition;
+    const part = share > 0 ? storedBytes() / share : 0;
+    if (part > config.logicalDiskSpaceCleanForciblyThreshold) return DiskLevel.FORCED;
+    return part > expired || this.#writeFault !== undefined ? DiskLevel.EXPIRED : DiskLevel.ROOM;
+  }
+
+  /** Returns about how many more bytes this store can write before files are removed by force, or 0 if that is unknown. */
+  roomBytes(): number {
+    const { config, fs, root, folders } = this.#deps;
+    const { path, used } = decidingDisk(fs, root, folders);
+    if (used < 0) return 0;
+    const bytes = Math.max(0, this.limits().forced - used) * Math.max(0, fs.partitionBytes(path));
+    return bytes / Math.max(1, config.replicasPerDiskPartition);
+  }
+
+  limits(): ReturnType<typeof diskLimits> {
+    return diskLimits(this.#deps.config, this.#partitionBytes);
+  }
+}
+
+/** Returns a folder on the disk that the limits apply to, and its used fraction, which is -1 if none is known. */
+export function decidingDisk(fs: FileSystem, root: string, folders: readonly string[]): { path: string; used: number } {
+  const measure = (path: string) => ({ path, used: fs.usedFraction(path) });
+  const known = folders.map(measure).filter(({ used }) => used >= 0);
+  const [emptiest] = known.sort((a, b) => a.used - b.used);
+  const ofRoot = measure(root);
+  return emptiest !== undefined && emptiest.used > ofRoot.used ? emptiest : ofRoot;
+}
+
+/** Returns the limits. As in RocketMQ, settings outside of certain bounds are clamped to those bounds. */
+export function diskLimits(
+  config: DiskMonitorDependencies['config'],
+  partitionBytes: number,
+): {
+  setting: string;
+  full: number;
+  forced: number;
+  expired: number;
+} {
+  const own = config.gantryDiskFullRatio;
+  const spare = config.gantryDiskMinFreeBytes / partitionBytes;
+  /** A limit that nobody has lowered rises until only the fraction `free` is left. */
+  const raised = (limit: number, max: number, free: number): number =>
+    limit < max ? limit : Math.max(max, free > 0 ? 1 - free : 0);
+  const full = raised(Math.max(0.35, config.diskSpaceWarningLevelRatio / 100), MAX_FULL, spare);
+  const setting = full > MAX_FULL ? 'from gantryDiskMinFreeBytes' : 'diskSpaceWarningLevelRatio';
+  return {
+    setting: own === null ? setting : 'gantryDiskFullRatio',
+    full: own ?? full,
+    forced: raised(Math.max(0.3, config.diskSpaceCleanForciblyRatio / 100), MAX_FORCED, 2 * spare),
+    expired: between(0.1, config.diskMaxUsedSpaceRatio / 100, 0.95),
+  };
+}
+
+function between(min: number, value: number, max: number): number {
+  return Math.min(max, Math.max(min, value));
+}
+
+function percent(fraction: number): string {
+  return `${(fraction * 100).toFixed(1)} %`;
+}

@@ -1,0 +1,110 @@
+// Defines the request and the result of a put. Callers keep one object of each and fill it again for every message, so
+// that the hot path makes no objects.
+
+import { RecordSource } from '../../../message/index.ts';
+import type { ConsumeQueue } from '../../derived/consume-queue/index.ts';
+
+/** Statuses are small numbers. `putStatusName` returns RocketMQ's names. */
+export const PutMessageStatus = {
+  PUT_OK: 0,
+  FLUSH_DISK_TIMEOUT: 1,
+  FLUSH_SLAVE_TIMEOUT: 2,
+  SLAVE_NOT_AVAILABLE: 3,
+  SERVICE_NOT_AVAILABLE: 4,
+  CREATE_MAPPED_FILE_FAILED: 5,
+  MESSAGE_ILLEGAL: 6,
+  PROPERTIES_SIZE_EXCEEDED: 7,
+  OS_PAGE_CACHE_BUSY: 8,
+  UNKNOWN_ERROR: 9,
+  LMQ_CONSUME_QUEUE_NUM_EXCEEDED: 10,
+  WHEEL_TIMER_FLOW_CONTROL: 11,
+  WHEEL_TIMER_MSG_ILLEGAL: 12,
+  WHEEL_TIMER_NOT_ENABLE: 13,
+  IN_SYNC_REPLICAS_NOT_ENOUGH: 14,
+} as const;
+export type PutMessageStatus = (typeof PutMessageStatus)[keyof typeof PutMessageStatus];
+
+/**
+ * Tells whether the message is in the log, even if it is not as safe as the sender asked. False does not prove the
+ * opposite: as in RocketMQ, a DLedger leader whose majority is late ends the wait with IN_SYNC_REPLICAS_NOT_ENOUGH. The
+ * sender must get an error then, but the message stays in the log and may still be committed.
+ */
+export function isStored(status: PutMessageStatus): boolean {
+  return (
+    status === PutMessageStatus.PUT_OK ||
+    status === PutMessageStatus.FLUSH_DISK_TIMEOUT ||
+    status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT ||
+    status === PutMessageStatus.SLAVE_NOT_AVAILABLE
+  );
+}
+
+/**
+ * Tells whether a record is missing from the log, so that its writer must undo or repeat its work. `isStored` only
+ * decides what a client is told. `outcome` ends the wait for the record, in which only a failed write loses it. Pass
+ * `put` if the outcome can also be a refusal, because the status alone does not tell that from a late majority.
+ */
+export function isLost(outcome: PutMessageStatus, put?: PutResult): boolean {
+  if (put !== undefined && put.status !== PutMessageStatus.PUT_OK) return true;
+  return outcome === PutMessageStatus.SERVICE_NOT_AVAILABLE;
+}
+
+export function putStatusName(status: PutMessageStatus): string {
+  for (const [name, value] of Object.entries(PutMessageStatus)) if (value === status) return name;
+  return 'UNKNOWN_ERROR';
+}
+
+/**
+ * Holds one message or one client batch to append. The store reads the bytes before `put` returns, and never later. For
+ * a batch, `body` has the form in docs/formats/commit-log.md, and each member becomes a record of its own.
+ */
+export class PutRequest extends RecordSource {
+  batch = false;
+  /** False only with the property WAIT=false. The answer then waits for no sync and no replica. */
+  waitStoreMsgOK = true;
+  /**
+   * If true, the caller knows that there is no inner-batch flag and no property that begins with INNER_. Otherwise the
+   * store checks for both.
+   */
+  plain = false;
+  /** The current time, if the caller knows it. With 0 the store asks the clock. */
+  now = 0;
+  /**
+   * Marks a message that the broker writes itself, with no sender waiting. The store throttles reads of old messages
+   * while it writes clients' messages. A message with this flag does not trigger that.
+   */
+  isOwn = false;
+  /** The result of `MessageStore.queuesOf` for `topic`. Without it, the store looks the queues up. */
+  queues: readonly ConsumeQueue[] | undefined = undefined;
+  /** @internal See `trustedRequest`. */
+  isTrusted = false;
+  /**
+   * Marks a copy of a message that the broker has accepted earlier, or a record of the broker's own. The limits for new
+   * messages don't apply, because they may have been lowered since: `maxMessageSize` and `maxLmqConsumeQueueNum`.
+   * @internal
+   */
+  isAccepted = false;
+}
+
+/** Returns a request whose fields the store does not check, for Gantry's own hot paths. */
+export function trustedRequest(): PutRequest {
+  const request = new PutRequest();
+  request.isTrusted = true;
+  return request;
+}
+
+/** What a put did. After a refusal only `status` and `reason` are valid. */
+export class PutResult {
+  status: PutMessageStatus = PutMessageStatus.UNKNOWN_ERROR;
+  /** The start of the record, or of a batch's first record. */
+  wroteOffset = 0;
+  /** Counts the appended bytes. The message is durable once the log is synced up to `wroteOffset + wroteBytes`. */
+  wroteBytes = 0;
+  queueOffset = 0;
+  storeTimestamp = 0;
+  /** Counts the appended messages. */
+  messageCount = 0;
+  /** Holds the start of each record. It is filled for batches only. */
+  batchOffsets: number[] = [];
+  /** Why the message was refused, with the limit and the measured value. */
+  reason = '';
+}
