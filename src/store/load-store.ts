@@ -18,28 +18,32 @@ import {
 import { type DiskDependencies, type FileSystem, nodeFileSystem } from '../io/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
 import type { QueueStores } from './derived/consume-queue/index.ts';
-import { parseDelayLevels } from './derived/dispatch/delay-levels.ts';
-import { LogDispatcher } from './derived/dispatch/dispatcher.ts';
-import type { FilterBits } from './derived/dispatch/queue-dispatch.ts';
+import { type FilterBits, LogDispatcher, parseDelayLevels } from './derived/dispatch/index.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './derived/index-file/index.ts';
 import { withTopicFolders } from './derived/queue-names/index.ts';
 import { TimeOrder } from './derived/time-order/index.ts';
 import type { StoreCheckpoint } from './log/checkpoint/index.ts';
 import { LogFolders } from './log/disks/index.ts';
-import { ScanPool } from './log/scan/scan-pool.ts';
+import { ScanPool } from './log/scan/index.ts';
 import { planSegments, RangeReader, ReadScheduler, type SegmentFile, type SegmentPlan } from './log/segment/index.ts';
 import type { FindSources, Repairer } from './recovery/repair/index.ts';
-import { storeTimeAt } from './recovery/startup/checkpoint-position.ts';
-import { type RecoveryReport, Stopwatch } from './recovery/startup/report.ts';
-import { SAVE_EVERY_MS } from './recovery/startup/save-progress.ts';
-import { startStore } from './recovery/startup/start.ts';
-import { findQueues, readNotes, type SavedStore, type StartDependencies } from './recovery/startup/survey.ts';
-import { loadLogFiles, logFoldersOf } from './replication/dledger/ledger-folders.ts';
+import {
+  findQueues,
+  type RecoveryReport,
+  readNotes,
+  SAVE_EVERY_MS,
+  type SavedStore,
+  type StartDependencies,
+  Stopwatch,
+  startStore,
+  storeTimeAt,
+} from './recovery/startup/index.ts';
+import { loadLogFiles, logFoldersOf } from './replication/dledger/index.ts';
 import { parseHours } from './retention/index.ts';
-import type { DeletedTopics } from './state-files/deleted-topics.ts';
+import type { DeletedTopics } from './state-files/index.ts';
 import type { MessageStoreConfig } from './store-config.ts';
 import { defaultStoreConfig } from './store-config.ts';
-import { diskLimits } from './write/flush/disk-monitor.ts';
+import { diskLimits } from './write/flush/index.ts';
 
 /** What the caller can pass in. Everything has a default: the real disk, clock and so on. */
 export interface StoreDependencies extends SharedReporters {

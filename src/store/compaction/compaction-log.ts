@@ -37,8 +37,7 @@ import {
 } from '../../common/index.ts';
 import { RecordView, readRecord, Verify } from '../../message/index.ts';
 import { type RangeReader, type ReadScheduler, type Ready, run, runAtOnce, type Steps } from '../log/segment/index.ts';
-import type { GetRequest, GetResult } from '../read/get.ts';
-import { QueueUnits } from '../read/queue-units.ts';
+import { type GetRequest, type GetResult, QueueUnits } from '../read/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { CompactionPositions } from './compaction-positions.ts';
 import { CompactionReads } from './compaction-reads.ts';

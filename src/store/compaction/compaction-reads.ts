@@ -8,7 +8,7 @@
 
 import { type Clock, type QueueOffset, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { removed } from '../log/commit-log/log-reads.ts';
+import { removed } from '../log/commit-log/index.ts';
 import {
   consistently,
   RangeRead,
@@ -18,13 +18,22 @@ import {
   run,
   type Steps,
 } from '../log/segment/index.ts';
-import { repeatableCopy } from '../read/callback-reads.ts';
-import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere } from '../read/get.ts';
-import { judge } from '../read/record-peek.ts';
-import { addRecord, emptyResult, removeRecord } from '../read/result-records.ts';
-import { MAX_SCAN_MS } from '../read/scan-limit.ts';
-import { type Estimates, firstReaching } from '../read/search.ts';
-import { answer, isFull } from '../read/select-rules.ts';
+import {
+  addRecord,
+  answer,
+  type Estimates,
+  emptyResult,
+  firstReaching,
+  GetMessageStatus,
+  type GetRequest,
+  type GetResult,
+  isFull,
+  judge,
+  MAX_SCAN_MS,
+  type RecordsElsewhere,
+  removeRecord,
+  repeatableCopy,
+} from '../read/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionSegment, SegmentList } from './segment-list.ts';

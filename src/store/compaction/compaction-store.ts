@@ -23,9 +23,7 @@ import {
 } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, syncFolder } from '../../io/index.ts';
 import type { Steps } from '../log/segment/index.ts';
-import { GetMessageStatus, type GetRequest, type GetResult } from '../read/get.ts';
-import { emptyResult } from '../read/result-records.ts';
-import { answer } from '../read/select-rules.ts';
+import { answer, emptyResult, GetMessageStatus, type GetRequest, type GetResult } from '../read/index.ts';
 import type { Removal, RetentionFloor } from '../retention/removal.ts';
 import { COMPACTION_FOLDER, type CompactionSizes, compactionSizes, UNSYNCED_BYTES } from './compaction-format.ts';
 import { CompactionLog, type CompactionParts, type LogOwner } from './compaction-log.ts';

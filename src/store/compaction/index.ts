@@ -1,3 +1,5 @@
+// Keeps the newest message of each key of a compacted topic, in a second log with its own reads and recovery.
+
 export type { CompactionLog } from './compaction-log.ts';
 export type { CompactionStore } from './compaction-store.ts';
 export { checkCompactionFiles } from './load-segments.ts';

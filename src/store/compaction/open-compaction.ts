@@ -3,11 +3,10 @@
 import { availableParallelism } from 'node:os';
 import { type Findings, GantryError, promised } from '../../common/index.ts';
 import { canBeFolder, type QueueStores } from '../derived/consume-queue/index.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../log/commit-log/index.ts';
 import type { RangeReader } from '../log/segment/index.ts';
-import { repeatableUnits } from '../read/callback-reads.ts';
-import type { MessageReader } from '../read/message-reader.ts';
-import type { DeletedTopics } from '../state-files/deleted-topics.ts';
+import { type MessageReader, repeatableUnits } from '../read/index.ts';
+import type { DeletedTopics } from '../state-files/index.ts';
 import { COMPACTION_FOLDER } from './compaction-format.ts';
 import type { CompactionSource } from './compaction-log.ts';
 import { CompactionPositions } from './compaction-positions.ts';

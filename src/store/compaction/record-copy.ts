@@ -3,7 +3,7 @@
 import { javaHashUtf8, viewOf, writeI64 } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, type RecordView } from '../../message/index.ts';
 import { writeBatchUnit } from '../derived/consume-queue/index.ts';
-import { RecordProperties } from '../derived/dispatch/record-properties.ts';
+import { RecordProperties } from '../derived/dispatch/index.ts';
 import { UNIT_BYTES } from './compaction-format.ts';
 
 /** Copies a record, and replaces its position in the CommitLog by its position in the compaction log. */

@@ -5,7 +5,7 @@ import { GantryError, viewOf } from '../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { run } from '../log/segment/index.ts';
-import { QueueUnits } from '../read/queue-units.ts';
+import { QueueUnits } from '../read/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';

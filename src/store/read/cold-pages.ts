@@ -5,7 +5,7 @@
 // call nearly everything warm, because the read-ahead has just loaded it.
 
 import { type BaseDependencies, getOrCreate } from '../../common/index.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../log/commit-log/index.ts';
 import { type SegmentFile, segmentAt } from '../log/segment/index.ts';
 
 const WINDOW_BYTES = 64 * 1024 * 1024;

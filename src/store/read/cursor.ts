@@ -16,8 +16,7 @@
 // after each wait, and restarts the steps if it has changed.
 
 import { type FailStop, GantryError, reportBroken } from '../../common/index.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
-import { removed } from '../log/commit-log/log-reads.ts';
+import { type CommitLog, removed } from '../log/commit-log/index.ts';
 import { consistently, resume, runAtOnce, type Steps } from '../log/segment/index.ts';
 import type { GetRequest, GetResult } from './get.ts';
 import type { MessageReader } from './message-reader.ts';

@@ -19,13 +19,13 @@ import {
   type QueueStores,
   unitOffset,
 } from '../derived/consume-queue/index.ts';
-import type { LogParts } from '../derived/dispatch/log-parts.ts';
+import type { LogParts } from '../derived/dispatch/index.ts';
 import type { IndexService, IndexType, KeySearch } from '../derived/index-file/index.ts';
 import type { TimeOrder, TimeSurvey } from '../derived/time-order/index.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
-import { storeTimeIn } from '../log/scan/store-time.ts';
+import type { CommitLog } from '../log/commit-log/index.ts';
+import { storeTimeIn } from '../log/scan/index.ts';
 import { consistently, run, type Steps, waitFor } from '../log/segment/index.ts';
-import type { DeletedTopics } from '../state-files/deleted-topics.ts';
+import type { DeletedTopics } from '../state-files/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { BatchReader } from './batch-reader.ts';
 import { ColdPages } from './cold-pages.ts';

@@ -15,8 +15,8 @@ import {
   unitSize,
   unitTag,
 } from '../derived/consume-queue/index.ts';
-import type { LogParts } from '../derived/dispatch/log-parts.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import type { LogParts } from '../derived/dispatch/index.ts';
+import type { CommitLog } from '../log/commit-log/index.ts';
 import type { Steps } from '../log/segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { CorruptionWarnings } from './corruption-warnings.ts';

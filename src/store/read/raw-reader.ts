@@ -2,7 +2,7 @@
 // budget of all reads of old messages, so a replica that is far behind does not slow senders down.
 
 import { GantryError } from '../../common/index.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../log/commit-log/index.ts';
 
 /** Called with the number of bytes that were read from disk. The bytes were read even if the error is STORE_DAMAGED. */
 export type RawRead = (error: GantryError | undefined, length: number) => void;

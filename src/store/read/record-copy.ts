@@ -12,8 +12,7 @@ import {
   readRecord,
   Verify,
 } from '../../message/index.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
-import { removed } from '../log/commit-log/log-reads.ts';
+import { type CommitLog, removed } from '../log/commit-log/index.ts';
 import { RangeRead, type Steps } from '../log/segment/index.ts';
 import { type CorruptionWarnings, NOT_NAMED } from './corruption-warnings.ts';
 import type { GetResult } from './get.ts';

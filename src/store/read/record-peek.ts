@@ -3,7 +3,7 @@
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import { bornHostBytes, MAGIC_V1, MAGIC_V2, SYS_FLAG_AT, storeHostBytes } from '../../message/index.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../log/commit-log/index.ts';
 import { RangeRead, type RangeVisitor, type Steps } from '../log/segment/index.ts';
 import type { RecordFilter } from './get.ts';
 

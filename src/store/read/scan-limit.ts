@@ -1,7 +1,7 @@
 // A filter may need the disk for each of hundreds of candidates, and a client that has timed out asks for the same
 // offset again. So a scan ends by the time that it has taken, and answers with the offset that it has reached.
 
-import type { LogParts } from '../derived/dispatch/log-parts.ts';
+import type { LogParts } from '../derived/dispatch/index.ts';
 
 /** A scan begins no further read after this time. Only waits for the disk make it take that long. */
 export const MAX_SCAN_MS = 1000;

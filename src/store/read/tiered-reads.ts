@@ -7,11 +7,10 @@
 
 import { errorText, GantryError, javaHashUtf8, pause, queueOffset, viewOf } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import type { LogParts } from '../derived/dispatch/log-parts.ts';
-import { RecordProperties } from '../derived/dispatch/record-properties.ts';
-import { storeTimeIn } from '../log/scan/store-time.ts';
+import { type LogParts, RecordProperties } from '../derived/dispatch/index.ts';
+import { storeTimeIn } from '../log/scan/index.ts';
 import { type ReadScheduler, type Steps, waitFor } from '../log/segment/index.ts';
-import type { DeletedTopics } from '../state-files/deleted-topics.ts';
+import type { DeletedTopics } from '../state-files/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere, type TagFilter } from './get.ts';
 import type { MessageReader } from './message-reader.ts';
 import type { QueueUnits } from './queue-units.ts';

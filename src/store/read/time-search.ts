@@ -3,9 +3,9 @@
 import { viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES } from '../../message/index.ts';
 import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from '../derived/consume-queue/index.ts';
-import type { LogParts } from '../derived/dispatch/log-parts.ts';
+import type { LogParts } from '../derived/dispatch/index.ts';
 import type { Stretch } from '../derived/time-order/index.ts';
-import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../log/scan/store-time.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../log/scan/index.ts';
 import type { Steps } from '../log/segment/index.ts';
 import { canBeRecord } from './record-peek.ts';
 import { type Estimates, firstReaching } from './search.ts';

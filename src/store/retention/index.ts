@@ -1,3 +1,5 @@
+// Removes expired files of the log, and the queues of deleted topics.
+
 export { type Limit, nextLimit } from './grace.ts';
 export { isTimeToDelete, parseHours } from './hours.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './removal.ts';

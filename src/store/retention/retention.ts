@@ -27,14 +27,12 @@ import {
 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { ConsumeQueue } from '../derived/consume-queue/index.ts';
-import type { LogDispatcher } from '../derived/dispatch/dispatcher.ts';
-import type { LogParts } from '../derived/dispatch/log-parts.ts';
+import type { LogDispatcher, LogParts } from '../derived/dispatch/index.ts';
 import type { IndexService } from '../derived/index-file/index.ts';
 import type { SegmentFile } from '../log/segment/index.ts';
-import type { TieredReads } from '../read/tiered-reads.ts';
+import type { TieredReads } from '../read/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import type { Checkpointer } from '../write/flush/checkpointer.ts';
-import { DiskLevel, type DiskMonitor } from '../write/flush/disk-monitor.ts';
+import { type Checkpointer, DiskLevel, type DiskMonitor } from '../write/flush/index.ts';
 import type { MessageAppender } from '../write/put/index.ts';
 import { DiskGrace, type DiskLimits } from './grace.ts';
 import { isTimeToDelete } from './hours.ts';

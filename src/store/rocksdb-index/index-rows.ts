@@ -5,7 +5,7 @@
 import { GantryError, HOUR_MS, viewOf, writeI64 } from '../../common/index.ts';
 import { type Family, WriteBatch } from '../../io/rocksdb/index.ts';
 import { copy, decodeMessages, type RecordView, SysFlag } from '../../message/index.ts';
-import { RecordProperties } from '../derived/dispatch/record-properties.ts';
+import { RecordProperties } from '../derived/dispatch/index.ts';
 import type { IndexType } from '../derived/index-file/index.ts';
 import { LogFollower, type RowDependencies, type RowMaker, timeOfFile } from './log-follower.ts';
 import { badRow, END_OF_ROWS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';

@@ -5,9 +5,9 @@
 import { type BaseDependencies, GantryError, SharedRun } from '../../common/index.ts';
 import { type Database, WriteBatch } from '../../io/rocksdb/index.ts';
 import { RecordView, Verify } from '../../message/index.ts';
-import { LogWindow, type Records } from '../derived/dispatch/log-window.ts';
-import type { CommitLog } from '../log/commit-log/commit-log.ts';
-import { Found, LogReader } from '../log/scan/log-reader.ts';
+import { LogWindow, type Records } from '../derived/dispatch/index.ts';
+import type { CommitLog } from '../log/commit-log/index.ts';
+import { Found, LogReader } from '../log/scan/index.ts';
 
 /** The parts of the store that the rows of index, timer and transactions need. */
 export interface RowDependencies extends BaseDependencies {

@@ -15,8 +15,8 @@
 import { errorText, everyLive, GantryError, RateLimitedWarning, type Timer } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
 import { isDamage } from '../../io/rocksdb/index.ts';
-import type { LogParts } from '../derived/dispatch/log-parts.ts';
-import { hasKey, type QueryResult } from '../read/message-reader.ts';
+import type { LogParts } from '../derived/dispatch/index.ts';
+import { hasKey, type QueryResult } from '../read/index.ts';
 import { IndexRows, type KeyQuery } from './index-rows.ts';
 import type { LogFollower, RowDependencies } from './log-follower.ts';
 import { TimerRows } from './timer-rows.ts';

@@ -1,3 +1,5 @@
+// Stores the broker's tables of topics, groups and offsets, as JSON files or in RocksDB.
+
 export { readCopy, writeTable } from './copies.ts';
 export {
   BROADCAST_SUFFIX,

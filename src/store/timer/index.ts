@@ -1,3 +1,5 @@
+// Reads and writes the files of the timer wheel, which the broker uses for timed messages.
+
 export { EarlierProgress } from './earlier-progress.ts';
 export { TimerMagic, TimerUnit } from './timer-format.ts';
 export { TimerLog } from './timer-log.ts';

@@ -10,7 +10,7 @@
 
 import { assert, errorText, type FailStop, RETRY_MS } from '../../../common/index.ts';
 import { isCounted, RecordOutcome, RecordView, readFrame, SysFlag, Verify } from '../../../message/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import { keyHash } from '../index-file/index.ts';
 import { TimeOrder } from '../time-order/index.ts';
 import { type DispatchTopic, DispatchTopics } from './dispatch-topics.ts';

@@ -1,7 +1,7 @@
 // Most parts of a running store work with the log, its queues and the settings. Each adds what else it uses.
 
 import type { BaseDependencies } from '../../../common/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import type { QueueStores } from '../consume-queue/index.ts';
 

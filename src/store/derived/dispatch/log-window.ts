@@ -3,8 +3,8 @@
 
 import { BackOff, type Clock, type Logger, RateLimitedWarning, viewOf } from '../../../common/index.ts';
 import { BLANK_BYTES, headBytesAt, RecordView, Verify } from '../../../message/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
-import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../../log/scan/log-reader.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
+import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../../log/scan/index.ts';
 import type { Chunk } from '../../log/segment/index.ts';
 
 const WINDOW_BYTES = 1024 * 1024;

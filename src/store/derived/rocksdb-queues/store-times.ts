@@ -2,7 +2,7 @@
 
 import { promised, viewOf } from '../../../common/index.ts';
 import type { Done } from '../../../io/index.ts';
-import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../../log/scan/store-time.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 
 const WINDOW_BYTES = 16 * 1024 * 1024;

@@ -4,8 +4,8 @@
 
 import { bytesText, type Clock, GantryError, type Logger, promised, viewOf } from '../../../common/index.ts';
 import { ENTRY_HEAD_BYTES, frameSizeAt, headBytesAt, isFillerAt, MIN_RECORD_BYTES } from '../../../message/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
-import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../../log/scan/store-time.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../../log/scan/index.ts';
 import { TimeOrder } from './time-order.ts';
 
 const WINDOW_BYTES = 1024 * 1024;

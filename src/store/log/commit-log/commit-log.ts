@@ -13,8 +13,8 @@
 //    sync        flush               the file is synced in a thread, one sync at a time       flushed   moves
 //
 // The positions have RocketMQ's names: `wrote` is in memory only, `committed` survives a crash of the process, and
-// `flushed` a power loss. The log answers no sender. ../flush calls `commit` and `flush`, and releases an answer when
-// `committed` has passed its record, or `flushed` under SYNC_FLUSH.
+// `flushed` a power loss. The log answers no sender. write/flush/write-pipeline.ts calls `commit` and `flush`, and
+// releases an answer when `committed` has passed its record, or `flushed` under SYNC_FLUSH.
 //
 // At all times, flushed <= committed <= wrote. A record never spans two chunks or two files. A filler of at least
 // 8 bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty.

@@ -1,3 +1,6 @@
+// Manages the directories of the store: their lock and permissions, and the choice of a disk for each new file of the
+// log.
+
 export {
   allFolders,
   type FolderList,

@@ -1,3 +1,5 @@
+// Presents a folder of equal-sized files as one range of bytes, and reads from those files.
+
 export { RangeRead, RangeReader, type RangeVisitor } from './range-reader.ts';
 export { ReadScheduler } from './read-scheduler.ts';
 export { ReadWindow } from './read-window.ts';

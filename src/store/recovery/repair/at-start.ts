@@ -3,7 +3,7 @@
 
 import type { FileSystem } from '../../../io/index.ts';
 import { ENTRY_HEAD_BYTES, Verify } from '../../../message/index.ts';
-import { bytesAt, type DamagedRun, frameAt } from '../../log/scan/resync.ts';
+import { bytesAt, type DamagedRun, frameAt } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 import { BLOCK_BYTES, type ChecksumTable, checksumsFolder, fitsChecksum } from './checksum-table.ts';
 import { hasWholeHead } from './frames.ts';

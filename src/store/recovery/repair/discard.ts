@@ -26,9 +26,8 @@ import {
 } from '../../../message/index.ts';
 import { isLightQueue } from '../../../protocol/index.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from '../../derived/consume-queue/index.ts';
-import type { LogParts } from '../../derived/dispatch/log-parts.ts';
-import { isPlaceholder, placeholderBytes } from '../../log/scan/placeholder-bytes.ts';
-import { bytesAt, frameAt, isFiller } from '../../log/scan/resync.ts';
+import type { LogParts } from '../../derived/dispatch/index.ts';
+import { bytesAt, frameAt, isFiller, isPlaceholder, placeholderBytes } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 import { keyOf, type Place } from './damage-registry.ts';
 import type { LogCheck } from './log-check.ts';

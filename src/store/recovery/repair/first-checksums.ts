@@ -3,7 +3,7 @@
 
 import { type FileSystem, syncFile } from '../../../io/index.ts';
 import { BLANK_BYTES, RecordView, type Verify } from '../../../message/index.ts';
-import { Found, LogReader } from '../../log/scan/log-reader.ts';
+import { Found, LogReader } from '../../log/scan/index.ts';
 import { BLOCK_BYTES, ChecksumTable, checksumsFolder, Rest } from './checksum-table.ts';
 
 const WINDOW_BYTES = 16 * BLOCK_BYTES;

@@ -2,8 +2,7 @@
 
 import { viewOf } from '../../../common/index.ts';
 import { BLANK_BYTES, MIN_RECORD_BYTES, RecordView, Verify } from '../../../message/index.ts';
-import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../../log/scan/log-reader.ts';
-import { isFiller } from '../../log/scan/resync.ts';
+import { Found, isFiller, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../../log/scan/index.ts';
 import type { SegmentFile } from '../../log/segment/index.ts';
 
 /** Records up to this size are found by `soundRecordsIn`, which searches backwards in steps of SEARCH_BYTES. */

@@ -6,7 +6,7 @@
 
 import { countOf, type Findings } from '../../../common/index.ts';
 import { type RecordView, SysFlag } from '../../../message/index.ts';
-import type { RecordProperties } from '../../derived/dispatch/record-properties.ts';
+import type { RecordProperties } from '../../derived/dispatch/index.ts';
 import { type ExpectedKey, type IndexService, keyHash } from '../../derived/index-file/index.ts';
 import type { DamageRegistry } from './damage-registry.ts';
 

@@ -1,3 +1,5 @@
+// Finds corrupt bytes in a running store by their checksums, and repairs them from a replica or a backup.
+
 export { removeChecksums, repairBlocks, repairRuns, trustedEnd } from './at-start.ts';
 export { ChecksumTable, checksumsFolder } from './checksum-table.ts';
 export { keyOf, type RepairFigures } from './damage-registry.ts';

@@ -4,11 +4,10 @@
 
 import { ByteTable, copyBytes } from '../../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, RecordView, Verify } from '../../../message/index.ts';
-import { RecordProperties } from '../../derived/dispatch/record-properties.ts';
+import { RecordProperties } from '../../derived/dispatch/index.ts';
 import { topicSeeds } from '../../derived/index-file/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
-import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../../log/scan/log-reader.ts';
-import { frameAt } from '../../log/scan/resync.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
+import { Found, frameAt, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 import { BLOCK_BYTES, isZeros, Rest } from './checksum-table.ts';
 import type { Place } from './damage-registry.ts';

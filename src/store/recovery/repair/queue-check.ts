@@ -13,7 +13,7 @@ import {
   unitSize,
   unitTag,
 } from '../../derived/consume-queue/index.ts';
-import { RecordProperties } from '../../derived/dispatch/record-properties.ts';
+import { RecordProperties } from '../../derived/dispatch/index.ts';
 import type { DamageRegistry } from './damage-registry.ts';
 
 /** At most this many wrong units are counted. */

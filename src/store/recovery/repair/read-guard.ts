@@ -13,9 +13,8 @@ import {
 } from '../../../common/index.ts';
 import type { Done } from '../../../io/index.ts';
 import { ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../../message/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
-import type { ReadGuard } from '../../log/commit-log/log-reads.ts';
-import { Found, LogReader, recordStarts } from '../../log/scan/log-reader.ts';
+import type { CommitLog, ReadGuard } from '../../log/commit-log/index.ts';
+import { Found, LogReader, recordStarts } from '../../log/scan/index.ts';
 import { type Ready, segmentAt } from '../../log/segment/index.ts';
 import { Rest } from './checksum-table.ts';
 import type { Place } from './damage-registry.ts';

@@ -22,8 +22,7 @@ import {
 import type { DiskDependencies } from '../../../io/index.ts';
 import { BLANK_BYTES, headBytesAt, MIN_RECORD_BYTES, Verify } from '../../../message/index.ts';
 import { contradicts, isSameRecord, WITNESS_BYTES } from '../../log/history/index.ts';
-import { recordStarts } from '../../log/scan/log-reader.ts';
-import { frameAt, isFiller } from '../../log/scan/resync.ts';
+import { frameAt, isFiller, recordStarts } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 import {
   BLOCK_BYTES,

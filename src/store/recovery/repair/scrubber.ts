@@ -8,7 +8,7 @@
 
 import { GantryError, HOUR_MS, unlessFailing } from '../../../common/index.ts';
 import { type DiskDependencies, readWhole, writeWhole } from '../../../io/index.ts';
-import type { LogParts } from '../../derived/dispatch/log-parts.ts';
+import type { LogParts } from '../../derived/dispatch/index.ts';
 import type { TimeSurvey } from '../../derived/time-order/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
 import { defaultStoreConfig } from '../../store-config.ts';

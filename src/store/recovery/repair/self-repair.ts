@@ -20,15 +20,14 @@ import {
   unlessFailing,
 } from '../../../common/index.ts';
 import type { DiskDependencies } from '../../../io/index.ts';
-import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
-import type { LogParts } from '../../derived/dispatch/log-parts.ts';
+import type { LogDispatcher, LogParts } from '../../derived/dispatch/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
 import type { TimeSurvey } from '../../derived/time-order/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
-import { bytesAt } from '../../log/scan/resync.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
+import { bytesAt } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
-import type { MessageReader } from '../../read/message-reader.ts';
-import type { DeletedTopics } from '../../state-files/deleted-topics.ts';
+import type { MessageReader } from '../../read/index.ts';
+import type { DeletedTopics } from '../../state-files/index.ts';
 import { BLOCK_BYTES, checksumOf, endsBy, fitsChecksum, Rest } from './checksum-table.ts';
 import type { RepairFigures } from './damage-registry.ts';
 import { DamageDiscard } from './discard.ts';

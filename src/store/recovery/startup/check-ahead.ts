@@ -4,7 +4,7 @@
 
 import type { DiskDependencies } from '../../../io/index.ts';
 import { StoreCheckpoint } from '../../log/checkpoint/index.ts';
-import { scanProgress } from '../../log/scan/scan-log.ts';
+import { scanProgress } from '../../log/scan/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import { writeFirstChecksums } from '../repair/index.ts';
 import { CheckedRanges } from './checked-ranges.ts';

@@ -4,7 +4,7 @@
 import { peekI64, viewOf } from '../../../common/index.ts';
 import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../../message/index.ts';
 import type { StoreCheckpoint } from '../../log/checkpoint/index.ts';
-import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../../log/scan/store-time.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 
 /** Whether the bytes at an offset look like the head of a record. */

@@ -9,7 +9,7 @@ import {
   type QueueLayout,
   ROCKSDB,
 } from '../../derived/consume-queue/index.ts';
-import type { BackendState } from '../../state-files/queue-backends.ts';
+import type { BackendState } from '../../state-files/index.ts';
 
 export interface BackendSurvey {
   /** What the settings ask for. */

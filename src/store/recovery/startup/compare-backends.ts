@@ -2,9 +2,8 @@
 // after a Java broker has run, because it does not update queue-sides.json.
 
 import { type ConsumeQueue, highestEnd, isLightQueue, type QueueStore } from '../../derived/consume-queue/index.ts';
-import type { DeletedTopics } from '../../state-files/deleted-topics.ts';
-import { type QueueBounds, raiseBound } from '../../state-files/queue-bounds.ts';
-import { readUnit } from '../truncation/truncate-queues.ts';
+import { type DeletedTopics, type QueueBounds, raiseBound } from '../../state-files/index.ts';
+import { readUnit } from '../truncation/index.ts';
 import { belongsToDeletedTopic, recoverQueueStart } from './recover-queues.ts';
 import { differ } from './recover-secondary.ts';
 

@@ -17,8 +17,16 @@
 import { GantryError, listText } from '../../../common/index.ts';
 import { type RecordView, Verify } from '../../../message/index.ts';
 import type { Durable } from '../../log/checkpoint/index.ts';
-import { bytesAt, type DamagedRun, damagedRun, nextSound, recordLike } from '../../log/scan/resync.ts';
-import { type ScanResult, scanLog, scanProgress } from '../../log/scan/scan-log.ts';
+import {
+  bytesAt,
+  type DamagedRun,
+  damagedRun,
+  nextSound,
+  recordLike,
+  type ScanResult,
+  scanLog,
+  scanProgress,
+} from '../../log/scan/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import { keyOf, repairBlocks, repairRuns } from '../repair/index.ts';

@@ -3,8 +3,7 @@
 
 import { crc32, GantryError } from '../../../common/index.ts';
 import { CRC_PROPERTY_BYTES, resemblesCrcProperty, Verify } from '../../../message/index.ts';
-import { recordLike } from '../../log/scan/resync.ts';
-import { looksTorn } from '../../log/scan/torn-records.ts';
+import { looksTorn, recordLike } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 
 /**

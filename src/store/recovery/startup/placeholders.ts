@@ -24,8 +24,15 @@ import {
   Verify,
 } from '../../../message/index.ts';
 import { canBeFolder } from '../../derived/consume-queue/index.ts';
-import { type Lost, minBytes, type Placeholder } from '../../log/scan/placeholder-bytes.ts';
-import { bytesAt, type DamagedRun, nextSound, recordLike } from '../../log/scan/resync.ts';
+import {
+  bytesAt,
+  type DamagedRun,
+  type Lost,
+  minBytes,
+  nextSound,
+  type Placeholder,
+  recordLike,
+} from '../../log/scan/index.ts';
 import { type GapFinder, keyOf, topicOf } from './queue-gaps.ts';
 
 export { type Placeholder, placeholderBytes } from '../../log/scan/placeholder-bytes.ts';

@@ -6,8 +6,8 @@ import { bufferOf } from '../../../common/index.ts';
 import { isCounted, type RecordView } from '../../../message/index.ts';
 import { isLightQueue } from '../../../protocol/index.ts';
 import { type ConsumeQueue, FILLER_SIZE, type QueueStore } from '../../derived/consume-queue/index.ts';
-import type { Lost } from '../../log/scan/placeholder-bytes.ts';
-import { readUnit } from '../truncation/truncate-queues.ts';
+import type { Lost } from '../../log/scan/index.ts';
+import { readUnit } from '../truncation/index.ts';
 
 /** A wider jump does not mean lost messages: the topic was deleted and created again, or the queue was moved. */
 const MAX_GAP = 1_000_000;

@@ -31,9 +31,15 @@ import {
   topicFolders,
 } from '../../derived/rocksdb-queues/index.ts';
 import type { RangeReader } from '../../log/segment/index.ts';
-import { isSameBoot } from '../../state-files/boot.ts';
-import { type BackendState, damageNote, readBackendState, saveBackendState } from '../../state-files/queue-backends.ts';
-import { noBounds, type QueueBounds } from '../../state-files/queue-bounds.ts';
+import {
+  type BackendState,
+  damageNote,
+  isSameBoot,
+  noBounds,
+  type QueueBounds,
+  readBackendState,
+  saveBackendState,
+} from '../../state-files/index.ts';
 import { chooseBackend } from './choose-backend.ts';
 import { SurveyedBackend } from './compare-backends.ts';
 import { QueueEnds } from './recover-queues.ts';

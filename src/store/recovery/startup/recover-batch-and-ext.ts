@@ -13,8 +13,7 @@ import {
   QueueStores,
 } from '../../derived/consume-queue/index.ts';
 import type { RangeReader } from '../../log/segment/index.ts';
-import type { QueueBounds } from '../../state-files/queue-bounds.ts';
-import { lastFileOf, unitsChecksum } from '../../state-files/queue-checksums.ts';
+import { lastFileOf, type QueueBounds, unitsChecksum } from '../../state-files/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import { changedUnitsText } from './recover-queues.ts';
 

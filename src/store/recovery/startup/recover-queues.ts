@@ -15,9 +15,8 @@ import {
   unitOffset,
   unitSize,
 } from '../../derived/consume-queue/index.ts';
-import { eachBound, type QueueBound, type QueueBounds } from '../../state-files/queue-bounds.ts';
-import { unitsChecksum, unitsLookedAt } from '../../state-files/queue-checksums.ts';
-import { lastPhysicalEnd, readUnit } from '../truncation/truncate-queues.ts';
+import { eachBound, type QueueBound, type QueueBounds, unitsChecksum, unitsLookedAt } from '../../state-files/index.ts';
+import { lastPhysicalEnd, readUnit } from '../truncation/index.ts';
 
 const STEP_UNITS = 3200;
 /** The first read takes this many units (about a page) past the saved end. */

@@ -3,7 +3,7 @@
 
 import type { ConsumeQueue, QueueStore } from '../../derived/consume-queue/index.ts';
 import type { CombinedQueues } from '../../derived/rocksdb-queues/index.ts';
-import { lastPhysicalEnd } from '../truncation/truncate-queues.ts';
+import { lastPhysicalEnd } from '../truncation/index.ts';
 import { recoverQueueStart } from './recover-queues.ts';
 
 /**

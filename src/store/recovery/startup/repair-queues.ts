@@ -3,7 +3,7 @@
 
 import { makeDirectoryDurably } from '../../../io/index.ts';
 import { reportNames, sharedFolders, sharingText } from '../../derived/queue-names/index.ts';
-import { type QueueBounds, raiseBound } from '../../state-files/queue-bounds.ts';
+import { type QueueBounds, raiseBound } from '../../state-files/index.ts';
 import { resetCheckpoint } from './checkpoint-position.ts';
 import type { StartPlan } from './plan.ts';
 import { type LostUnits, recoverBatchAndExt } from './recover-batch-and-ext.ts';

@@ -4,14 +4,13 @@
 
 import type { RecordView } from '../../../message/index.ts';
 import type { AnyQueue } from '../../derived/consume-queue/index.ts';
-import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
+import type { LogDispatcher } from '../../derived/dispatch/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
-import { type ScanResult, scanLog, scanProgress } from '../../log/scan/scan-log.ts';
-import { hasLostBytes } from '../../log/scan/torn-records.ts';
+import { hasLostBytes, type ScanResult, scanLog, scanProgress } from '../../log/scan/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
-import { isCopiedStore, isSameBoot } from '../../state-files/boot.ts';
+import { isCopiedStore, isSameBoot } from '../../state-files/index.ts';
 import { isConfirmedByOthers } from '../../store-config.ts';
-import { dropUnitOf, rebuildFrom } from '../truncation/truncate-queues.ts';
+import { dropUnitOf, rebuildFrom } from '../truncation/index.ts';
 import { checkpointPosition, lowerCheckpoint, recordBeginsAt } from './checkpoint-position.ts';
 import type { DamageCheck } from './damage.ts';
 import type { LogSyncs } from './log-syncs.ts';

@@ -1,7 +1,7 @@
 // The report of a start: what it found, what it did, and how long that took.
 
 import { type BaseDependencies, type Clock, onceEvery } from '../../../common/index.ts';
-import type { Aside } from '../truncation/save-truncated.ts';
+import type { Aside } from '../truncation/index.ts';
 
 const PROGRESS_EVERY_MS = 2000;
 

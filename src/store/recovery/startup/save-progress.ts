@@ -4,11 +4,11 @@
 //   sync the log ─► cut old units ─► write and sync queues and index ─► save the bounds ─► write the checkpoint (I5)
 
 import { GantryError, promised } from '../../../common/index.ts';
-import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
+import type { LogDispatcher } from '../../derived/dispatch/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
 import type { Durable } from '../../log/checkpoint/index.ts';
-import { type BoundsByQueue, eachBound, raiseBound, saveQueueBounds } from '../../state-files/queue-bounds.ts';
-import { cutToLog } from '../truncation/truncate-queues.ts';
+import { type BoundsByQueue, eachBound, raiseBound, saveQueueBounds } from '../../state-files/index.ts';
+import { cutToLog } from '../truncation/index.ts';
 import type { FoundStore } from './survey.ts';
 
 /** The default of `StoreDependencies.recoverySaveMs`. */

@@ -3,9 +3,9 @@
 
 import type { BaseDependencies } from '../../../common/index.ts';
 import { type RecordView, Verify } from '../../../message/index.ts';
-import { scanLog, scanProgress } from '../../log/scan/scan-log.ts';
+import { scanLog, scanProgress } from '../../log/scan/index.ts';
 import type { SegmentFile } from '../../log/segment/index.ts';
-import type { DeletedTopics } from '../../state-files/deleted-topics.ts';
+import type { DeletedTopics } from '../../state-files/index.ts';
 import { startByTime } from './checkpoint-position.ts';
 import { topicOf } from './queue-gaps.ts';
 

@@ -14,7 +14,7 @@
 import { sameBytes } from '../../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, StateFile, withFile, writeWhole } from '../../../io/index.ts';
 import type { StoreCheckpoint } from '../../log/checkpoint/index.ts';
-import { bytesAt, type DamagedRun } from '../../log/scan/resync.ts';
+import { bytesAt, type DamagedRun } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 import { type Placeholder, placeholderBytes } from './placeholders.ts';
 import type { SavedStore } from './survey.ts';

@@ -7,7 +7,7 @@
 
 import { GantryError, listText } from '../../../common/index.ts';
 import { Verify } from '../../../message/index.ts';
-import { scanLog } from '../../log/scan/scan-log.ts';
+import { scanLog } from '../../log/scan/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
 import type { FoundStore, Survey } from './survey.ts';
 

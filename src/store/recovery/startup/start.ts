@@ -46,15 +46,14 @@
 
 import { assert } from '../../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../../io/index.ts';
-import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
+import type { LogDispatcher } from '../../derived/dispatch/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
 import { queueName } from '../../derived/rocksdb-queues/index.ts';
 import { protectNewStore } from '../../log/disks/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
 import { isConfirmedByOthers } from '../../store-config.ts';
 import { removeChecksums } from '../repair/index.ts';
-import { assertFitsLog } from '../truncation/invariants.ts';
-import { reserveOffsets, savedConfirmOffset } from '../truncation/unconfirmed.ts';
+import { assertFitsLog, reserveOffsets, savedConfirmOffset } from '../truncation/index.ts';
 import { recordBeginsAt } from './checkpoint-position.ts';
 import { DamageCheck } from './damage.ts';
 import { LogSyncs } from './log-syncs.ts';

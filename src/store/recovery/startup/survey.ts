@@ -3,10 +3,15 @@ import type { DiskDependencies } from '../../../io/index.ts';
 import type { QueueStores } from '../../derived/consume-queue/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from '../../log/checkpoint/index.ts';
 import type { LogFolders } from '../../log/disks/index.ts';
-import type { ScanPool } from '../../log/scan/scan-pool.ts';
+import type { ScanPool } from '../../log/scan/index.ts';
 import type { RangeReader, SegmentFile } from '../../log/segment/index.ts';
-import { DeletedTopics } from '../../state-files/deleted-topics.ts';
-import { eachBound, loadQueueBounds, type QueueBound, type QueueBounds } from '../../state-files/queue-bounds.ts';
+import {
+  DeletedTopics,
+  eachBound,
+  loadQueueBounds,
+  type QueueBound,
+  type QueueBounds,
+} from '../../state-files/index.ts';
 import { isConfirmedByOthers, type MessageStoreConfig } from '../../store-config.ts';
 import { ChecksumTable, checksumsFolder, type FindSources, Repairer, trustedEnd } from '../repair/index.ts';
 import { checkpointPosition } from './checkpoint-position.ts';

@@ -2,7 +2,7 @@
 // the queues and the index to that end.
 
 import { type ConsumeQueue, isLightQueue } from '../../derived/consume-queue/index.ts';
-import type { ScanResult } from '../../log/scan/scan-log.ts';
+import type { ScanResult } from '../../log/scan/index.ts';
 import { cutSegments, segmentAt } from '../../log/segment/index.ts';
 import {
   dropIndexBound,
@@ -10,10 +10,9 @@ import {
   eachBound,
   type QueueBeginning,
   type QueueBounds,
-} from '../../state-files/queue-bounds.ts';
+} from '../../state-files/index.ts';
 import { isConfirmedByOthers } from '../../store-config.ts';
-import { type Aside, saveTruncated } from '../truncation/save-truncated.ts';
-import { cutToLog } from '../truncation/truncate-queues.ts';
+import { type Aside, cutToLog, saveTruncated } from '../truncation/index.ts';
 import { lowerCheckpoint } from './checkpoint-position.ts';
 import { type CutPlan, describeCut, planCut } from './plan.ts';
 import { continueExpiredQueues, recoverQueueStart } from './recover-queues.ts';

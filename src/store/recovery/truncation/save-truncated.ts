@@ -2,7 +2,7 @@
 
 import { type Clock, endOfData, GantryError, type Logger, promised } from '../../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, syncFile } from '../../../io/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { SegmentFile } from '../../log/segment/index.ts';
 
 const STEP_BYTES = 1024 * 1024;

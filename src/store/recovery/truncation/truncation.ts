@@ -3,11 +3,11 @@
 
 import { assert, type Clock, type FailStop, GantryError, type Logger, TimeSlice } from '../../../common/index.ts';
 import type { QueueStores } from '../../derived/consume-queue/index.ts';
-import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
+import type { LogDispatcher } from '../../derived/dispatch/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
 import type { StoreCheckpoint } from '../../log/checkpoint/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
-import type { DeletedTopics } from '../../state-files/deleted-topics.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
+import type { DeletedTopics } from '../../state-files/index.ts';
 import { assertFitsLog } from './invariants.ts';
 import { cutToLog } from './truncate-queues.ts';
 import { reserveOffsets } from './unconfirmed.ts';

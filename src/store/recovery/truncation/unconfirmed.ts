@@ -3,11 +3,11 @@
 
 import { Verify } from '../../../message/index.ts';
 import type { QueueStores } from '../../derived/consume-queue/index.ts';
-import { ReservedOffsets } from '../../derived/dispatch/reserved-offsets.ts';
+import { ReservedOffsets } from '../../derived/dispatch/index.ts';
 import type { StoreCheckpoint } from '../../log/checkpoint/index.ts';
-import { scanLog } from '../../log/scan/scan-log.ts';
+import { scanLog } from '../../log/scan/index.ts';
 import type { SegmentFile } from '../../log/segment/index.ts';
-import type { DeletedTopics } from '../../state-files/deleted-topics.ts';
+import type { DeletedTopics } from '../../state-files/index.ts';
 
 /** Returns the confirm offset at a start. The checkpoint may be old, but whatever is in a queue was confirmed. */
 export function savedConfirmOffset(checkpoint: StoreCheckpoint, queueStores: QueueStores): number {

@@ -11,7 +11,7 @@ import {
   writeRecord,
 } from '../../../message/index.ts';
 import { SYSTEM_TOPIC_PREFIX } from '../../../protocol/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { Chunk } from '../../log/segment/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import type { BatchEncoder } from '../../write/put/batch-encoder.ts';

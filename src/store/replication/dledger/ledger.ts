@@ -23,16 +23,13 @@ import {
   readFrame,
   Verify,
 } from '../../../message/index.ts';
-import type { LogParts } from '../../derived/dispatch/log-parts.ts';
-import { ReservedOffsets } from '../../derived/dispatch/reserved-offsets.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import { type LogParts, ReservedOffsets } from '../../derived/dispatch/index.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { LogFolders } from '../../log/disks/index.ts';
-import { RawReader } from '../../read/raw-reader.ts';
-import type { AckQueue } from '../../write/flush/ack-queue.ts';
-import type { AdmissionControl } from '../../write/flush/admission.ts';
-import type { WritePipeline } from '../../write/flush/write-pipeline.ts';
+import { RawReader } from '../../read/index.ts';
+import type { AckQueue, AdmissionControl, WritePipeline } from '../../write/flush/index.ts';
 import type { MessageAppender } from '../../write/put/index.ts';
-import type { Replication } from '../replica/replication.ts';
+import type { Replication } from '../replica/index.ts';
 import type { EntryIndex } from './entry-index.ts';
 import type { EntryWriter } from './entry-writer.ts';
 import { LedgerCheckpoint, type LedgerCheckpointDependencies } from './ledger-checkpoint.ts';

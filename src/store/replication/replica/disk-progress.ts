@@ -2,7 +2,7 @@
 // answers every heartbeat. All times are whole ms.
 
 import type { Clock } from '../../../common/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 
 /** Syncs that are older than this say nothing about the disk as it is now. */

@@ -2,10 +2,10 @@
 // where a queue ends whose records have expired. A copy gets both beside the log (docs/design/primary-state.md).
 
 import { canBeFolder, type QueueStores } from '../../derived/consume-queue/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { TopicDeletion } from '../../retention/index.ts';
-import type { DeletedTopics } from '../../state-files/deleted-topics.ts';
-import type { Checkpointer } from '../../write/flush/checkpointer.ts';
+import type { DeletedTopics } from '../../state-files/index.ts';
+import type { Checkpointer } from '../../write/flush/index.ts';
 
 export interface QueueStateDependencies {
   readonly log: CommitLog;

@@ -17,17 +17,11 @@ import {
   unitOffset,
   unitSize,
 } from '../../derived/consume-queue/index.ts';
-import { scanLog } from '../../log/scan/scan-log.ts';
+import { scanLog } from '../../log/scan/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
-import type { MessageReader } from '../../read/message-reader.ts';
-import { copyAside } from '../../recovery/truncation/save-truncated.ts';
-import { type TruncationOptions, truncate } from '../../recovery/truncation/truncation.ts';
-import { reserveOffsets } from '../../recovery/truncation/unconfirmed.ts';
-import type { AckQueue } from '../../write/flush/ack-queue.ts';
-import type { AdmissionControl } from '../../write/flush/admission.ts';
-import type { DiskMonitor } from '../../write/flush/disk-monitor.ts';
-import type { ReplicaState } from '../../write/flush/replica-state.ts';
-import type { WritePipeline } from '../../write/flush/write-pipeline.ts';
+import type { MessageReader } from '../../read/index.ts';
+import { copyAside, reserveOffsets, type TruncationOptions, truncate } from '../../recovery/truncation/index.ts';
+import type { AckQueue, AdmissionControl, DiskMonitor, ReplicaState, WritePipeline } from '../../write/flush/index.ts';
 import type { MessageAppender } from '../../write/put/index.ts';
 import { DiskProgress } from './disk-progress.ts';
 import { ElectionEligibility, type EligibilityDependencies } from './election-eligibility.ts';

@@ -3,8 +3,8 @@
 
 import { type Clock, isSlaveRole } from '../../../common/index.ts';
 import { isRetryTopic, MAX_RETRY_TOPIC_LENGTH, MAX_TOPIC_LENGTH } from '../../../protocol/index.ts';
-import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { LogDispatcher } from '../../derived/dispatch/index.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
 import { requestFault } from '../put/request-fault.ts';

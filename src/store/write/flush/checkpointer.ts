@@ -21,13 +21,16 @@ import {
   saveSucceeded,
 } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
-import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
-import type { LogParts } from '../../derived/dispatch/log-parts.ts';
+import type { LogDispatcher, LogParts } from '../../derived/dispatch/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
 import type { StoreCheckpoint } from '../../log/checkpoint/index.ts';
-import type { DeletedTopics } from '../../state-files/deleted-topics.ts';
-import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../../state-files/queue-bounds.ts';
-import { queueChecksums } from '../../state-files/queue-checksums.ts';
+import {
+  type DeletedTopics,
+  dropQueueBounds,
+  queueChecksums,
+  saveQueueBounds,
+  saveQueueBoundsLater,
+} from '../../state-files/index.ts';
 import type { ReplicaState } from './replica-state.ts';
 
 /**

@@ -9,7 +9,7 @@
 // log is written after every turn of the event loop, since the senders wait for the sync that follows.
 
 import { type Clock, everyLive } from '../../../common/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 
 const PAGE_BYTES = 4096;

@@ -8,7 +8,7 @@ import {
 } from '../../derived/consume-queue/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
 import { CombinedQueues } from '../../derived/rocksdb-queues/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 
 /** Returns the bytes of log, queues and index together. */
 export function storedBytes(log: CommitLog, queueStores: QueueStores, index: IndexService | undefined): number {

@@ -6,7 +6,7 @@
 //                                  a sync ends ─────────► release answers ─► dispatch what became visible
 //
 // The watermarks keep their order (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is
-// flushed under SYNC_FLUSH, otherwise committed. Replication can keep it lower (replication/replication.ts).
+// flushed under SYNC_FLUSH, otherwise committed. Replication can keep it lower (replica/replication.ts).
 
 import {
   assert,
@@ -17,10 +17,9 @@ import {
   isSlaveRole,
   RateLimitedWarning,
 } from '../../../common/index.ts';
-import type { LogDispatcher } from '../../derived/dispatch/dispatcher.ts';
-import type { LogParts } from '../../derived/dispatch/log-parts.ts';
+import type { LogDispatcher, LogParts } from '../../derived/dispatch/index.ts';
 import type { StoreCheckpoint } from '../../log/checkpoint/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { MessageAppender, StageTimes } from '../put/index.ts';
 import type { AckQueue } from './ack-queue.ts';
 import type { Checkpointer } from './checkpointer.ts';

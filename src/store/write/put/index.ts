@@ -1,3 +1,5 @@
+// Turns a message into bytes of the log.
+
 export { BatchEncoder } from './batch-encoder.ts';
 export { LongBatch } from './long-batch.ts';
 export { MessageAppender } from './message-appender.ts';

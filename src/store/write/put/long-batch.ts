@@ -6,7 +6,7 @@
 //   MessageStore.putBatch    write the final places and time into the records ─► the buffer joins the log
 
 import { viewOf } from '../../../common/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { BatchEncoder } from './batch-encoder.ts';
 import { PutMessageStatus, type PutRequest } from './put.ts';
 

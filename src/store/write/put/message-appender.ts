@@ -19,9 +19,9 @@ import {
   writeRecord,
 } from '../../../message/index.ts';
 import { type AnyQueue, canBeFolder, type QueueStore, type QueueStores } from '../../derived/consume-queue/index.ts';
-import type { LogParts } from '../../derived/dispatch/log-parts.ts';
+import type { LogParts } from '../../derived/dispatch/index.ts';
 import { clashesWithDatabase } from '../../derived/rocksdb-queues/index.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { Chunk } from '../../log/segment/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import { BatchEncoder } from './batch-encoder.ts';

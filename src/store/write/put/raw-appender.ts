@@ -7,8 +7,8 @@
 import { viewOf } from '../../../common/index.ts';
 import { BLANK_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../../message/index.ts';
 import type { QueueStores } from '../../derived/consume-queue/index.ts';
-import { ReservedOffsets } from '../../derived/dispatch/reserved-offsets.ts';
-import type { CommitLog } from '../../log/commit-log/commit-log.ts';
+import { ReservedOffsets } from '../../derived/dispatch/index.ts';
+import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { MessageAppender } from './message-appender.ts';
 
 const MIN_BUFFER_BYTES = 64 * 1024;

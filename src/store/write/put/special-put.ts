@@ -25,8 +25,8 @@ import {
   furtherPlaces,
   innerCount,
   mayNameLightQueues,
-} from '../../derived/dispatch/multi-dispatch.ts';
-import { RecordProperties } from '../../derived/dispatch/record-properties.ts';
+  RecordProperties,
+} from '../../derived/dispatch/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import { PutMessageStatus, PutRequest, type PutResult } from './put.ts';
 

@@ -46,7 +46,7 @@ export class DeadLetters implements Feature {
   constructor(world: World, isOrdered: boolean) {
     this.#world = world;
     this.#isOrdered = isOrdered;
-    this.#name = isOrdered ? 'ordered-letters' : 'letters';
+    this.#name = isOrdered ? 'ordered-rejects' : 'rejects';
     this.#pops = new RawPops(world.operator, this.#name, this.#name);
   }
 

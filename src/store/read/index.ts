@@ -1,0 +1,14 @@
+// Reads messages by queue offset, log position, time or key.
+
+export { repeatableCopy, repeatableSelect, repeatableUnits } from './callback-reads.ts';
+export { Cursor, type CursorParts } from './cursor.ts';
+export { GetMessageStatus, type GetRequest, GetResult, type RecordsElsewhere } from './get.ts';
+export { hasKey, MessageReader, type QueryResult } from './message-reader.ts';
+export { QueueUnits } from './queue-units.ts';
+export { type RawRead, RawReader } from './raw-reader.ts';
+export { judge } from './record-peek.ts';
+export { addRecord, emptyResult, removeRecord } from './result-records.ts';
+export { MAX_SCAN_MS } from './scan-limit.ts';
+export { type Estimates, firstReaching } from './search.ts';
+export { answer, isFull } from './select-rules.ts';
+export { TieredReads } from './tiered-reads.ts';

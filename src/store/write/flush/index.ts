@@ -1,0 +1,10 @@
+// Decides when data is written and synced, and releases the sends that wait for it.
+
+export { AckQueue, type AckTarget } from './ack-queue.ts';
+export { AdmissionControl } from './admission.ts';
+export { Checkpointer } from './checkpointer.ts';
+export { DiskLevel, DiskMonitor, diskLimits } from './disk-monitor.ts';
+export { PoolCommit } from './pool-commit.ts';
+export { ReplicaState } from './replica-state.ts';
+export { derivedRatio, storedBytes } from './stored-bytes.ts';
+export { WritePipeline } from './write-pipeline.ts';
