@@ -31,7 +31,10 @@ export function crc32(bytes: Uint8Array): number {
 
 export class TinyLog {
   readonly #fd: number;
-  /** Positions of the messages 0, 16, 32, … See src/store/derived/consume-queue/, which has an entry for each message of a queue. */
+  /**
+   * Positions of the messages 0, 16, 32, … See src/store/derived/consume-queue/, which has an entry for each message of
+   * a queue.
+   */
   readonly #index: number[] = [];
   #count = 0;
   #end = 0;
@@ -51,8 +54,9 @@ export class TinyLog {
   }
 
   /**
-   * Adds a message and returns its number. It survives a crash of the process, but not yet one of the machine (ASYNC_FLUSH).
-   * See src/store/write/put/message-appender.ts and src/store/log/commit-log/commit-log.ts, which write many messages at once.
+   * Adds a message and returns its number. It survives a crash of the process, but not yet one of the machine
+   * (ASYNC_FLUSH). See src/store/write/put/message-appender.ts and src/store/log/commit-log/commit-log.ts, which write
+   * many messages at once.
    */
   append(payload: Uint8Array): number {
     if (payload.length === 0 || payload.length > MAX_BYTES) throw new RangeError(`1 to ${MAX_BYTES} bytes, please`);
@@ -67,14 +71,16 @@ export class TinyLog {
   }
 
   /**
-   * After this, all messages so far survive a power cut (SYNC_FLUSH). See src/store/write/flush/, where many messages share a sync.
-   * If it fails, stop writing: a later sync may succeed although the data of the first one is lost.
+   * After this, all messages so far survive a power cut (SYNC_FLUSH). See src/store/write/flush/, where many messages
+   * share a sync. If it fails, stop writing: a later sync may succeed although the data of the first one is lost.
    */
   sync(): void {
     fs.fdatasyncSync(this.#fd);
   }
 
-  /** The message with this number, if there is one. Starts at the nearest position in the index. See src/store/read/. */
+  /**
+   * The message with this number, if there is one. Starts at the nearest position in the index. See src/store/read/.
+   */
   read(number: number): Buffer | undefined {
     if (!Number.isInteger(number) || number < 0 || number >= this.#count) return undefined;
     let at = this.#index[Math.floor(number / INDEX_EVERY)]!;
@@ -96,7 +102,8 @@ export class TinyLog {
       if (payload === undefined) break;
       this.#add(HEAD_BYTES + payload.length);
     }
-    // Old records behind the end must go, or they would count again once new ones reach them. See scan-log.ts, save-truncated.ts.
+    // Old records behind the end must go, or they would count again once new ones reach them. See scan-log.ts,
+    // save-truncated.ts.
     if (fs.fstatSync(this.#fd).size === this.#end) return;
     fs.ftruncateSync(this.#fd, this.#end);
     fs.fdatasyncSync(this.#fd);

@@ -1,5 +1,5 @@
-// Opens a store: makes the parts that a start needs, runs the start (recovery/startup/start.ts), and closes them again if it
-// fails.
+// Opens a store: makes the parts that a start needs, runs the start (recovery/startup/start.ts), and closes them again
+// if it fails.
 
 import {
   type Clock,

@@ -2,7 +2,8 @@
 // way the index describes what the bucket really has, and no file leaves the disk before its copy has passed its
 // checksums.
 //
-// Records are assigned to queues by the same rules as in the store's dispatch (src/store/derived/dispatch/dispatcher.ts).
+// Records are assigned to queues by the same rules as in the store's dispatch
+// (src/store/derived/dispatch/dispatcher.ts).
 
 import { ByteTable, copyBytes, GantryError, type Logger } from '../../common/index.ts';
 import { isCounted, MIN_RECORD_BYTES, parsePropertyBytes, RecordView, Verify } from '../../message/index.ts';

@@ -54,7 +54,10 @@ export interface CompactionReadsOptions {
 }
 
 export class CompactionReads implements RecordsElsewhere {
-  /** Incremented when a compaction replaces or a truncation changes files, because positions in older results are then wrong. */
+  /**
+   * Incremented when a compaction replaces or a truncation changes files, because positions in older results are then
+   * wrong.
+   */
   generation = 0;
   /** The queue offset after the last readable record. */
   maxOffset = 0;

@@ -127,8 +127,8 @@ export function settleFolders(fs: FileSystem, logger: Logger, logFolder: string,
 }
 
 /**
- * Opens the segments of a log. In the result, `hollow` are the segments whose log file was missing, and `asides` counts the
- * segments that were moved away because their offsets overlapped with later files.
+ * Opens the segments of a log. In the result, `hollow` are the segments whose log file was missing, and `asides` counts
+ * the segments that were moved away because their offsets overlapped with later files.
  * @throws GantryError IO, DISK_FULL.
  */
 export function loadCompactionSegments(place: LogPlace, sizes: CompactionSizes, clean: boolean): LoadedSegments {
@@ -238,8 +238,8 @@ function setAside(list: SegmentList, segment: CompactionSegment, root: string, n
 }
 
 /**
- * Returns whether the log file has a valid record at `at`, with the right position and a queue offset after the segment's
- * last one.
+ * Returns whether the log file has a valid record at `at`, with the right position and a queue offset after the
+ * segment's last one.
  */
 function hasRecordAt(segment: CompactionSegment, at: number): boolean {
   const record = new RecordView();

@@ -78,8 +78,8 @@ export async function repairRecord(
 }
 
 /**
- * Repairs what a pull has found damaged at `position`: first the units of the segment, then the record. A segment that a
- * compaction or a truncation has removed meanwhile is left as it is.
+ * Repairs what a pull has found damaged at `position`: first the units of the segment, then the record. A segment that
+ * a compaction or a truncation has removed meanwhile is left as it is.
  * @throws GantryError IO, DISK_FULL.
  */
 export async function repairAt(log: CompactionLog, segment: CompactionSegment, position: number): Promise<void> {

@@ -1,5 +1,5 @@
-// These are the files of one compaction log. Each log file has a queue file with one unit per record. This class
-// appends to them and syncs them. RocketMQ calls this CompactionLog.TopicPartitionLog.
+// One compaction log is a list of segments. A segment is a log file, and a queue file with one unit for each record.
+// This class appends to the segments and syncs them. RocketMQ calls this CompactionLog.TopicPartitionLog.
 //
 //   append ─► in memory ─► writeOut (one write to each file of the last segment) ─► sync (log file, queue file, folders)
 //

@@ -72,7 +72,9 @@ export interface ReadOptions {
   readonly onCorrupt?: 'skip' | 'throw' | undefined;
 }
 
-/** Unlike a broker, this store syncs before it answers, waits for its disk, and deletes nothing unless it is told to. */
+/**
+ * Unlike a broker, this store syncs before it answers, waits for its disk, and deletes nothing unless it is told to.
+ */
 const DEFAULTS: Partial<MessageStoreConfig> = {
   flushDiskType: 'SYNC_FLUSH',
   syncFlushTimeout: 2 ** 31 - 1,
@@ -146,10 +148,10 @@ export class Store {
   /**
    * Appends one message or several, in the order of the calls. The bytes are copied during the call.
    *
-   * When the promise resolves, these messages and all before them are in the log, and the log is synced to disk. So they
-   * survive a power failure, and every later read finds them. Queues and index are not synced then, but `open` rebuilds
-   * them from the log. With `flushDiskType: 'ASYNC_FLUSH'` the log is only written: that survives the end of the process,
-   * but not a power failure. With `transientStorePoolEnable` as well, it survives neither.
+   * When the promise resolves, these messages and all before them are in the log, and the log is synced to disk. So
+   * they survive a power failure, and every later read finds them. Queues and index are not synced then, but `open`
+   * rebuilds them from the log. With `flushDiskType: 'ASYNC_FLUSH'` the log is only written: that survives the end of
+   * the process, but not a power failure. With `transientStorePoolEnable` as well, it survives neither.
    *
    * Concurrent calls share one sync. A list is checked as a whole, but is not atomic: a crash before the promise has
    * resolved may keep only its first messages. No message is ever kept in part.
@@ -168,7 +170,8 @@ export class Store {
   }
 
   /**
-   * Yields the messages that a queue has when the iteration begins. Those that expire meanwhile are skipped with a warning.
+   * Yields the messages that a queue has when the iteration begins. Those that expire meanwhile are skipped with a
+   * warning.
    * @throws GantryError STORE_CLOSED if the store closes before the end, and STORE_DAMAGED as `onCorrupt` says.
    */
   read(topic: string, options: ReadOptions = {}): AsyncGenerator<StoreMessage, void> {
@@ -176,8 +179,8 @@ export class Store {
   }
 
   /**
-   * Works like `read`, but then waits for new messages, until the store closes or `signal` is aborted. The wait does not
-   * keep the process alive.
+   * Works like `read`, but then waits for new messages, until the store closes or `signal` is aborted. The wait does
+   * not keep the process alive.
    */
   follow(topic: string, options: ReadOptions = {}): AsyncGenerator<StoreMessage, void> {
     return this.#messages(topic, options, true);
@@ -214,8 +217,8 @@ export class Store {
   }
 
   /**
-   * Returns the newest messages with a key, oldest first: at most `maxMsgsNumBatch`, by default 64, and about 16 MiB. It
-   * warns the first time that it leaves out messages of a topic. `readByKey` has no limit.
+   * Returns the newest messages with a key, oldest first: at most `maxMsgsNumBatch`, by default 64, and about 16 MiB.
+   * It warns the first time that it leaves out messages of a topic. `readByKey` has no limit.
    */
   findByKey(topic: string, key: string): Promise<StoreMessage[]> {
     return this.#reading(async (store) => {
@@ -232,7 +235,9 @@ export class Store {
     });
   }
 
-  /** Returns the message with an id of this store, or undefined. @throws GantryError MESSAGE for a text that is no id. */
+  /**
+   * Returns the message with an id of this store, or undefined. @throws GantryError MESSAGE for a text that is no id.
+   */
   findById(id: string): Promise<StoreMessage | undefined> {
     return this.#reading(async (store) => {
       const { offset } = decodeOffsetMessageId(id);
@@ -395,7 +400,10 @@ function unlessRemoved(error: unknown): undefined {
   mark("retention removes a file under a Store's read");
 }
 
-/** No CRC covers topic and properties. If the index names a message that has no key with its hash, one of the two is corrupt. */
+/**
+ * No CRC covers topic and properties. If the index names a message that has no key with its hash, one of the two is
+ * corrupt.
+ */
 function hasHash({ keys, properties, tags, topic }: StoreMessage, hash: number): boolean {
   if (tags !== undefined && queryHash(topic, tags, 'T') === hash) return true;
   return [...keys, properties[PropertyName.UNIQ_KEY]].some((key) => key && queryHash(topic, key, 'K') === hash);

@@ -1,8 +1,8 @@
 // With coldDataScanEnable, a record is cold if the page cache lacks its first page. RocketMQ calls this
 // ColdDataCheckService.
 //
-// The system is asked about a whole window of the log, and its answer is used for a minute. Asked at each read, it would
-// call nearly everything warm, because the read-ahead has just loaded it.
+// The system is asked about a whole window of the log, and its answer is used for a minute. Asked at each read, it
+// would call nearly everything warm, because the read-ahead has just loaded it.
 
 import { type BaseDependencies, getOrCreate } from '../../common/index.ts';
 import type { CommitLog } from '../log/commit-log/index.ts';

@@ -5,11 +5,12 @@
 //   copy     reads those records into that memory, and checks them
 //
 // A unit is RocketMQ's name for an entry of a queue: the position, size and tag hash of one record. All bytes come
-// through ../log/segment/range-reader.ts, which reads from the page cache until the first miss, and the rest in a thread.
+// through ../log/segment/range-reader.ts, which reads from the page cache until the first miss, and the rest in a
+// thread.
 //
 // Each call returns undefined if it has finished, which it does while the bytes are in memory or in the page cache.
-// Otherwise it returns a promise, and continues where it has waited (../log/segment/steps.ts). Until then the request, the
-// result and the target belong to the cursor. Every failure to read rejects the promise.
+// Otherwise it returns a promise, and continues where it has waited (../log/segment/steps.ts). Until then the request,
+// the result and the target belong to the cursor. Every failure to read rejects the promise.
 //
 // Messages may be truncated, expire or be deleted during a wait. A selection then begins again. A copy whose records
 // are gone fails with REMOVED, and its caller selects again. For this, `consistently` compares a version before and
@@ -64,7 +65,9 @@ export class Cursor {
     return this.#run(this.copySteps(target, at));
   }
 
-  /** Works like `copy`, for a target that can't be kept during a wait. If it returns false, call `copy` with another. */
+  /**
+   * Works like `copy`, for a target that can't be kept during a wait. If it returns false, call `copy` with another.
+   */
   copyAtOnce(target: Uint8Array, at: number): boolean {
     return runAtOnce(this.copySteps(target, at));
   }
@@ -89,7 +92,8 @@ export class Cursor {
     const { result } = this;
     const version = (): string => `${log.cuts} ${result.positions[0]! < log.minimum}`;
     return consistently(version, () => {
-      // After a truncation, other records may lie at the same positions. An expired file fails by itself when it is read.
+      // After a truncation, other records may lie at the same positions. An expired file fails by itself when it is
+      // read.
       if (log.cuts !== this.#cuts) throw removed(result.positions[0]!);
       // Records in a bucket or in the log of a compacted topic bring their own reader.
       return (result.elsewhere ?? reader.records).copySteps(result, target, at);

@@ -1,5 +1,5 @@
-// Copies the records that a cursor has selected straight into an answer, and checks them there. Each must have the size,
-// the position and the queue that its unit names. One that may have come from the disk must also pass its CRC.
+// Copies the records that a cursor has selected straight into an answer, and checks them there. Each must have the
+// size, the position and the queue that its unit names. One that may have come from the disk must also pass its CRC.
 
 import { type Clock, peekI64, viewOf } from '../../common/index.ts';
 import {
@@ -86,7 +86,9 @@ export class RecordCopy {
     }
   }
 
-  /** Checks a copied record in full. Returns its fault if it is corrupt, and otherwise whether it belongs to the queue. */
+  /**
+   * Checks a copied record in full. Returns its fault if it is corrupt, and otherwise whether it belongs to the queue.
+   */
   #check(result: GetResult, index: number, target: Uint8Array, view: DataView, at: number): boolean | string {
     const position = result.positions[index]!;
     const size = result.sizes[index]!;

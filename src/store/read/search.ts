@@ -13,8 +13,8 @@ export interface Estimates {
 }
 
 /**
- * Returns the first index in [from, to) whose value is at least `wanted`, or else `to`. An index whose value is -1 takes
- * that of the next one. Without `estimates`, this is a plain binary search.
+ * Returns the first index in [from, to) whose value is at least `wanted`, or else `to`. An index whose value is -1
+ * takes that of the next one. Without `estimates`, this is a plain binary search.
  */
 export function* firstReaching(
   valueAt: (index: number) => Steps<number>,

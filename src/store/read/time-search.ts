@@ -1,4 +1,5 @@
-// Searches a queue by store time. Times rise within each stretch of the log (time-order.ts), which is searched by itself.
+// Searches a queue by store time. Times rise within each stretch of the log (time-order.ts), which is searched by
+// itself.
 
 import { viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES } from '../../message/index.ts';

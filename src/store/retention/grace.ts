@@ -1,6 +1,7 @@
 // A lower limit of retention takes effect only after a grace period, so that a typing mistake can be undone. On the
 // disk that applies to gantryLocalReservedBytes, which is saved in `gantry/retention.json`, so that an edit of the
-// settings before a restart gets the period too. fileReservedTime is RocketMQ's setting, and acts at once as it does there.
+// settings before a restart gets the period too. fileReservedTime is RocketMQ's setting, and acts at once as it does
+// there.
 
 import { bytesText, type Findings, HOUR_MS, timeText } from '../../common/index.ts';
 import { type DiskDependencies, StateFile } from '../../io/index.ts';

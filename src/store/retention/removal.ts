@@ -37,8 +37,8 @@ export interface RetentionFloor {
   /** Called before `needed` for the same file, for work that takes long and must not block. It must not reject. */
   prepare?(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void>;
   /**
-   * Returns how many of the messages are still needed (or with `countsBytes`, how many bytes). With 0 the file may go. It must
-   * not throw.
+   * Returns how many of the messages are still needed (or with `countsBytes`, how many bytes). With 0 the file may go.
+   * It must not throw.
    */
   needed(removal: Removal): number;
   /** Called after `needed` has kept a file, for an owner that can move what it needs elsewhere. @internal */

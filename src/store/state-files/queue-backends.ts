@@ -1,5 +1,5 @@
-// Queues can be stored in files, in RocksDB, or in both of these backends. Notes in `<root>/gantry` record which backends can
-// be trusted. A store that never had RocksDB has no such notes.
+// Queues can be stored in files, in RocksDB, or in both of these backends. Files in `<root>/gantry` record which
+// backends can be trusted. A store that never had RocksDB has no such files.
 
 import type { Logger } from '../../common/index.ts';
 import { type FileSystem, StateFile } from '../../io/index.ts';

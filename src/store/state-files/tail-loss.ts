@@ -1,6 +1,6 @@
-// Notes that the log may have lost its end, so that new messages may get queue offsets which consumers have already read.
-// Whoever learns of such a loss notes it here. The note stays in `<root>/gantry/lost-end` until a master has saved what
-// protects its consumers (broker/state/offset/offset-limits.ts), so a further crash does not forget it.
+// Notes that the log may have lost its end, so that new messages may get queue offsets which consumers have already
+// read. Whoever learns of such a loss notes it here. The note stays in `<root>/gantry/lost-end` until a master has
+// saved what protects its consumers (broker/state/offset/offset-limits.ts), so a further crash does not forget it.
 
 import { errorText, GantryError, innerMap, type Logger } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, removeDurably, writeWhole } from '../../io/index.ts';
@@ -20,7 +20,9 @@ export const LOSS_CAUSES = {
 
 export type LossCause = keyof typeof LOSS_CAUSES;
 
-/** The state of a running copy never lags this far. An older loss is found on a store that RocketMQ has run on since. */
+/**
+ * The state of a running copy never lags this far. An older loss is found on a store that RocketMQ has run on since.
+ */
 const MAX_MISSED_MS = 3_600_000;
 
 /** The new ends of queues, by topic and queue id. */
@@ -108,7 +110,9 @@ export class TailLoss {
     this.#onUncovered = listener;
   }
 
-  /** Call this when the log has caught up with a master's. The limits of that master, if it sets any, cover the loss. */
+  /**
+   * Call this when the log has caught up with a master's. The limits of that master, if it sets any, cover the loss.
+   */
   caughtUp(setsLimits: boolean): void {
     if (!setsLimits && this.#shortened.size > 0) this.#onUncovered?.(this.#shortened);
     this.clear();

@@ -1,6 +1,7 @@
 // Decides which file has the consumer offsets when enableLmq is off and lmqConsumerOffset.json exists. Normally the
 // setting has just been turned off, and consumerOffset.json dates from the day on which it was turned on. But RocketMQ
-// and earlier releases of Gantry leave lmqConsumerOffset.json behind when the setting goes, so it may be the older file.
+// and earlier releases of Gantry leave lmqConsumerOffset.json behind when the setting goes, so it may be the older
+// file.
 
 import type { FileSystem } from '../../io/index.ts';
 import { isLightQueue } from '../index.ts';

@@ -7,7 +7,8 @@ const MAX_PRECISION_MS = 1000;
 
 /**
  * Returns the time before which all messages are delivered. That is the saved time, unless a message that was due
- * earlier waits in a later slot: because it was postponed, or because it arrived while its own slot was being delivered.
+ * earlier waits in a later slot: because it was postponed, or because it arrived while its own slot was being
+ * delivered.
  */
 export function doneTime(log: TimerLog, end: number, savedMs: number): number {
   const postponed = new Map<number, number>();
@@ -28,7 +29,9 @@ export function firstUnitFrom(log: TimerLog, end: number, readMs: number): numbe
   return Math.min(end, log.scan(log.first, visit, new TimerUnit()));
 }
 
-/** The first unit of a postponed message names its original slot. The whole log is read only if such a message waits. */
+/**
+ * The first unit of a postponed message names its original slot. The whole log is read only if such a message waits.
+ */
 export function movesOf(log: TimerLog, postponed: Map<number, number>, readMs: number): Map<number, number> {
   const moves = new Map<number, number>();
   for (const [offset, slotMs] of postponed) if (slotMs < readMs) postponed.delete(offset);

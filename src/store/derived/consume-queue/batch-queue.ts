@@ -164,8 +164,8 @@ export class BatchQueueStore {
   }
 
   /**
-   * Lets a new queue begin at `queueOffset`. A batch queue has no filler units, so it gets one unit for a made-up record
-   * instead. That record ends where the log begins, and is therefore treated as expired.
+   * Lets a new queue begin at `queueOffset`. A batch queue has no filler units, so it gets one unit for a made-up
+   * record instead. That record ends where the log begins, and is therefore treated as expired.
    */
   beginAt(queue: BatchQueue, queueOffset: number, logMinimum: number): void {
     if (logMinimum === 0 || queueOffset === 0) return;

@@ -10,7 +10,8 @@
 // the queue is truncated there and built again from the log. Until then a tag filter lets its message pass, as in
 // RocketMQ.
 //
-// Filter bits (src/protocol/filter/bloom-filter.ts) are optional. For a unit without them, the filter reads the message itself.
+// Filter bits (src/protocol/filter/bloom-filter.ts) are optional. For a unit without them, the filter reads the message
+// itself.
 
 import { type Clock, type Logger, peekI64, RateLimitedWarning, viewOf, writeI64 } from '../../../common/index.ts';
 import { ReadWindow, type Steps } from '../../log/segment/index.ts';

@@ -19,7 +19,7 @@
 // - more offsets are missing than the log has room for, and more than 2^20 ─► the offset must be corrupted: the record
 //   gets no unit, and `gantry doctor` names it.
 // - offset 0 in a queue that has units ─► the topic was deleted and created again under a Java broker: the queue begins
-//   anew, one warning.
+//   again, one warning.
 // - another offset that is taken ─► left as it is, one warning.
 
 import { assert, type FailStop, type Logger, reportersOf, writeI64 } from '../../../common/index.ts';

@@ -1,8 +1,8 @@
 // Makes the truncations of many queues durable together, off the event loop.
 //
 // If the process is killed before that, the next start reads the zeros and has nothing to truncate. A power failure
-// could then bring the old units back. So a note exists while zeros are not durable, and a start that finds it syncs the
-// last file of every queue. The note itself needs no sync, since it matters only if the machine keeps running.
+// could then bring the old units back. So a note exists while zeros are not durable, and a start that finds it syncs
+// the last file of every queue. The note itself needs no sync, since it matters only if the machine keeps running.
 
 import { mark, promised } from '../../../common/index.ts';
 import { type DiskDependencies, writeWhole } from '../../../io/index.ts';

@@ -17,7 +17,8 @@ export interface QueueLayout {
   leader: QueueBackend;
   reader: QueueBackend;
   /**
-   * This backend gives out the offsets of light queues. If it is not `leader`, light queues are stored in this backend only.
+   * This backend gives out the offsets of light queues. If it is not `leader`, light queues are stored in this backend
+   * only.
    */
   lightLeader: QueueBackend;
 }

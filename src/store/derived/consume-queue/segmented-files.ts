@@ -1,6 +1,6 @@
-// Keeps streams of bytes on disk, each in a sequence of segment files. A stream can only be appended to and cut. Batch
-// queues and extended units (ConsumeQueueExt) are stored in them. Plain ConsumeQueues have their own store, built for
-// many queues and for the hot path.
+// A SegmentedFile is a stream of bytes in a sequence of segment files, which can only be appended to and truncated.
+// Batch queues and extended units (ConsumeQueueExt) are stored in such streams. Plain ConsumeQueues have their own
+// store, built for many queues and for the hot path.
 //
 //   <root>/<topic>/<queueId>/<20 digits>
 //

@@ -190,22 +190,23 @@ export class LogDispatcher {
   #index(bytes: Uint8Array, record: RecordView, topic: DispatchTopic): void {
     const index = this.#deps.index!;
     if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
-    const p = this.#properties;
+    const properties = this.#properties;
     const offset = record.physicalOffset;
     const time = record.storeTimestamp;
     try {
       if (!index.beginMessage(offset)) return;
-      if (p.uniqKeyEnd > p.uniqKeyStart) {
-        index.putKey(keyHash(topic.keySeed, bytes, p.uniqKeyStart, p.uniqKeyEnd), offset, time);
+      if (properties.uniqKeyEnd > properties.uniqKeyStart) {
+        index.putKey(keyHash(topic.keySeed, bytes, properties.uniqKeyStart, properties.uniqKeyEnd), offset, time);
       }
-      let start = p.keysStart;
-      while (start < p.keysEnd) {
+      let start = properties.keysStart;
+      while (start < properties.keysEnd) {
         let end = start;
-        while (end < p.keysEnd && bytes[end] !== 0x20) end++;
+        while (end < properties.keysEnd && bytes[end] !== 0x20) end++;
         if (end > start) index.putKey(keyHash(topic.keySeed, bytes, start, end), offset, time);
         start = end + 1;
       }
-      if (p.tagsEnd > p.tagsStart) index.putKey(keyHash(topic.tagSeed, bytes, p.tagsStart, p.tagsEnd), offset, time);
+      if (properties.tagsEnd > properties.tagsStart)
+        index.putKey(keyHash(topic.tagSeed, bytes, properties.tagsStart, properties.tagsEnd), offset, time);
     } catch (error) {
       this.#deps.logger.error(
         `the index cannot take keys (${errorText(error)}); queues continue, the index is tried again`,

@@ -194,8 +194,8 @@ export class IndexWriter {
   }
 
   /**
-   * Links the newest units into their chains. Most slots miss the CPU cache. The misses overlap only in a short loop that
-   * neither divides nor branches on what it reads, so that work is done before and after it.
+   * Links the newest units into their chains. Most slots miss the CPU cache. The misses overlap only in a short loop
+   * that neither divides nor branches on what it reads, so that work is done before and after it.
    */
   #link(): void {
     const { view, firstUnit, count } = this.#tail;

@@ -1,6 +1,6 @@
-// With double writes, queues are stored twice: callers use the leading backend, and the following backend is a copy. This
-// file copies the units that the following backend lacks, while the store runs. RocketMQ copies nothing, so a backend that
-// was added later is complete only when all older messages have expired.
+// With double writes, queues are stored twice: callers use the leading backend, and the following backend is a copy.
+// This file copies the units that the following backend lacks, while the store runs. RocketMQ copies nothing, so a
+// backend that was added later is complete only when all older messages have expired.
 //
 // Rows in RocksDB hold the store time, which units in files lack, so it must be read from the log. To read the log only
 // once, the copy moves a window over it. For each window, every queue copies the units whose records are inside it.
@@ -113,7 +113,10 @@ export class BackFill {
     if (this.#behind.has(queue)) this.#behind.set(queue, undefined);
   }
 
-  /** Flushes the following backend. If that backend had all units when the flush began, it counts as complete afterwards. */
+  /**
+   * Flushes the following backend. If that backend had all units when the flush began, it counts as complete
+   * afterwards.
+   */
   flush(done: Done): void {
     const levelAt = this.awaitsFlush ? this.#setbacks : -1;
     this.#following.flush((error) => {

@@ -1,8 +1,8 @@
 // Keeps plain ConsumeQueues in files and in RocksDB simultaneously. RocketMQ calls this CombineConsumeQueueStore.
 //
-// Callers see the queues of the leading backend. Each queue has a copy in the other backend, which is called the following
-// backend. A copy that is up to date gets each new unit immediately. One that lacks units is brought up to date by
-// back-fill.ts.
+// Callers see the queues of the leading backend. Each queue has a copy in the other backend, which is called the
+// following backend. A copy that is up to date gets each new unit immediately. One that lacks units is brought up to
+// date by back-fill.ts.
 
 import type { Done } from '../../../io/index.ts';
 import { isLightQueue } from '../../../protocol/index.ts';
@@ -195,8 +195,8 @@ export class CombinedQueues implements QueueStore {
   }
 
   /**
-   * Applies a truncation to both backends. A copy that ends before `queueOffset` is left alone, and one that begins after
-   * it is emptied.
+   * Applies a truncation to both backends. A copy that ends before `queueOffset` is left alone, and one that begins
+   * after it is emptied.
    */
   #shorten(queue: ConsumeQueue, queueOffset: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
     this.#both(queue, (store, each) => {

@@ -19,7 +19,7 @@ export class TimeSurvey {
   readonly #log: CommitLog;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #hasPass: () => boolean;
+  readonly #hasScrubber: () => boolean;
   /** Set while a survey runs. It resolves when searches need not wait any longer. */
   #waited: Promise<void> | undefined;
   #running: Promise<void> | undefined;
@@ -32,9 +32,9 @@ export class TimeSurvey {
     order: TimeOrder,
     log: CommitLog,
     { clock, logger }: { clock: Clock; logger: Logger },
-    hasPass: () => boolean,
+    hasScrubber: () => boolean,
   ) {
-    this.#hasPass = hasPass;
+    this.#hasScrubber = hasScrubber;
     this.#order = order;
     this.#log = log;
     this.#clock = clock;
@@ -42,12 +42,12 @@ export class TimeSurvey {
   }
 
   /**
-   * Returns the order of store times. With `isNeeded`, a short unknown part of the log is read first. If that takes longer
-   * than MAX_WAIT_MS, it continues in the background, and the result covers only a part of the log.
+   * Returns the order of store times. With `isNeeded`, a short unknown part of the log is read first. If that takes
+   * longer than MAX_WAIT_MS, it continues in the background, and the result covers only a part of the log.
    */
   async order(isNeeded: boolean): Promise<TimeOrder> {
     if (!isNeeded || !this.#hasWork) return this.#order;
-    if (this.#order.from - this.#log.minimum > MAX_SURVEY_BYTES && this.#hasPass()) this.#warnOfUnknownPart();
+    if (this.#order.from - this.#log.minimum > MAX_SURVEY_BYTES && this.#hasScrubber()) this.#warnOfUnknownPart();
     else this.#waited ??= new Promise((resolve) => this.#start(resolve));
     await this.#waited;
     return this.#order;

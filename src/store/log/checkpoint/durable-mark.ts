@@ -41,8 +41,8 @@ export class DurableMark {
   /** What the file said when it was loaded; undefined if it does not belong to the checkpoint. */
   readonly found: Durable | undefined;
   /**
-   * Whether the log's checksums (../../recovery/repair) were kept up to date with the log. Releases without checksums save the mark
-   * without this field.
+   * Whether the log's checksums (../../recovery/repair) were kept up to date with the log. Releases without checksums
+   * save the mark without this field.
    */
   keepsSums = false;
   readonly #fs: FileSystem;

@@ -20,8 +20,8 @@ const MAX_VERIFIED = 16_384;
 /** After this many reads of single records in the stretch of one load, the disk is better off with that load. */
 const MAX_SINGLE_READS = 6;
 /**
- * Readers that crowd one stretch go on together. If each stretch had to prove that again, its first records would always
- * be read singly. So the result holds for a region of this length.
+ * Readers that crowd one stretch go on together. If each stretch had to prove that again, its first records would
+ * always be read singly. So the result holds for a region of this length.
  */
 const REGION_BYTES = 128 * LOAD_BYTES;
 
@@ -119,7 +119,9 @@ export class BlockLoads {
     if (!this.#isKnown(block)) this.#begin(block, BLOCK_BYTES);
   }
 
-  /** Waits until a block is loaded. `isOneOfMany` says that the reader wants the next ones too. @throws GantryError IO */
+  /**
+   * Waits until a block is loaded. `isOneOfMany` says that the reader wants the next ones too. @throws GantryError IO
+   */
   *load(block: number, isOneOfMany: boolean): Steps {
     this.#expire();
     if (this.#verified.has(block)) return;

@@ -4,9 +4,9 @@
 //   ------------|-----|-----|-----|-----------------|
 //           committed           handedTo          wrote
 //
-// The writes in the lane are adjacent, lie in one file, and end in their order. After one that fails, the lane skips the
-// others, so the file never has bytes behind a hole. The log then repeats the write in its ordinary way, which finds the
-// cause and deals with it.
+// The writes in the lane are adjacent, lie in one file, and end in their order. After one that fails, the lane skips
+// the others, so the file never has bytes behind a hole. The log then repeats the write in its ordinary way, which
+// finds the cause and deals with it.
 
 import { assert, type Clock, type FailStop, guarded, mark } from '../../../common/index.ts';
 import type { CopyLane, DoneBytes, FileHandle } from '../../../io/index.ts';

@@ -6,7 +6,8 @@ import { BLOCK_BYTES } from '../segment/index.ts';
 const DENSE_GAP_BYTES = 32 * 1024;
 /**
  * Records less than a block apart are loaded in stretches too if their gaps are shorter than this many records.
- * A disk that is limited by its IOPS then gets about a quarter of the reads, and any other loses little by the added bytes.
+ * A disk that is limited by its IOPS then gets about a quarter of the reads, and any other loses little by the added
+ * bytes.
  */
 const DENSE_GAP_RECORDS = 5;
 /** Verifying the blocks of hot records from this length on would double the cost of their read. */

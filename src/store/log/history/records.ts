@@ -33,8 +33,8 @@ export function isSameRecord(ours: Uint8Array, theirs: Uint8Array, offset: numbe
 }
 
 /**
- * Tells whether a record of another log contradicts ours at the same offset, whose body passes its CRC. It does so if it
- * has another body, or another time of birth and another store time. Such differences indicate another history, not
+ * Tells whether a record of another log contradicts ours at the same offset, whose body passes its CRC. It does so if
+ * it has another body, or another time of birth and another store time. Such differences indicate another history, not
  * damage. Both arrays hold at least MIN_RECORD_BYTES.
  */
 export function contradicts(ours: Uint8Array, theirs: Uint8Array): boolean {

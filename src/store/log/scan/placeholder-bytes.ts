@@ -1,5 +1,5 @@
-// Writes the record that takes the place of a lost one. A start (recovery/startup/placeholders.ts) and the running store
-// (recovery/repair/discard.ts) both use it.
+// Writes the record that takes the place of a lost one. A start (recovery/startup/placeholders.ts) and the running
+// store (recovery/repair/discard.ts) both use it.
 
 import {
   MAGIC_BLANK,

@@ -36,9 +36,9 @@ export function looksTorn(bytes: Uint8Array, record: RecordView, start: number, 
 }
 
 /**
- * Works like `looksTorn`, for a record anywhere in the part of the log that was not synced. Inside the properties it demands a longer
- * run of zeros, because a false alarm would also cut off the records after this one. Lost bytes reach to the end of a sector
- * or of the record.
+ * Works like `looksTorn`, for a record anywhere in the part of the log that was not synced. Inside the properties it
+ * demands a longer run of zeros, because a false alarm would also cut off the records after this one. Lost bytes reach
+ * to the end of a sector or of the record.
  */
 export function hasLostBytes(bytes: Uint8Array, record: RecordView, fileBytes: number): boolean {
   if (hasTornTopic(bytes, record)) return true;

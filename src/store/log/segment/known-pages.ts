@@ -1,6 +1,6 @@
 // Stands in for RWF_NOWAIT where the system refuses that flag: on overlayfs, FUSE and tmpfs, on macOS and Windows, and
-// without koffi. There a read cannot ask whether the page cache has its bytes. So it blocks the loop only for bytes that
-// were written recently, or that a thread has just read. This notes the pages of such reads, and keeps no bytes.
+// without koffi. There a read cannot ask whether the page cache has its bytes. So it blocks the loop only for bytes
+// that were written recently, or that a thread has just read. This notes the pages of such reads, and keeps no bytes.
 //
 // The system may have evicted a page all the same. So each read is timed, and slow ones send all to the threads.
 

@@ -7,8 +7,8 @@
 // A span is one read of a file. It covers ranges that are so near that copying their gaps costs less than more reads.
 // Where the system cannot be asked what its page cache has, known-pages.ts decides what is read on the loop.
 //
-// Reads of the index have no rate limit. Any other read from disk counts as at least a page of 4 KiB. Without RWF_NOWAIT
-// every read in a thread counts, even if the page cache has its bytes.
+// Reads of the index have no rate limit. Any other read from disk counts as at least a page of 4 KiB. Without
+// RWF_NOWAIT every read in a thread counts, even if the page cache has its bytes.
 
 import { type Clock, setBytes, viewOf } from '../../../common/index.ts';
 import { type FileHandle, gatherCached, hasCachedReads } from '../../../io/index.ts';
@@ -137,7 +137,9 @@ export class RangeReader {
     if (handle !== undefined && !hasCachedReads(handle)) this.#known.note(handle, ranges);
   }
 
-  /** Reads all that is left of `read`. @throws GantryError IO, REMOVED: `read.next` is the first range that is missing. */
+  /**
+   * Reads all that is left of `read`. @throws GantryError IO, REMOVED: `read.next` is the first range that is missing.
+   */
   *read(source: RangeSource, read: RangeRead, lane: ReadScheduler = this.#lane): Steps {
     if (this.isTurnSpent) yield* this.nextTurn();
     while (!this.readCached(source, read)) {

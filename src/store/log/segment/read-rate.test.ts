@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ReadRate } from './read-rate.ts';
 
-/** Runs windows of 50 ms. Readers want `wanted` bytes a ms, and `waitAt` gives the wait of sends beside a rate of reads. */
+/**
+ * Runs windows of 50 ms. Readers want `wanted` bytes a ms, and `waitAt` gives the wait of sends beside a rate of reads.
+ */
 function run(rate: ReadRate, sent: number, wanted: number, waitAt: (read: number) => number): number[] {
   return Array.from({ length: 200 }, (_, window) => {
     const read = window < 40 ? 0 : Math.min(wanted, rate.bytesPerMs);

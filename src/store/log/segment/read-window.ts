@@ -1,4 +1,5 @@
-// A reader that looks at the units of a file one by one fetches their neighbours too. The window belongs to that reader.
+// A reader that looks at the units of a file one by one fetches their neighbours too. The window belongs to that
+// reader.
 
 import { viewOf } from '../../../common/index.ts';
 import type { RangeReader } from './range-reader.ts';

@@ -325,7 +325,9 @@ export function zeroTail(file: SegmentFile, position: number, maxZeros: number =
   return end > position;
 }
 
-/** Returns the position after the last byte from `position` on that is not 0. It stops after `maxZeros` zeros in a row. */
+/**
+ * Returns the position after the last byte from `position` on that is not 0. It stops after `maxZeros` zeros in a row.
+ */
 export function endOfBytes(file: SegmentFile, position: number, maxZeros: number = ZERO_RUN_BYTES): number {
   const handle = file.handle();
   const step = new Uint8Array(Math.min(ZEROS.length, maxZeros, file.size - position));

@@ -1,5 +1,5 @@
-// Gives up damage that no copy can repair, once the operator has agreed to the loss. Until then, no replica gets the log
-// from there on. `doctor` names the messages that would be lost, and a number that stands for exactly this loss.
+// Gives up damage that no copy can repair, once the operator has agreed to the loss. Until then, no replica gets the
+// log from there on. `doctor` names the messages that would be lost, and a number that stands for exactly this loss.
 // When gantryDiscardDamage has that number, each corrupt record is replaced by a placeholder of the same length.
 //
 // The queues were built before the damage, so they witness what each record was. A record in a corrupt block stays if

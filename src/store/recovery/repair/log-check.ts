@@ -46,8 +46,8 @@ export class LogCheck {
   }
 
   /**
-   * Checks about STEP_BYTES from `from` on. A frame or filler must begin at `from`, and everything below `limit` must be
-   * durable and dispatched. Returns where the next step begins. @throws GantryError IO, DISK_FULL.
+   * Checks about STEP_BYTES from `from` on. A frame or filler must begin at `from`, and everything below `limit` must
+   * be durable and dispatched. Returns where the next step begins. @throws GantryError IO, DISK_FULL.
    */
   async step(from: number, limit: number, wanted: number = STEP_BYTES, onTime?: TimeListener): Promise<number> {
     const { log, repairer, queues, index } = this.#deps;

@@ -305,7 +305,8 @@ export class Repairer {
     if (filler !== undefined && !sameBytes(ours, filler - start, theirs, filler - start, BLANK_BYTES)) return true;
     const records = await soundRecordsIn(currentFile(), start, end, (from, to) => this.read(currentFile(), from, to));
     for (const [at, record] of records) {
-      // A record that the repair leaves as it is needs no check. Its head may be in a block that the source can't serve.
+      // A record that the repair leaves as it is needs no check. Its head may be in a block that the source can't
+      // serve.
       const from = Math.max(at, start) - start;
       const to = Math.min(at + record.length, end) - start;
       if (sameBytes(ours, from, theirs, from, to - from)) continue;

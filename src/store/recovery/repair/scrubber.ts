@@ -1,6 +1,6 @@
-// The background pass walks the log from its oldest byte to its newest, a step at a time (log-check.ts). For the rest of
-// its period it checks only what is appended, and then begins again. Two limits keep it out of the way of sends: a rate
-// in bytes, and a share of the time.
+// The scrubber checks the log in the background. A pass goes from the oldest byte to the newest, a step at a time
+// (log-check.ts). For the rest of its period it checks only what is appended, and then begins again. Two limits keep
+// the scrubber out of the way of sends: a rate in bytes, and a share of the time.
 //
 // The pass paces itself to take half of gantryCheckPeriodHours or of fileReservedTime, at between 512 KiB/s and
 // gantryCheckBytesPerSecond. It does not pause between rounds while it knows of corruption that is not repaired on
@@ -38,7 +38,9 @@ export interface ScrubberDependencies extends DiskDependencies, LogParts {
   readonly survey: TimeSurvey;
   /** Returns the offset below which the log is durable and dispatched. */
   readonly limit: () => number;
-  /** Whether something was found that is not repaired on disk. A restart forgets that, and only a pass finds it again. */
+  /**
+   * Whether something was found that is not repaired on disk. A restart forgets that, and only a pass finds it again.
+   */
   readonly hasDamage: () => boolean;
   readonly onEnd: () => void;
 }
@@ -130,7 +132,9 @@ export class Scrubber {
     });
   }
 
-  /** It is 0 if one pass follows the other. A pause or a rate that differs from the default was set, and asks for that. */
+  /**
+   * It is 0 if one pass follows the other. A pause or a rate that differs from the default was set, and asks for that.
+   */
   get #periodMs(): number {
     const { config, hasDamage } = this.#deps;
     const isSet =

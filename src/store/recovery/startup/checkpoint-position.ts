@@ -1,4 +1,4 @@
-// Reads and lowers the claim of the checkpoint: the position in the log below which every record has its durable queue
+// Reads and lowers the checkpoint's position: the offset in the log below which every record has its durable queue
 // units.
 
 import { peekI64, viewOf } from '../../../common/index.ts';
@@ -43,12 +43,12 @@ export function startByTime(files: readonly SegmentFile[], time: number): number
 }
 
 /**
- * Durably lowers the checkpoint's claim, so that it covers only the records below `offset`.
+ * Durably lowers the checkpoint's position, so that it covers only the records below `offset`.
  * @throws GantryError IO, DISK_FULL.
  */
 export function lowerCheckpoint(checkpoint: StoreCheckpoint, offset: number): void {
   checkpoint.logicsPhysicalOffset = offset;
-  // Reset the time too. It serves as the claim where no offset is known, and Java brokers use it.
+  // Reset the time too. It serves as the position where no offset is known, and Java brokers use it.
   checkpoint.logicsMsgTimestamp = 0;
   checkpoint.flush(true);
 }

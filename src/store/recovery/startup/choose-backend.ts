@@ -1,4 +1,4 @@
-// Decides which backend of the queues a start keeps: the one in files, the one in RocksDB, both or neither. The function
+// Decides which backend of the queues a start keeps: the files, RocksDB, both or neither. The function
 // is pure; queue-loader.ts gathers the facts and carries the plan out.
 
 import {
@@ -42,8 +42,8 @@ export function chooseBackend({ layout, present, state, isNoted, clean, hasLog }
     state.filling === backend && backend !== leader && (clean || backend === ROCKSDB);
   const keep = present.filter((backend) => whole.includes(backend) || goesOnFilling(backend));
   if (!hasLog) return { refusal: undefined, keep, rebuildReason: undefined };
-  // An incomplete backend that was in use before is built again. One that was never in use can't lead or serve reads until
-  // it has been filled.
+  // An incomplete backend that was in use before is built again. One that was never in use can't lead or serve reads
+  // until it has been filled.
   const early = [leader, reader].find((backend) => !whole.includes(backend) && !state.inUse.includes(backend));
   const isRefused =
     early !== undefined && whole.length > 0 && (sides.length > 1 || (isNoted && state.filling === early));

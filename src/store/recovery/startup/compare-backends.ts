@@ -1,5 +1,5 @@
-// Compares the queues in files with those in RocksDB, to find out which of these two backends is complete. That is needed
-// after a Java broker has run, because it does not update queue-sides.json.
+// Compares the queues in files with those in RocksDB, to find out which of these two backends is complete. That is
+// needed after a Java broker has run, because it does not update queue-sides.json.
 
 import { type ConsumeQueue, highestEnd, isLightQueue, type QueueStore } from '../../derived/consume-queue/index.ts';
 import { type DeletedTopics, type QueueBounds, raiseBound } from '../../state-files/index.ts';

@@ -57,19 +57,24 @@ export function planScan(survey: Survey): ScanPlan {
   const { clean, files, bounds, checkpoint, database } = survey;
   const minimum = files[0]!.base;
   // Records are dispatched in log order, so no record past the highest end of a queue has its unit, whatever a
-  // checkpoint claims. The exception is an interrupted recovery, which may have passed many records that belong to no
+  // checkpoint says. The exception is an interrupted recovery, which may have passed many records that belong to no
   // queue.
   let offset = Math.max(minimum, survey.queuesEnd, bounds.recovered?.to ?? 0);
   let reason = 'the queues end here';
   const lower = (position: number, why: string): void => {
-    if (position < offset) [offset, reason] = [position, why];
+    if (position >= offset) return;
+    offset = position;
+    reason = why;
   };
   if (survey.rebuildReason !== undefined) lower(minimum, survey.rebuildReason);
   if (database !== undefined) lower(database.checkpoint, "RocksDB's checkpoint covers the queues up to here");
   if (!clean && !database?.isAlone) lower(checkpoint.position, CHECKPOINT_REASONS[checkpoint.basis]);
   for (const queue of survey.shortQueues) {
     const position = Math.max(minimum, queue.maxPhysicalEnd);
-    if (position <= offset) [offset, reason] = [position, `${queueName(queue)} has lost units`];
+    // At an equal position, a short queue is the more useful reason.
+    if (position > offset) continue;
+    offset = position;
+    reason = `${queueName(queue)} has lost units`;
   }
   if (bounds.lost) lower(minimum, 'what was saved of the queues is lost');
   for (const { queue, position } of survey.cutQueues) {
@@ -137,7 +142,7 @@ export interface CutPlan {
   readonly remove: 'bytes' | 'files' | 'nothing';
   readonly lowersConfirm: boolean;
   /**
-   * The saved claims that reach beyond `end`. They must be lowered, or they would seem to cover the new records that
+   * The saved positions that reach beyond `end`. They must be lowered, or they would seem to cover the new records that
    * are appended there.
    */
   readonly takeBack: 'queues and index' | 'index' | 'nothing';
@@ -173,6 +178,6 @@ export function describeScan({ scanFrom, dispatchFrom, reason }: ScanPlan): stri
 
 export function describeCut({ end, remove, lowersConfirm, takeBack }: CutPlan): string {
   const confirm = lowersConfirm ? '; lower the confirm offset' : '';
-  const claims = takeBack === 'nothing' ? '' : `; take back what was saved of the ${takeBack}`;
-  return `end the log at offset ${end} and remove ${remove === 'nothing' ? '' : 'the '}${remove} after it${confirm}${claims}`;
+  const lowered = takeBack === 'nothing' ? '' : `; take back what was saved of the ${takeBack}`;
+  return `end the log at offset ${end} and remove ${remove === 'nothing' ? '' : 'the '}${remove} after it${confirm}${lowered}`;
 }

@@ -282,8 +282,8 @@ export class QueueLoader {
   }
 
   /**
-   * Call this before a checkpoint covers what recovery has built so far. The checkpoint covers the leading backend only:
-   * the other one may have fallen behind, or is not written at all. @throws GantryError IO, DISK_FULL.
+   * Call this before a checkpoint covers what recovery has built so far. The checkpoint covers the leading backend
+   * only: the other one may have fallen behind, or is not written at all. @throws GantryError IO, DISK_FULL.
    */
   noteProgress(): void {
     const state = this.#state(this.#layout.sides.length === 1);

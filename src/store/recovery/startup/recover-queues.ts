@@ -131,8 +131,8 @@ export class QueueEnds {
   }
 
   /**
-   * Is called for a queue that had units past the end of the log. After a power failure, more of them may follow a gap that
-   * `find` did not look across. That search reads megabytes, so it is left out with very many queues.
+   * Is called for a queue that had units past the end of the log. After a power failure, more of them may follow a gap
+   * that `find` did not look across. That search reads megabytes, so it is left out with very many queues.
    */
   cutAfterGaps(queue: ConsumeQueue): void {
     if (this.#searchesFar && queue.files.length > 0) this.#store.cutStrayBytes(queue);

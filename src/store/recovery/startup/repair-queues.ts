@@ -44,9 +44,9 @@ function removeDeletedQueues({ queueStores, deleted }: FoundStore, logMinimum: n
 }
 
 /**
- * Separates topics that have shared a folder on a disk that ignores case (derived/queue-names/topic-folders.ts). Their units have
- * overwritten each other there, but the log has all their messages. So the folder is emptied, and both topics are built
- * again.
+ * Separates topics that have shared a folder on a disk that ignores case (derived/queue-names/topic-folders.ts). Their
+ * units have overwritten each other there, but the log has all their messages. So the folder is emptied, and both
+ * topics are built again.
  */
 function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[] {
   const { fs, findings, root, files, queueStores, checkpoint, bounds, durable } = store;

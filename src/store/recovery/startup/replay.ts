@@ -51,7 +51,7 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   const { at, records, last } = behindChecked(input, plan);
   const total = files.at(-1)!.end - at;
   // The units from `dispatchFrom` on are about to be rewritten, and won't be durable until the next flush, so the
-  // checkpoint must not claim them.
+  // checkpoint must not cover them.
   if (dispatchFrom < checkpointPosition(files, input.checkpoint)) lowerCheckpoint(input.checkpoint, dispatchFrom);
   queueStores.queues.doubtFrom?.(dispatchFrom);
   if (dispatchFrom < dispatcher.times.from) dispatcher.times.beginAt(dispatchFrom);

@@ -6,8 +6,8 @@
 //   4 write the records and sync them             5 cut the index, and remove `skip.json` (`endSkip`)
 //
 // After a kill during 4, the next start finds damaged bytes again. It reads from `skip.json` which messages they held,
-// because the fields that identified them may be overwritten by then. It checks every record that `skip.json` lists, and
-// rewrites any that differs. A half-written one can look intact, because the body's CRC does not cover the property
+// because the fields that identified them may be overwritten by then. It checks every record that `skip.json` lists,
+// and rewrites any that differs. A half-written one can look intact, because the body's CRC does not cover the property
 // `gantryLost` that marks it as a replacement. After a kill later than step 4, the next start finds `skip.json` and
 // only cuts the index. RocketMQ never replaces a record.
 

@@ -2,8 +2,9 @@
 // would hide the messages of every topic that was deleted after the backup.
 //
 // A deletion is saved only after the log is durable up to it, a truncation lowers it, and a graceful shutdown saves the
-// bounds without the queues of deleted topics. So after a graceful shutdown, no deletion lies beyond the end of the log,
-// or is newer than the bounds. After a crash both can happen, and the start adjusts the deletions (truncate-tail.ts).
+// bounds without the queues of deleted topics. So after a graceful shutdown, no deletion lies beyond the end of the
+// log, or is newer than the bounds. After a crash both can happen, and the start adjusts the deletions
+// (truncate-tail.ts).
 
 import { GantryError, listText } from '../../../common/index.ts';
 import { Verify } from '../../../message/index.ts';

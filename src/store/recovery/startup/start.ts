@@ -18,17 +18,18 @@
 // earlier work is done, so there are three rounds:
 //
 //       survey                          plan                            apply
-//   1   files of the log, notes,   ──►  planStart: which queues to  ──► check the durable records (damage.ts)
+//   1   log files, state files,    ──►  planStart: which queues to  ──► check the durable records (damage.ts)
 //       ends of the plain queues        rebuild, what to check,         - - - the disk changes from here on - - -
 //                                       what to do about damage         write `abort`, repair queues (repair-queues.ts)
 //   2   the repaired queues,       ──►  planScan: where to scan     ──► check what round 1 has left out,
 //       the end of the index            and to dispatch from            scan and dispatch (replay.ts)
 //   3   the end that the scan      ──►  planCut: what to remove,    ──► truncate log, saved positions,
-//       has found                       which claims to take back       the queues and the index (truncate-tail.ts)
+//       has found                       which positions to lower        the queues and the index (truncate-tail.ts)
 //
-// Round 2 is planned anew if damaged records were replaced, or if the scan meets a gap in a queue that the saved notes
+// Round 2 is planned again if damaged records were replaced, or if the scan meets a gap in a queue that the state files
 // did not reveal. Two decisions come before round 1, because the queues can't be opened without them: whether the log
-// is missing (missing-log.ts), and whether the queues in files or those in RocksDB are to be trusted (choose-backend.ts).
+// is missing (missing-log.ts), and whether the queues in files or those in RocksDB are to be trusted
+// (choose-backend.ts).
 //
 // Three rules fix the order of the steps:
 //
@@ -36,7 +37,7 @@
 //     line, only the check changes files: it notes its progress if it is slow, repairs damage from another copy of the
 //     log, and replaces records under gantryDamagedRecord=skip. Once it has passed, the index may repair its own files.
 //     Damage that only round 2 reaches refuses the start later, with the log unchanged.
-//   - A start may itself be killed at any moment. So the checkpoint's claim is lowered, durably, before the units
+//   - A start may itself be killed at any moment. So the checkpoint's position is lowered, durably, before the units
 //     below it are built again, and long steps save their progress (checked-ranges.ts, save-progress.ts).
 //   - After a kill, the bytes that a start reads may be in the system's memory only. They are synced before they
 //     count as durable.

@@ -71,7 +71,8 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
     DurableMark.load(fs, clock, root, values),
   );
   deps.onFailure(() => checkpoint.close());
-  // Without a durable mark, a start trusts this time. A damaged one would make it take a torn end of the log for damage.
+  // Without a durable mark, a start trusts this time. A damaged one would make it take a torn end of the log for
+  // damage.
   if (checkpoint.physicMsgTimestamp > MAX_TIME_MS) {
     logger.warn(`${checkpoint.path} is corrupt: its time of the last sync is impossible, and is ignored`);
     checkpoint.physicMsgTimestamp = 0;

@@ -59,8 +59,8 @@ export function saveTruncated(
 }
 
 /**
- * Does the same as `saveTruncated` for an open log. It copies from `offset` to the log's end without blocking. Returns the
- * path of the copy.
+ * Does the same as `saveTruncated` for an open log. It copies from `offset` to the log's end without blocking. Returns
+ * the path of the copy.
  */
 export async function copyAside(
   fs: FileSystem,

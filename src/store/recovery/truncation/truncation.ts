@@ -66,11 +66,11 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     onCut,
   } = options;
   const { replicas } = options;
-  const goOn = await checkpointer.pause();
+  const resume = await checkpointer.pause();
   try {
     // From here on retention can't remove the file of `offset`, because `logCutTo` lowers what counts as durable.
     if (base === undefined && offset < log.minimum) return false;
-    // This comes first: no saved position may claim units or bytes that are about to go.
+    // This comes first: no saved position may cover units or bytes that are about to go.
     checkpoint.mark?.lower(offset);
     if (replicas.isShared || Number.isFinite(replicas.limit)) replicas.limit = Math.min(replicas.limit, offset);
     if (replicas.isShared) checkpoint.confirmPhyOffset = Math.min(checkpoint.confirmPhyOffset, offset);
@@ -119,7 +119,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
   } finally {
     // After a failed cut the mark stays low, because a checkpoint write may still be queued.
     if (log.status.error === undefined) checkpoint.mark?.release();
-    goOn();
+    resume();
   }
 }
 

@@ -168,7 +168,9 @@ export class ElectionEligibility {
     });
   }
 
-  /** Works like `sayWaiting` under a controller, which alone knows whom an election waits for, and gives the `reason`. */
+  /**
+   * Works like `sayWaiting` under a controller, which alone knows whom an election waits for, and gives the `reason`.
+   */
   sayUnelected(reason: string): void {
     if (this.#msSinceStart < QUIET_WAIT_MS || (this.trust !== 'waiting' && !this.#saidWaiting)) return;
     this.#saidWaiting = true;
@@ -222,12 +224,17 @@ export class ElectionEligibility {
     });
   }
 
-  /** Tells whether `watchDisk` has found the disk full, failing or hanging for a while. Such a replica should not lead. */
+  /**
+   * Tells whether `watchDisk` has found the disk full, failing or hanging for a while. Such a replica should not lead.
+   */
   get isUnfit(): boolean {
     return this.#isUnfit;
   }
 
-  /** Tells whether the disk was full, failing or hanging at the last look. That is enough not to take over from a master. */
+  /**
+   * Tells whether the disk was full, failing or hanging at the last look. That is enough not to take over from a
+   * master.
+   */
   get hasDiskFault(): boolean {
     return this.#faultSince !== undefined;
   }

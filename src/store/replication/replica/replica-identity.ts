@@ -41,7 +41,9 @@ export class ReplicaIdentity {
     this.#path = `${this.#folder}/replica`;
   }
 
-  /** Differs between any two copies of the file, also where files have no birth time. It is undefined without a file. */
+  /**
+   * Differs between any two copies of the file, also where files have no birth time. It is undefined without a file.
+   */
   get identity(): string | undefined {
     const stat = this.#fs.stat(this.#path);
     return stat && `${this.#identityOf(this.#path)}-${stat.modifiedMs}`;

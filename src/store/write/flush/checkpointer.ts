@@ -318,7 +318,7 @@ export class Checkpointer {
    */
   async changeQueues(change: () => Promise<void> | void, whenDurable?: () => void): Promise<void> {
     const { queueStores, log } = this.#deps;
-    const goOn = await this.pause();
+    const resume = await this.pause();
     try {
       if (this.#closed) throw log.status.error ?? new GantryError('STORE_CLOSED', 'the store is being closed');
       await change();
@@ -328,7 +328,7 @@ export class Checkpointer {
       whenDurable?.();
       this.#saveBoundsNow();
     } finally {
-      goOn();
+      resume();
     }
   }
 

@@ -175,7 +175,9 @@ export class DiskMonitor {
     return part > expired || this.#writeFault !== undefined ? DiskLevel.EXPIRED : DiskLevel.ROOM;
   }
 
-  /** Returns about how many more bytes this store can write before files are removed by force, or 0 if that is unknown. */
+  /**
+   * Returns about how many more bytes this store can write before files are removed by force, or 0 if that is unknown.
+   */
   roomBytes(): number {
     const { config, fs, root, folders } = this.#deps;
     const { path, used } = decidingDisk(fs, root, folders);

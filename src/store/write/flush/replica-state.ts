@@ -2,7 +2,9 @@
 export class ReplicaState {
   /** Whether the confirm offset depends on other brokers, as it does under a controller or in a DLedger group. */
   readonly isShared: boolean;
-  /** Whether bytes may wait for replicas. That is also true of a master with a fixed role, once a slave has followed it. */
+  /**
+   * Whether bytes may wait for replicas. That is also true of a master with a fixed role, once a slave has followed it.
+   */
   mayWait: boolean;
   /** Nothing above this offset is dispatched. It is Infinity if this broker's disk alone decides. */
   limit: number;
