@@ -64,7 +64,7 @@ export const MUTATIONS: readonly Mutation[] = [
     changes: [
       {
         file: 'store/write/flush/checkpointer.js',
-        find: 'compaction.flush();\n        await promised((done) => kinds.flush(done));',
+        find: 'compaction.flush();\n        await promised((done) => queueStores.flush(done));',
         replace: 'compaction.flush();',
       },
     ],

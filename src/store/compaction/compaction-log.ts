@@ -42,7 +42,7 @@ import type { MessageStoreConfig } from '../store-config.ts';
 import type { CompactionPositions } from './compaction-positions.ts';
 import { CompactionReads } from './compaction-reads.ts';
 import { KeyLook } from './record-copy.ts';
-import type { CompactionSegment, SegmentList } from './segment-list.ts';
+import type { FilePair, SegmentList } from './segment-list.ts';
 
 /** The number of ConsumeQueue units read at a time. */
 const STEP_UNITS = 128;
@@ -92,7 +92,7 @@ export interface LogOwner {
   /** After a failed sync the disk may have lost anything that was not durable, so that must be written again. */
   syncFailed(log: CompactionLog): void;
   /** Repairs a damaged record. */
-  damaged(log: CompactionLog, segment: CompactionSegment, position: number): void;
+  damaged(log: CompactionLog, segment: FilePair, position: number): void;
 }
 
 export class CompactionLog {
@@ -366,7 +366,7 @@ export class CompactionLog {
   }
 
   /** Logs a damaged record once and starts its repair. */
-  reportDamage(segment: CompactionSegment, position: number, reason: string): void {
+  reportDamage(segment: FilePair, position: number, reason: string): void {
     if (this.#reported.has(position) || this.#reported.size >= 1000) return;
     this.#reported.add(position);
     const byte = position - segment.base;

@@ -36,7 +36,7 @@ import {
 } from '../read/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
-import type { CompactionSegment, SegmentList } from './segment-list.ts';
+import type { FilePair, SegmentList } from './segment-list.ts';
 
 type UnitField = 'queueOffset' | 'storeTimestamp';
 
@@ -50,7 +50,7 @@ export interface CompactionReadsOptions {
   readonly config: MessageStoreConfig;
   readonly inMemoryBytes: () => number;
   /** Called for each damaged record. */
-  readonly onDamage: (segment: CompactionSegment, position: number, reason: string) => void;
+  readonly onDamage: (segment: FilePair, position: number, reason: string) => void;
 }
 
 export class CompactionReads implements RecordsElsewhere {
@@ -226,13 +226,13 @@ export class CompactionReads implements RecordsElsewhere {
 
 /** The units of a segment, for one read. */
 class SegmentUnits {
-  readonly segment: CompactionSegment;
+  readonly segment: FilePair;
   /** The unit that was read last. */
   readonly unit = new CompactionUnit();
   readonly #ranges: RangeReader;
   readonly #window = new ReadWindow();
 
-  constructor(segment: CompactionSegment, ranges: RangeReader) {
+  constructor(segment: FilePair, ranges: RangeReader) {
     this.segment = segment;
     this.#ranges = ranges;
   }
@@ -261,6 +261,6 @@ class SegmentUnits {
 }
 
 /** Returns the segment that contains a position of the log. */
-function pairAt(pairs: readonly CompactionSegment[], position: number): CompactionSegment | undefined {
+function pairAt(pairs: readonly FilePair[], position: number): FilePair | undefined {
   return pairs.find(({ base, log }) => position >= base && position < base + log.size);
 }

@@ -17,7 +17,7 @@ import { KeyLook } from './record-copy.ts';
 import { walkRecords } from './record-walk.ts';
 import { repairRecord, repairUnits } from './repair.ts';
 import { dropPlan, moveUp, type ReplacementPlan, removeOld, savePlan } from './replacement.ts';
-import { CompactionSegment, SegmentList } from './segment-list.ts';
+import { FilePair, SegmentList } from './segment-list.ts';
 
 /** The interval between progress lines in the log. */
 const LOG_EVERY_MS = 10_000;
@@ -39,7 +39,7 @@ export class CompactionRun {
   /** Runs replacements one at a time in the whole store, because there is only one plan file. */
   readonly #alone: (work: () => Promise<void>) => Promise<void>;
   /** A replacement of files that has begun and must be completed. */
-  #begun: { plan: ReplacementPlan; old: CompactionSegment[]; made: SegmentList } | undefined;
+  #begun: { plan: ReplacementPlan; old: FilePair[]; made: SegmentList } | undefined;
   readonly #running = new SharedRun<CompactionOutcome | undefined>();
 
   constructor(log: CompactionLog, maxKeys: number, alone: (work: () => Promise<void>) => Promise<void>) {
@@ -150,7 +150,7 @@ export class CompactionRun {
   }
 
   /** Finds the newest message of each key after `position`, for as many keys as the map can hold. */
-  async #newest(fresh: CompactionSegment[], position: number, progress: Progress): Promise<OffsetMap> {
+  async #newest(fresh: FilePair[], position: number, progress: Progress): Promise<OffsetMap> {
     const { logger } = this.#log.parts;
     const map = new OffsetMap(
       this.#maxKeys,
@@ -199,7 +199,7 @@ export class CompactionRun {
    * Copies the records to keep and returns their number. A damaged record that can't be repaired goes to
    * `gantry/compaction-damaged`.
    */
-  async #keep(old: CompactionSegment[], map: OffsetMap, made: SegmentList, progress: Progress): Promise<number> {
+  async #keep(old: FilePair[], map: OffsetMap, made: SegmentList, progress: Progress): Promise<number> {
     const key = new KeyLook();
     let kept = 0;
     const take = (bytes: Uint8Array, start: number, record: RecordView, queueOffset: number): void => {
@@ -249,7 +249,7 @@ export class CompactionRun {
       await moveUp(fs, logFolder, plan);
       await moveUp(fs, queueFolder, plan);
       const fresh = made.pairs.map((from) => {
-        const segment = new CompactionSegment(fs, logFolder, queueFolder, from.base, sizes);
+        const segment = new FilePair(fs, logFolder, queueFolder, from.base, sizes);
         segment.logEnd = segment.logWritten = from.logEnd;
         segment.units = segment.unitsWritten = from.units;
         segment.firstOffset = from.firstOffset;

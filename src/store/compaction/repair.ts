@@ -9,7 +9,7 @@ import { QueueUnits } from '../read/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';
-import type { CompactionSegment } from './segment-list.ts';
+import type { FilePair } from './segment-list.ts';
 import { readUnit, recordBytesAt, scanUnits, unitsBelow } from './truncate-log.ts';
 
 /** A repaired record. */
@@ -46,7 +46,7 @@ export async function originalOf(log: CompactionLog, queueOffset: number): Promi
  */
 export async function repairRecord(
   log: CompactionLog,
-  segment: CompactionSegment,
+  segment: FilePair,
   unit: CompactionUnit,
   reason: string,
   aside = false,
@@ -82,7 +82,7 @@ export async function repairRecord(
  * a compaction or a truncation has removed meanwhile is left as it is.
  * @throws GantryError IO, DISK_FULL.
  */
-export async function repairAt(log: CompactionLog, segment: CompactionSegment, position: number): Promise<void> {
+export async function repairAt(log: CompactionLog, segment: FilePair, position: number): Promise<void> {
   const unit = new CompactionUnit();
   if (!log.list.pairs.includes(segment)) return;
   if (repairUnits(log, segment) > 0) log.mended(position);
@@ -92,7 +92,7 @@ export async function repairAt(log: CompactionLog, segment: CompactionSegment, p
 }
 
 /** Rewrites invalid units from their records, and returns how many. @throws GantryError IO, DISK_FULL. */
-export function repairUnits(log: CompactionLog, segment: CompactionSegment): number {
+export function repairUnits(log: CompactionLog, segment: FilePair): number {
   const { logger } = log.parts;
   const record = new RecordView();
   const key = new KeyLook();
@@ -128,11 +128,7 @@ export function repairUnits(log: CompactionLog, segment: CompactionSegment): num
 }
 
 /** Saves the bytes of a damaged record. */
-function setAside(
-  log: CompactionLog,
-  segment: CompactionSegment,
-  { position, size, queueOffset }: CompactionUnit,
-): void {
+function setAside(log: CompactionLog, segment: FilePair, { position, size, queueOffset }: CompactionUnit): void {
   const { parts, list, topic, queueId } = log;
   const at = position - segment.base;
   const length = Math.min(size, segment.log.size - at);

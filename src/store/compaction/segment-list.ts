@@ -15,8 +15,8 @@ import { copyWithPosition } from './record-copy.ts';
 
 const FIRST_BUFFER_BYTES = 16 * 1024;
 
-/** A log file and its queue file. */
-export class CompactionSegment {
+/** One segment: a log file and its queue file. The class keeps the name under which it was released. */
+export class FilePair {
   readonly base: number;
   readonly log: SegmentFile;
   readonly queue: SegmentFile;
@@ -53,7 +53,7 @@ export class SegmentList {
   readonly logFolder: string;
   readonly queueFolder: string;
   readonly sizes: CompactionSizes;
-  pairs: CompactionSegment[] = [];
+  pairs: FilePair[] = [];
   #log: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES);
   #queue: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES);
   #logLength = 0;
@@ -70,7 +70,7 @@ export class SegmentList {
     this.sizes = sizes;
   }
 
-  get last(): CompactionSegment | undefined {
+  get last(): FilePair | undefined {
     return this.pairs.at(-1);
   }
 
@@ -134,7 +134,7 @@ export class SegmentList {
   }
 
   /** Closes a file before it is full, and marks the rest of it as blank. */
-  #end(segment: CompactionSegment): void {
+  #end(segment: FilePair): void {
     this.writeOut();
     const blank = new Uint8Array(BLANK_BYTES);
     writeFiller(viewOf(blank), 0, this.sizes.log - segment.logEnd, false);
@@ -144,12 +144,12 @@ export class SegmentList {
     segment.isClosed = true;
   }
 
-  #roll(): CompactionSegment {
+  #roll(): FilePair {
     const { fs, logFolder, queueFolder, sizes, last } = this;
     const base = last === undefined ? 0 : last.base + sizes.log;
     makeDirectoryDurably(fs, logFolder);
     makeDirectoryDurably(fs, queueFolder);
-    const segment = new CompactionSegment(fs, logFolder, queueFolder, base, sizes);
+    const segment = new FilePair(fs, logFolder, queueFolder, base, sizes);
     for (const { path, size } of [segment.log, segment.queue]) {
       withFile(fs, path, 'create', (file) => {
         file.truncateSync(0);
@@ -182,7 +182,7 @@ export class SegmentList {
    * Discards appended records that are not written yet. `lastWritten` returns the queue offset of the last written
    * record, or -1.
    */
-  dropUnwritten(lastWritten: (segment: CompactionSegment) => number): void {
+  dropUnwritten(lastWritten: (segment: FilePair) => number): void {
     const { last } = this;
     this.#logLength = 0;
     this.#queueLength = 0;

@@ -8,7 +8,7 @@ import type { CompactionLog } from './compaction-log.ts';
 import { KeyLook } from './record-copy.ts';
 import { faultOf } from './record-walk.ts';
 import { originalOf, repairRecord } from './repair.ts';
-import type { CompactionSegment } from './segment-list.ts';
+import type { FilePair } from './segment-list.ts';
 import { readUnit, removeSegment, truncateSegments, unitsBelow } from './truncate-log.ts';
 
 /**
@@ -26,11 +26,7 @@ export function clearLog(log: CompactionLog): void {
 }
 
 /** Makes a newly opened log consistent with the CommitLog. @throws GantryError IO, DISK_FULL. */
-export async function verifyLog(
-  log: CompactionLog,
-  hollow: readonly CompactionSegment[],
-  clean: boolean,
-): Promise<void> {
+export async function verifyLog(log: CompactionLog, hollow: readonly FilePair[], clean: boolean): Promise<void> {
   const { list, parts } = log;
   for (const segment of hollow) await repairSegment(log, segment);
   const bounds = parts.source.bounds(log.topic, log.queueId);
@@ -117,7 +113,7 @@ async function cutHoles(log: CompactionLog): Promise<void> {
  * Returns whether a record equals the original in the CommitLog. Also true for damaged records, which are repaired
  * elsewhere.
  */
-function isSame(segment: CompactionSegment, unit: CompactionUnit, original: Uint8Array): boolean {
+function isSame(segment: FilePair, unit: CompactionUnit, original: Uint8Array): boolean {
   if (unit.size !== original.length) return false;
   const bytes = new Uint8Array(unit.size);
   const got = segment.log.handle().readSync(bytes, 0, unit.size, unit.position - segment.base);
@@ -170,7 +166,7 @@ async function checkTail(log: CompactionLog): Promise<void> {
 }
 
 /** Restores the damaged records of a segment from the CommitLog, as far as possible. */
-async function repairSegment(log: CompactionLog, segment: CompactionSegment): Promise<void> {
+async function repairSegment(log: CompactionLog, segment: FilePair): Promise<void> {
   const unit = new CompactionUnit();
   const record = new RecordView();
   for (let index = 0; index < segment.units; index++) {

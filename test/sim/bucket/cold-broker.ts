@@ -234,7 +234,7 @@ export class ColdBroker {
           return disk.end;
         },
       },
-      kinds: { find: (topic: string, queueId: number) => this.#queue(topic, queueId) },
+      queueStores: { find: (topic: string, queueId: number) => this.#queue(topic, queueId) },
       deleted: { endOf: (topic: string) => disk.deletedBelow(topic) },
       reads: { charge: () => 0 },
       reader: { selectSteps: () => [], recordAt: async () => undefined, offsetByTime },

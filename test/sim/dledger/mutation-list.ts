@@ -12,7 +12,7 @@ const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, 
   ['the leader commits alone', LEADER, 'majorityValue(reached)', 'reached[0]'],
   ['a deposed leader takes messages', LEADER, 'this.#ledger.refusal = reason;', ''],
   ['entries count before they are synced', LEDGER, 'isSync ?', 'false ?'],
-  ['answers do not wait for a majority', 'store/engine.js', 'isLedger ? 1 : 0', '0'],
+  ['answers do not wait for a majority', 'store/engine.js', 'isDLedger ? 1 : 0', '0'],
   ['any entry with the same index is equal', FOLLOWER, 'return entry.equals(', 'return Boolean('],
   ['a longer log is not cut', 'cluster/replication/dledger/pusher.js', '|| theirEnd > common', ''],
   [

@@ -9,8 +9,8 @@
 import { MAGIC_BLANK, MAGIC_V1, MAGIC_V2, MIN_RECORD_BYTES, RecordView, Verify } from '../../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { ScanOptions } from './scan-log.ts';
-import type { ScanPool } from './scan-pool.ts';
-import { ScanRange } from './scan-range.ts';
+import type { ShareParser } from './scan-pool.ts';
+import { Share } from './scan-range.ts';
 
 /** While one range is visited, up to this many later ones are handed to the threads. */
 const AHEAD = 3;
@@ -27,21 +27,21 @@ export interface ParallelScanResult {
 }
 
 interface Ahead {
-  range: ScanRange;
+  range: Share;
   parsed: Promise<void>;
 }
 
 export class ParallelScan {
   readonly #options: ScanOptions;
-  readonly #parser: ScanPool;
+  readonly #parser: ShareParser;
   readonly #result: ParallelScanResult;
   readonly #record = new RecordView();
-  readonly #free: ScanRange[] = [];
+  readonly #free: Share[] = [];
   /** The file and position at which the next range begins, or undefined if there will be no more. */
   #file: number | undefined;
   #position: number;
 
-  constructor(options: ScanOptions, parser: ScanPool) {
+  constructor(options: ScanOptions, parser: ShareParser) {
     this.#options = options;
     this.#parser = parser;
     const { files, from } = options;
@@ -80,12 +80,12 @@ export class ParallelScan {
     return result;
   }
 
-  #visitAll(range: ScanRange): boolean {
+  #visitAll(range: Share): boolean {
     for (let i = 0; i < range.count - 1; i++) if (!this.#visit(range, i)) return false;
     return true;
   }
 
-  #visit(range: ScanRange, index: number): boolean {
+  #visit(range: Share, index: number): boolean {
     const result = this.#result;
     const record = this.#record;
     range.take(index, record);
@@ -100,17 +100,17 @@ export class ParallelScan {
   }
 
   /** Reads the next range, which holds whole records according to their size fields. */
-  #plan(): ScanRange | undefined {
+  #plan(): Share | undefined {
     const { files, verify, checkedTo = 0, to = Number.POSITIVE_INFINITY } = this.#options;
     while (this.#file !== undefined) {
       const index = this.#file;
       const file = files[index]!;
       const from = this.#position;
-      let range = this.#free.pop() ?? new ScanRange(this.#parser.shareBytes);
+      let range = this.#free.pop() ?? new Share(this.#parser.shareBytes);
       let got = read(file, range, from);
       let { length, isFiller, wanted } = hop(file, range, from, got, to);
       if (length === 0 && wanted > range.bytes.length && wanted <= file.size - from) {
-        range = new ScanRange(wanted);
+        range = new Share(wanted);
         got = read(file, range, from);
         ({ length, isFiller, wanted } = hop(file, range, from, got, to));
       }
@@ -132,7 +132,7 @@ export class ParallelScan {
   }
 }
 
-function read(file: SegmentFile, range: ScanRange, position: number): number {
+function read(file: SegmentFile, range: Share, position: number): number {
   const length = Math.min(range.bytes.length, file.size - position);
   return length <= 0 ? 0 : file.handle().readSync(range.bytes, 0, length, position);
 }
@@ -144,7 +144,7 @@ function read(file: SegmentFile, range: ScanRange, position: number): number {
  */
 function hop(
   file: SegmentFile,
-  { view }: ScanRange,
+  { view }: Share,
   position: number,
   got: number,
   to: number,

@@ -5,7 +5,7 @@
 import { SHARE_ENV, Worker } from 'node:worker_threads';
 import { errorText, type Logger } from '../../../common/index.ts';
 import type { Verify } from '../../../message/index.ts';
-import { RANGE_BYTES, type RangeMemory, type ScanRange } from './scan-range.ts';
+import { RANGE_BYTES, type RangeMemory, type Share } from './scan-range.ts';
 
 export interface RangeTask {
   id: number;
@@ -27,12 +27,13 @@ export interface RangeAnswer {
 const THREADS = 2;
 
 interface Waiting {
-  range: ScanRange;
+  range: Share;
   done: () => void;
   thread: number;
 }
 
-export class ScanPool {
+/** The pool of threads. The class keeps the name under which it was released. */
+export class ShareParser {
   readonly shareBytes: number;
   /** Shorter scans do without threads. */
   readonly minBytes: number;
@@ -50,7 +51,7 @@ export class ScanPool {
   }
 
   /** Resolves when the range is parsed. It never fails. */
-  parse(range: ScanRange): Promise<void> {
+  parse(range: Share): Promise<void> {
     const id = this.#next++;
     const thread = id % THREADS;
     return new Promise((resolve) => {

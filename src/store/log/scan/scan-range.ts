@@ -20,7 +20,8 @@ export interface RangeMemory {
   floats: SharedArrayBuffer;
 }
 
-export class ScanRange {
+/** One range. The class keeps the name under which it was released. */
+export class Share {
   readonly memory: RangeMemory;
   readonly bytes: Uint8Array;
   readonly view: DataView;
