@@ -211,13 +211,19 @@ export abstract class TestHelpers {
     return listJobs(await this.#jobScope(group), checked);
   }
 
-  /** Runs waiting or dead jobs now, as `AdminClient.retryJobs` does. Unlike `advance`, it makes nothing else due. */
-  retryJobs(group: string, options: JobActionOptions | DeadJobActionOptions = {}): Promise<JobChange> {
+  /** Replays selected dead letters to their group. */
+  retryJobs(group: string, options: DeadJobActionOptions): Promise<JobChange>;
+  /** Runs waiting jobs now, as `AdminClient.retryJobs` does. Unlike `advance`, it makes nothing else due. */
+  retryJobs(group: string, options?: JobActionOptions): Promise<JobChange>;
+  retryJobs(group: string, options: AnyActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'retry', options);
   }
 
-  /** Gives waiting or dead jobs up, as `AdminClient.dropJobs` does. */
-  dropJobs(group: string, options: JobActionOptions | DeadJobActionOptions = {}): Promise<JobChange> {
+  /** Marks selected dead letters as done, so that no replay sends them. */
+  dropJobs(group: string, options: DeadJobActionOptions): Promise<JobChange>;
+  /** Gives waiting jobs up, as `AdminClient.dropJobs` does. */
+  dropJobs(group: string, options?: JobActionOptions): Promise<JobChange>;
+  dropJobs(group: string, options: AnyActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'drop', options);
   }
 

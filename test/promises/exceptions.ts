@@ -167,11 +167,17 @@ export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; ins
     }),
   ),
   {
-    release: 'a51c6e2c',
-    source: "errors: ['2 RetryLaterError: no 1', '2 RetryLaterError: no 2']",
-    instead: "errors: ['4 RetryLaterError: no #']",
+    release: '8293a9ea',
+    source: "'1 Error: late (request 9) again',\n        '2 Error: HTTP 503',\n        '2 Error: late (request #)',",
+    instead: "...['7)', '9) again', 'a8f)'].map((end) => '1 Error: late (request ' + end), '2 Error: HTTP 503',",
     reason:
-      'It counts errors apart that differ only in a number, which hid the cause of an outage among request numbers.',
+      'It expects a number with two values to be masked. That merged different causes, such as "answered 410" and "answered 503", which 0.9.0 counted apart.',
+  },
+  {
+    release: '8293a9ea',
+    source: 'test(`a full table of jobs that wait',
+    reason:
+      'It simulates the limit of a million jobs through a class that is not exported. A budget of memory has replaced that limit, and src/testing/jobs.test.ts has the same test for it.',
   },
   {
     release: 'a51c6e2c',
@@ -188,7 +194,7 @@ export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; ins
     'account.changeInOrder(': 'pending.receipts.changeInOrder(',
     'account.finish.bind(account)': 'pending.interventions.finish.bind(pending.interventions)',
     "account, 'finish'": "pending.interventions, 'finish'",
-    '({ copies }) => copies': '({ delayedRetries }) => delayedRetries',
+    '({ copies }) => copies': '({ delayed }) => Array(delayed.count).fill(0)',
   }).map(([source, instead]) => ({
     release: 'a51c6e2c',
     source,
@@ -197,19 +203,25 @@ export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; ins
   })),
   ...Object.entries({
     'JobTracker.prototype': 'Object.getPrototypeOf(world.mq.broker.internals.pop.jobs)',
-    'JobTable.prototype': "Object.getPrototypeOf(mq.broker.internals.pop.queues.of(topic, 'unused', 0).jobs)",
   }).map(([source, instead]) => ({
     release: '8293a9ea',
     source,
     instead,
     reason: "It replaces a method of a class that is not exported. Only an instance leads to today's class.",
   })),
-  {
+  ...Object.entries({
+    'const retry = await popRetryOf(':
+      'context.topics.createForPops = context.topics.createImplicitly; const retry = await popRetryOf(',
+    '({ delayedRetries }) => delayedRetries': '({ delayed }) => Array(delayed.count).fill(0)',
+    'const [, retry] of queries.delayedRetriesIn(queue)': 'const retry of [...queries.delayedRetriesIn(queue)]',
+    'Object.assign(retry, { queueOffset: 0 })':
+      "mq.broker.internals.pop.queues.of(queue.topic, 'G', queue.queueId).jobs.changeRetry({ from: -1, to: -1 }, undefined, { ...retry, recordId: retry.recordId, queueOffset: 0 })",
+  }).map(([source, instead]) => ({
     release: '8293a9ea',
-    source: 'const retry = await popRetryOf(',
-    instead: 'context.topics.createForPops = context.topics.createImplicitly; const retry = await popRetryOf(',
-    reason: 'It uses a member of `Broker.internals`, which is not promised and has another name now.',
-  },
+    source,
+    instead,
+    reason: 'It uses members of `Broker.internals`, which are not promised and have changed.',
+  })),
   ...['be74fbf', '323cf92', '2dfedd74', '4327c724', '516793fa'].map((release) => ({
     release,
     source: "test('a listener that ends after the invisible time",

@@ -330,21 +330,26 @@ export class AdminClient extends Closable {
     return listJobs(await this.#jobScope(group), checked);
   }
 
+  /** Replays selected dead letters to their group. @throws as `listJobs` */
+  retryJobs(group: string, options: DeadJobActionOptions): Promise<JobChange>;
   /**
    * Makes waiting jobs run now. Each keeps its attempts, and does not come again at its old time. Running jobs are left
-   * alone, and `left` in the result names any others that stay. With the state `dead`, it replays dead letters.
+   * alone, and `left` in the result names any others that stay.
    * @example await admin.retryJobs('mailer', { error: 'ECONNREFUSED' });
    * @throws as `listJobs`
    */
-  retryJobs(group: string, options: JobActionOptions | DeadJobActionOptions = {}): Promise<JobChange> {
+  retryJobs(group: string, options?: JobActionOptions): Promise<JobChange>;
+  retryJobs(group: string, options: AnyActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'retry', options);
   }
 
+  /** Marks selected dead letters as done, so that no replay sends them. @throws as `listJobs` */
+  dropJobs(group: string, options: DeadJobActionOptions): Promise<JobChange>;
   /**
-   * Gives waiting jobs up, without a dead letter. With the state `dead`, it marks dead letters as done, so that no replay
-   * sends them. Otherwise it works like `retryJobs`. @throws as `listJobs`
+   * Gives waiting jobs up, without a dead letter. Otherwise it works like `retryJobs`. @throws as `listJobs`
    */
-  dropJobs(group: string, options: JobActionOptions | DeadJobActionOptions = {}): Promise<JobChange> {
+  dropJobs(group: string, options?: JobActionOptions): Promise<JobChange>;
+  dropJobs(group: string, options: AnyActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'drop', options);
   }
 
