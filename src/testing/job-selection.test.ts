@@ -216,6 +216,16 @@ test('errors are counted by their kind, and the text of a kind selects exactly i
   assert.equal((await admin.dropJobs('G', { kind: 'Error: exited with code 1' })).changed, 1);
 });
 
+test('an error with a line break is selected by the text that a command prints for it', async (t) => {
+  const world = await start(t);
+  await world.work('G', 0, { retryDelayMs: AS_CHECK_POINT, handler: failWithBody });
+  await world.send('first\nsecond', 'first second');
+  await world.waiting('G', 2);
+  for (const kind of ['Error: first\nsecond', 'Error: first\\nsecond']) {
+    assert.equal((await selected(world, { kind })).length, 1, kind);
+  }
+});
+
 test('a retry that has reported no error of its own is selected by the error that the list shows', async (t) => {
   const { admin, base, send, started, stopWork, waiting, work } = await start(t);
   await work('G', AS_DELAYED_RETRY);

@@ -28,6 +28,16 @@ test('a user without a right on any topic of a group is refused, and told which 
   await assert.rejects(api.post('changeJobs', { group: 'long', action: 'drop' }), /403 .*Topic:mails/);
 });
 
+test('the dashboard counts the dead letters of a group for a user who may not read them', async (t) => {
+  const w = await deniedTopicWorld(t);
+  await (await w.clientOf(ADMIN)).deadLetterJobs('long');
+  await w.setRights([rule('Group:long', 'Allow', 'Get')]);
+  const api = await serve(t, { broker: w.broker });
+  await api.logIn(SUPPORT.secretKey, SUPPORT.accessKey);
+  assert.ok((await api.get('group', { name: 'long' })).group.deadLettersWaiting > 0);
+  await assert.rejects(api.get('deadLetters', { name: 'long' }), /403 .*%DLQ%long/);
+});
+
 test('a master on which every topic is hidden does not hide the jobs of another master', async (t) => {
   const w = await deniedTopicWorld(t);
   const second = await w.world.broker({ ...ACL_CONF, brokerName: 'b' }, '/second');

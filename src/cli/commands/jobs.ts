@@ -165,7 +165,7 @@ async function listJobs(
   if (isDead) print(`${countOf(list.dead!, 'dead letter')}, not counting those that were replayed or dropped.`);
   else print(`${countOf(list.running, 'running job')}, ${countText(list.waiting)} waiting.`);
   if (list.ready > 0) print(operations.readyRemark(list.ready));
-  if (list.unmatched !== undefined) print(safeText(operations.unmatchedRemark(list.unmatched, list.ready)));
+  if (list.unmatched !== undefined) print(safeText(operations.unmatchedRemark(list.unmatched, list)));
   printErrors(list);
   if (list.jobs.length === 0) return;
   print(
@@ -211,7 +211,7 @@ async function changeJobs(cluster: Cluster, action: JobAction, group: string, op
   for (const note of change.notes) warn(note);
   const failure = whatStays(action, change, options);
   if (cluster.options.json) {
-    if (change.unmatched !== undefined) warn(operations.unmatchedRemark(change.unmatched, change.ready));
+    if (change.unmatched !== undefined) warn(operations.unmatchedRemark(change.unmatched, change));
     printJson(change);
   } else {
     const isDead = options.state === 'dead';

@@ -106,7 +106,7 @@ function groupText(fate: Omit<GroupFinding, 'sinceMs'>, wasDeadLetter: boolean):
     waiting: `${prefix}${countOf(ahead, 'message')} ahead`,
     'in-flight': `${prefix}in flight${client ? ` at client ${client}` : ''}${atMs ? ` until ${time}` : ''}`,
     retrying: `${prefix}due at ${time}`,
-    'dead-letter': `dead letter since ${time}; ${replay === undefined ? 'it has been replayed or skipped' : `"${replay}" sends it again`}`,
+    'dead-letter': `dead letter since ${time}; ${replay === undefined ? 'it has been replayed or skipped' : `"${replay}" sends it again, with the group's other dead letters`}`,
     filtered: `not matched by filter ${filter}`,
     'skipped-by-reset': `${prefix}skipped by a reset at ${time}`,
     'before-start': `skipped, because the group began at a later message when it started consuming at ${time}`,

@@ -434,7 +434,7 @@ export function jobRemarks(change: JobChange, heldOption: string | undefined): s
   const remarks = left.map(({ count, msgIds, reason }) => {
     const more = count > msgIds.length ? ' and others' : '';
     const ids = msgIds.length === 0 ? '' : ` Their ids: ${msgIds.join(', ')}${more}.`;
-    return `Unchanged: ${countOf(count, 'job')}, because ${reason}.${ids}`;
+    return `Unchanged: ${countOf(count, change.dead === undefined ? 'job' : 'dead letter')}, because ${reason}.${ids}`;
   });
   if (running > 0) remarks.push(`Unchanged: ${countOf(running, 'running job')}.`);
   if (held > 0 && heldOption !== undefined) {
@@ -451,23 +451,30 @@ export function jobRemarks(change: JobChange, heldOption: string | undefined): s
         "offset reset has moved the group's offset back to before their messages.",
     );
   }
-  if (unmatched !== undefined) remarks.push(unmatchedRemark(unmatched, ready));
+  if (unmatched !== undefined) remarks.push(unmatchedRemark(unmatched, change));
   return remarks;
 }
 
-export function unmatchedRemark({ keys, msgIds, shardingKeys = [] }: JobNames, ready: number): string {
+export function unmatchedRemark(
+  { keys, msgIds, shardingKeys = [] }: JobNames,
+  { dead, ready }: Pick<JobCounts, 'dead' | 'ready'>,
+): string {
   const names = [
     ...msgIds.map((id) => `the id ${id.trim()}`),
     ...keys.map((key) => `the key ${JSON.stringify(key)}`),
     ...shardingKeys.map((key) => `the sharding key ${JSON.stringify(key)}`),
   ];
+  if (dead !== undefined) {
+    return `No selected dead letter has ${listText(names, MAX_NAMED_JOBS)}. It may have been replayed or dropped, which "gantry trace" shows.`;
+  }
   const mayBeDue =
     ready > 0 && names.length > msgIds.length
       ? ', unless it is among the retries that are already in the retry topic'
       : '';
   return (
     `No selected job has ${listText(names, MAX_NAMED_JOBS)}${mayBeDue}. "gantry trace" shows where a message is. ` +
-    'A delayed message that was never delivered is not a job, and "gantry cancel" removes it.'
+    'A delayed message that was never delivered is not a job, and "gantry cancel" removes it. ' +
+    'A dead letter is selected only with --state dead.'
   );
 }
 

@@ -31,6 +31,8 @@ const UNKNOWN_WAY =
   'the broker cannot tell whether the group reads a retry topic; start one of its consumers, and repeat this';
 const NO_TOPIC = 'they do not say to which topic they were sent';
 const TOO_LARGE: readonly number[] = [PutMessageStatus.MESSAGE_ILLEGAL, PutMessageStatus.PROPERTIES_SIZE_EXCEEDED];
+const SENDS_ALL = 'that command ignores your selection, so first drop the dead letters that must not run again';
+
 /** These refusals are about one letter or its topic, and must not stop the letters behind it. */
 const OF_ONE_LETTER: readonly number[] = [
   ResponseCode.MESSAGE_ILLEGAL,
@@ -72,7 +74,7 @@ export class LetterReplay {
     if ((target.topic ?? target.isPopped ?? target.refusal) === undefined) return { left: UNKNOWN_WAY };
     const facts = { targetOf: () => target, isOnlyReader: () => target.isOnlyReader === true };
     const way = await planReplay(group, letter.properties, facts);
-    if ('refusal' in way) return { left: way.refusal };
+    if ('refusal' in way) return { left: `${way.refusal} (${SENDS_ALL})` };
     if ('isPopped' in way) return { topic: origin, isPopped: true };
     return way.topic === '' ? { left: NO_TOPIC } : way;
   }

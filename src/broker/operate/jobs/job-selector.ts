@@ -222,7 +222,7 @@ export class JobSelector {
  * entries of the counts by error as `part`.
  */
 function errorMatcherOf(part: string | undefined, kind: string | undefined): ((error: string) => boolean) | undefined {
-  const isOfKind = kind === undefined ? undefined : matcherOfKind(kind);
+  const isOfKind = kind === undefined ? undefined : matcherOfShownKind(kind);
   if (part === undefined) return isOfKind;
   const lowerPart = part.toLowerCase();
   const isOfPart = matcherOfKind(lowerPart);
@@ -230,6 +230,14 @@ function errorMatcherOf(part: string | undefined, kind: string | undefined): ((e
     const lower = error.toLowerCase();
     return (lower.includes(lowerPart) || isOfPart(lower)) && (isOfKind?.(error) ?? true);
   };
+}
+
+/** A command prints the line breaks and tabs of an error as escapes, and the user may copy a kind from there. */
+function matcherOfShownKind(kind: string): (error: string) => boolean {
+  const isOfKind = matcherOfKind(kind);
+  if (!kind.includes('\\')) return isOfKind;
+  const escaped = (control: string): string => JSON.stringify(control).slice(1, -1);
+  return (error) => isOfKind(error) || isOfKind(error.replace(/[\n\r\t]/g, escaped));
 }
 
 /**

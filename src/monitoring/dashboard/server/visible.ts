@@ -1,7 +1,6 @@
 // Filters groups and findings down to what a visitor may see.
 
 import { type GroupSnapshot, withoutHiddenContents } from '../../../broker/index.ts';
-import { deadLetterTopic } from '../../../client/index.ts';
 import { sumBy, totalLag } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { holdsOtherTopics, isRetryTopic, retryTopic } from '../../../protocol/index.ts';
@@ -34,10 +33,8 @@ function visiblePart(visitor: Visitor, whole: GroupSnapshot): GroupSnapshot {
   if (!visitor.isUnderAcl) return whole;
   const { topics } = withoutHiddenContents(whole, (topic) => readsContents(visitor, topic, whole.group));
   const parts = topics.filter((part) => visitor.sees('Topic', part.retryOf ?? part.topic));
-  const deadLetters =
-    whole.deadLetters > 0 && visitor.sees('Topic', deadLetterTopic(whole.group)) ? whole.deadLetters : 0;
-  const deadLettersWaiting = Math.min(deadLetters, whole.deadLettersWaiting ?? deadLetters);
-  const own = { ...whole, topics: parts, ...totalLag(parts), deadLetters, deadLettersWaiting };
+  // The number of dead letters belongs to the group, and `doctor` tells it too. Only their page needs a right on a topic.
+  const own = { ...whole, topics: parts, ...totalLag(parts) };
   if (parts.length === whole.topics.length) return own;
   return { ...own, retrying: sumBy(parts, ({ retrying = 0 }) => retrying), lagByMinute: undefined };
 }

@@ -133,15 +133,16 @@ export function DeadLettersPage({ query }: { query: Query }) {
 }
 
 function DropForm({ group, row }: { group: string; row: DeadLetterRow }) {
-  const [changed, setChanged] = useState<number>();
+  const [result, setResult] = useState<{ changed: number; notes: readonly string[] }>();
   const drop = async () => {
     const selection = { state: 'dead', msgId: row.offsetId };
-    setChanged((await post('changeJobs', { group, ...selection, action: 'drop', apply: true })).changed);
+    setResult(await post('changeJobs', { group, ...selection, action: 'drop', apply: true }));
   };
-  if (changed !== undefined) {
+  if (result !== undefined) {
     return (
-      <p class={`notice ${changed > 0 ? 'good' : 'warn'}`} role="status">
-        {t('Dropped dead letters: {0}', count(changed))}
+      <p class={`notice ${result.changed > 0 ? 'good' : 'warn'}`} role="status">
+        {t('Dropped dead letters: {0}', count(result.changed))}
+        {result.changed === 0 && result.notes.map((note) => ` (${note})`)}
       </p>
     );
   }
