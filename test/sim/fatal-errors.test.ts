@@ -51,3 +51,16 @@ test('retention frees a disk that is full when a killed store starts', async () 
   await small.world.until(() => small.store.watermarks.minimum >= LOG_FILE_BYTES, 'the oldest file is removed');
   assert.equal(small.put().status, PutMessageStatus.SERVICE_NOT_AVAILABLE);
 });
+
+test('writes that wait for the checkpoint go on when a failed write of the checkpoint has been repeated', async () => {
+  const small = await SmallStore.create({ flushDiskType: 'ASYNC_FLUSH' });
+  const { store, world } = small;
+  const fault = small.fs.fail({ operation: 'write', path: '/checkpoint', times: Number.POSITIVE_INFINITY });
+  while (store.watermarks.wrote < 10 * LOG_FILE_BYTES) small.put(KILOBYTE);
+  const { wrote } = store.watermarks;
+  const stalledUntil = world.clock.now() + 20_000;
+  await world.until(() => world.clock.now() > stalledUntil, 'time passes');
+  assert.ok(store.watermarks.committed < wrote);
+  fault.clear();
+  await world.until(() => store.watermarks.committed === wrote, 'the log is written');
+});

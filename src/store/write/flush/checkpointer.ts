@@ -234,7 +234,7 @@ export class Checkpointer {
     this.durableTo = Math.max(this.durableTo, dispatched);
     if (waitsForCompaction) return;
     this.#publish(lastStoreTimestamp, lastPhysicalOffset);
-    this.#writeCheckpoint(lastPhysicalOffset);
+    this.#writeCheckpoint();
   }
 
   #assertLogIsDurable(offset: number): void {
@@ -244,7 +244,8 @@ export class Checkpointer {
 
   /** Flushes if necessary. Returns whether everything below `offset` is durable. */
   async makeDurable(offset: number): Promise<boolean> {
-    if (this.durableTo < offset && this.#flushing) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
+    while (this.durableTo < offset && this.#flushing)
+      await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
     if (this.durableTo < offset) await new Promise<void>((resolve) => this.flush(() => resolve()));
     return this.durableTo >= offset;
   }
@@ -416,14 +417,15 @@ export class Checkpointer {
     this.#deps.checkpoint.logicsPhysicalOffset = offset;
   }
 
-  /** Writes the checkpoint if it has changed. `saved` is the logicsPhysicalOffset that will be on disk afterwards. */
-  #writeCheckpoint(saved: number = this.#checkpointed): void {
+  /** Writes the checkpoint if it has changed, and then lets the writes go on that have waited for it. */
+  #writeCheckpoint(): void {
     const { checkpoint, log, findings, failStop, replicas } = this.#deps;
     const confirmed = replicas.isShared ? checkpoint.confirmPhyOffset : 0;
     assert(confirmed <= log.flushed, 'the saved confirm offset is ahead of the synced log (I5)', failStop);
     const values = `${checkpoint.physicMsgTimestamp} ${checkpoint.indexMsgTimestamp} ${checkpoint.logicsPhysicalOffset} ${checkpoint.confirmPhyOffset} ${log.flushed}`;
     if (values === this.#written) return;
     this.#written = values;
+    const position = checkpoint.logicsPhysicalOffset;
     const written = guarded(failStop, (error: GantryError | undefined) => {
       if (this.#closed) return;
       if (error !== undefined) {
@@ -431,6 +433,8 @@ export class Checkpointer {
         return saveFailed(findings, CHECKPOINT, error);
       }
       saveSucceeded(findings, CHECKPOINT);
+      // A truncation may have lowered the position meanwhile.
+      const saved = Math.min(position, checkpoint.logicsPhysicalOffset);
       if (saved <= this.#checkpointed) return;
       this.#checkpointed = saved;
       log.resume();
