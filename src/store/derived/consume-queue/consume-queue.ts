@@ -261,7 +261,7 @@ export class ConsumeQueue {
 
   /** Removes the units from `queueOffset` on from memory. The caller truncates the files. */
   cutTo(queueOffset: number, maxPhysicalEnd: number): void {
-    assert(queueOffset <= this.maxOffset, 'a queue is truncated behind its end');
+    assert(queueOffset <= this.maxOffset, 'a queue is truncated past its end');
     if (queueOffset <= this.minOffset) {
       this.minOffset = queueOffset;
       this.minPhysicalOffset = -1;

@@ -114,7 +114,10 @@ export class LogDispatcher {
     return this.dispatched >= confirmed || this.#waitsFor > confirmed || this.#window.hasFailed;
   }
 
-  /** Dispatches up to `confirmed`, at most about `budget` bytes. Returns true if something is left. */
+  /**
+   * Dispatches up to `confirmed`, at most about `budget` bytes. Returns true if the budget has run out, so that it
+   * should run again at once.
+   */
   run(log: CommitLog, confirmed: number, budget: number): boolean {
     const stopAt = Math.min(confirmed, this.dispatched + budget);
     if (this.indexed < this.dispatched) this.#catchUpIndex(log);
@@ -156,6 +159,7 @@ export class LogDispatcher {
   /** Puts one record into its queues and, with `toIndex`, into the index. */
   dispatchRecord(bytes: Uint8Array, record: RecordView, toIndex: boolean): void {
     const topic = this.#topics.find(bytes, record.topicStart, record.topicEnd);
+    // Infinity marks a topic whose name can't be a folder. Its records get no unit, and `doctor` names them.
     if (topic.deletedBelow === Number.POSITIVE_INFINITY) return this.#queues.setAside(topic, record);
     this.#properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
     if (isCounted(record.sysFlag)) this.#queues.add(bytes, record, topic);

@@ -1,9 +1,9 @@
 // The CommitLog is one log for all topics. This file keeps its bytes and positions. docs/formats/commit-log.md
 // describes the files.
 //
-//         files on disk                                   chunks in memory
-//    |-- file --|-- file --|-- file (active) --------|    [ chunk ][ chunk ][ chunk, filling ]
-//    minimum                    flushed   committed  ^ the next file is made ahead     wrote
+//    minimum                       flushed    committed      wrote
+//    |-- file --|-- file --|-- active file -------------------------|-- next file, made ahead --|    on disk
+//                              [ chunk ][ chunk ][ chunk, filling ]                                   in memory
 //
 // A send takes these steps, and this file has them in the same order:
 //
@@ -12,8 +12,8 @@
 //    write       commit              once a turn, all new bytes go to the file                committed moves
 //    sync        flush               the file is synced in a thread, one sync at a time       flushed   moves
 //
-// The positions have RocketMQ's names: `wrote` is in memory only, `committed` survives a crash of the process, and
-// `flushed` a power loss. The log answers no sender. write/flush/write-pipeline.ts calls `commit` and `flush`, and
+// The positions have RocketMQ's names: `wrote` is appended in memory only, `committed` survives a crash of the process,
+// and `flushed` a power loss. The log answers no sender. write/flush/write-pipeline.ts calls `commit` and `flush`, and
 // releases an answer when `committed` has passed its record, or `flushed` under SYNC_FLUSH.
 //
 // At all times, flushed <= committed <= wrote. A record never spans two chunks or two files. A filler of at least

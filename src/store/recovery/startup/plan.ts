@@ -1,5 +1,11 @@
 // Decides what a start does. Every function here is pure: it reads a survey (survey.ts) or the result of the scan, and
 // returns a plain value that start.ts carries out. All positions are physical offsets.
+//
+// The survey compares each queue with its saved bounds, and lists three kinds of queues:
+//
+//   lateQueues    begin after offset 0, because retention has removed their first files or because those are lost
+//   shortQueues   end below their saved bound
+//   cutQueues     were truncated by this start, because their files were corrupt
 
 import { queueName } from '../../derived/rocksdb-queues/index.ts';
 import type { QueueName, Survey } from './survey.ts';
@@ -76,6 +82,7 @@ export function planScan(survey: Survey): ScanPlan {
     offset = position;
     reason = `${queueName(queue)} has lost units`;
   }
+  // The file with the bounds is gone or unreadable, although Gantry wrote this store last.
   if (bounds.lost) lower(minimum, 'what was saved of the queues is lost');
   for (const { queue, position } of survey.cutQueues) {
     lower(Math.max(minimum, position), `${queueName(queue)} has lost units`);

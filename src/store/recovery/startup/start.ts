@@ -10,6 +10,9 @@
 //        trusted  │   checked    │        checked and dispatched again     │ kept aside and cut
 //                 │◄─── a bad record here is damage ────►│◄── here it is a torn end ──►
 //
+// The durable mark is the offset up to which the log was synced, as saved with the last checkpoint. The bounds are the
+// saved ends of the queues (state-files/queue-bounds.ts).
+//
 // `dispatchFrom` is the lowest position from which a queue or the index may lack something, and `scanFrom` is normally
 // the start of its file. After a graceful shutdown, `dispatchFrom`, the durable mark and the end are one position.
 //
@@ -107,6 +110,7 @@ export async function startStore(
   watch.end('index');
 
   markRunning(found, options.processId);
+  // The log's end is not known yet, so this removes only the checksums that are outdated.
   cutChecksums(found, Number.POSITIVE_INFINITY);
   await loader.beginChanges(plain);
   const cutQueues = repairQueues(found, plan, options.topicNames());
@@ -126,7 +130,7 @@ export async function startStore(
   if (plan.scan !== undefined) logger.info(describeRecovery(report));
   await loader.finish(plain);
   assertFitsLog(found, report.end);
-  assert(report.confirmed <= report.end, 'I4: the start confirms bytes behind the end of the log', failStop);
+  assert(report.confirmed <= report.end, 'I4: the start confirms bytes past the end of the log', failStop);
   if (isConfirmedByOthers(config)) checkpoint.confirmPhyOffset = report.confirmed;
   else if (report.lastRecord >= 0) checkpoint.confirmPhyOffset = report.lastRecord;
   if (report.lastRecord < 0) dispatcher.lastStoreTimestamp = checkpoint.physicMsgTimestamp;

@@ -191,7 +191,7 @@ export class Ledger {
     const { appender, pipeline } = this.#deps;
     appender.lastStoreTimestamp = Math.max(appender.lastStoreTimestamp, this.#deps.clock.now());
     this.#deps.writer.beginTerm(term, appender.lastStoreTimestamp);
-    pipeline.ask();
+    pipeline.scheduleTurn();
   }
 
   /** Answers the senders of all entries up to `index`, and lets consumers see them. */
@@ -224,7 +224,7 @@ export class Ledger {
     const log = this.#log;
     const record = this.#record;
     const view = viewOf(bytes);
-    pipeline.ask();
+    pipeline.scheduleTurn();
     for (let at = 0; at < bytes.length; at += record.frameSize) {
       checkEntry(bytes, view, at, record);
       if (record.entryIndex <= this.#index.end) continue;

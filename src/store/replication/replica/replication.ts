@@ -85,7 +85,7 @@ export class Replication {
     const { replicas, pipeline } = this.#deps;
     if (offset <= replicas.limit) return;
     replicas.limit = offset;
-    pipeline.ask();
+    pipeline.scheduleTurn();
   }
 
   /** Keeps the confirm offset where it is now, until the next `confirm`. */

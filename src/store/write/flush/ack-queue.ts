@@ -17,8 +17,8 @@ import { PutMessageStatus } from '../put/index.ts';
 const SWEEP_MS = 50;
 
 /**
- * `settle` is called once, when the wait ends. PUT_OK or a status from the table above means that the message is
- * stored; SERVICE_NOT_AVAILABLE means that it is not.
+ * `settle` is called once, when the wait ends. PUT_OK means that the message is as safe as was asked for, and
+ * SERVICE_NOT_AVAILABLE that it is not stored. After a status from the table above it is in the log, but may be lost.
  */
 export interface AckTarget {
   settle(status: PutMessageStatus, reason: string): void;
@@ -232,11 +232,11 @@ export class AckQueue {
   }
 
   /**
-   * Called when a sync has failed. All answers that wait for a sync get FLUSH_DISK_TIMEOUT. So do those that wait for
-   * the write of bytes above `wrote`, since these may or may not be in the files.
+   * Called after a fatal error. All answers that wait for a sync get FLUSH_DISK_TIMEOUT. So do those that wait for the
+   * write of bytes above `keptEnd`, which the log has given up, and which may or may not have reached the files.
    */
-  syncFailed(wrote: number, reason: string): void {
-    for (const waiter of [...this.#flushed.drain(), ...takeAbove(this.#committed, wrote)]) {
+  storeFailed(keptEnd: number, reason: string): void {
+    for (const waiter of [...this.#flushed.drain(), ...takeAbove(this.#committed, keptEnd)]) {
       this.unsynced += waiter.target.count ?? 1;
       waiter.target.settle(PutMessageStatus.FLUSH_DISK_TIMEOUT, reason);
     }

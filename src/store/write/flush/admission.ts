@@ -1,4 +1,4 @@
-// Decides whether the store accepts a message at all, before its content is looked at, and whether heavy senders should
+// Decides whether the store accepts a message at all, before the message is encoded, and whether heavy senders should
 // pause. The checks come in the order of RocketMQ's checkBeforePutMessage.
 
 import { type Clock, isSlaveRole } from '../../../common/index.ts';
@@ -22,6 +22,7 @@ const REFUSAL_CAUSES = [
   'closing',
   'slave',
   'tooFewReplicas',
+  // Any fatal error. The metric has this label for all of them.
   'syncFailed',
   'writeFailed',
   'diskFull',
@@ -56,7 +57,7 @@ export class AdmissionControl {
     this.#deps = deps;
   }
 
-  /** `MessageStore.unwritableReason` describes this. */
+  /** Returns why every message is refused now, or undefined. */
   get unwritableReason(): string | undefined {
     const cause = this.#unwritable();
     return cause === undefined ? undefined : this.#inWords(cause);
@@ -102,14 +103,14 @@ export class AdmissionControl {
     return status;
   }
 
-  /** `MessageStore.pressed` describes this. */
+  /** Tells whether writes or dispatch lag so far behind that heavy senders should pause. */
   get pressed(): boolean {
     const { wrote, committed } = this.#deps.log;
     const isBehind = wrote - committed > PRESSED_UNCOMMITTED_BYTES || this.#undispatched > PRESSED_HELD_BYTES;
     return isBehind && this.unwritableReason === undefined;
   }
 
-  /** `MessageStore.pressedBy` describes this. */
+  /** Says what lags behind, for the answer to a refused sender. */
   get pressedBy(): string {
     const { stallReason } = this.#deps.checkpointer;
     if (stallReason !== undefined) return stallReason;

@@ -1,10 +1,13 @@
-// Makes ConsumeQueues and index durable, and only then says so in the checkpoint (I5).
+// Makes the ConsumeQueues and the index durable, and only then saves how far they are (I5). The checkpoint holds one
+// position in the log, up to which all queues are durable. The bounds hold the durable end of each queue, and the
+// position of the index (state-files/queue-bounds.ts).
 //
 //   note the position ─► sync every queue ─► sync index and log ─► save the queues' bounds ─► write the checkpoint
 //
 // This thorough flush runs after flushConsumeQueueThoroughInterval, or earlier if a start after a kill would have much
 // to scan. In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units
-// are synced. An idle store writes nothing. RocketMQ calls this FlushConsumeQueueService.
+// are synced. Unlike a failed sync of the log, a failed flush is not fatal: the units can be rebuilt from the log.
+// An idle store writes nothing. RocketMQ calls this FlushConsumeQueueService.
 
 import {
   assert,
@@ -100,7 +103,8 @@ export class Checkpointer {
   /** The positions of dispatch and index when the last thorough flush began. */
   #covered = -1;
   #coveredIndex = -1;
-  #flushing = false;
+  /** A flush or a sync of pages is running, or `pause` keeps them from starting. */
+  #isBusy = false;
   readonly #whenIdle: Array<() => void> = [];
   #closed = false;
   /**
@@ -110,7 +114,10 @@ export class Checkpointer {
   durableTo: number;
   /** Holds the checkpoint's values as they were written last. */
   #written = '';
-  /** This is logicsPhysicalOffset of the checkpoint on disk. All units up to that record are durable. */
+  /**
+   * This is logicsPhysicalOffset of the checkpoint on disk: the start of the last record whose units a start will
+   * trust. It follows `durableTo`, which is the end of that record, as soon as the checkpoint is written.
+   */
   #checkpointed: number;
 
   constructor(deps: CheckpointerDependencies) {
@@ -145,16 +152,16 @@ export class Checkpointer {
   #check(): void {
     const { clock, log, queueStores, config } = this.#deps;
     const leastPages = config.flushConsumeQueueLeastPages;
-    if (this.#flushing || this.#isCovered()) return;
+    if (this.#isBusy || this.#isCovered()) return;
     const isDue = clock.monotonic() - this.#lastFlush >= config.flushConsumeQueueThoroughInterval;
     // If writes to the log wait for the checkpoint (`mayCommitInto`), the log doesn't grow, and only this timer starts
     // a flush.
     const isFarAhead = this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES;
     if (leastPages === 0 || isDue || isFarAhead) return this.flush();
-    this.#flushing = true;
+    this.#isBusy = true;
     // Batch queues and extended units are few, and wait for the next flush.
     queueStores.queues.syncPages(leastPages, (error) => {
-      this.#notFlushing();
+      this.#becomeIdle();
       if (error !== undefined && !this.#closed) this.#warnOf(error);
     });
   }
@@ -167,8 +174,8 @@ export class Checkpointer {
     );
   }
 
-  #notFlushing(): void {
-    this.#flushing = false;
+  #becomeIdle(): void {
+    this.#isBusy = false;
     for (const fn of this.#whenIdle.splice(0)) fn();
   }
 
@@ -183,7 +190,7 @@ export class Checkpointer {
    */
   flush(done: (error: GantryError | undefined) => void = () => {}): void {
     const { log, failStop } = this.#deps;
-    if (log.status.error !== undefined || this.#flushing) return done(log.status.error);
+    if (log.status.error !== undefined || this.#isBusy) return done(log.status.error);
     void this.#tryFlush().then(done, (error: unknown) => {
       if (!reportBroken(failStop, error)) throw error;
       done(failStop.failure);
@@ -193,7 +200,7 @@ export class Checkpointer {
   /** Runs a thorough flush, times it, and returns the disk's error if there was one. */
   async #tryFlush(): Promise<GantryError | undefined> {
     const { clock } = this.#deps;
-    this.#flushing = true;
+    this.#isBusy = true;
     this.#lastFlush = clock.monotonic();
     try {
       await this.#flushAndCheckpoint();
@@ -206,7 +213,7 @@ export class Checkpointer {
     } finally {
       this.#ended = clock.monotonic();
       this.#tookMs = this.#ended - this.#lastFlush;
-      this.#notFlushing();
+      this.#becomeIdle();
     }
   }
 
@@ -219,7 +226,7 @@ export class Checkpointer {
     const compactionFlush = compaction === undefined || compaction.isEmpty ? true : compaction.flush();
 
     await promised((done) => queueStores.flush(done));
-    // A failure of the index does not matter here, since the checkpoint says nothing about the index.
+    // A failure of the index does not stop the flush. The bounds then keep the index's earlier position.
     if (index !== undefined) await new Promise((resolve) => index.flush(resolve));
     await promised((done) => log.syncTo(dispatched, done));
     if (this.#closed) return;
@@ -244,8 +251,7 @@ export class Checkpointer {
 
   /** Flushes if necessary. Returns whether everything below `offset` is durable. */
   async makeDurable(offset: number): Promise<boolean> {
-    while (this.durableTo < offset && this.#flushing)
-      await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
+    while (this.durableTo < offset && this.#isBusy) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
     if (this.durableTo < offset) await new Promise<void>((resolve) => this.flush(() => resolve()));
     return this.durableTo >= offset;
   }
@@ -257,7 +263,7 @@ export class Checkpointer {
   logGrew(): void {
     const { clock, log, dispatcher } = this.#deps;
     const { dispatched } = dispatcher;
-    if (this.#flushing || (this.#retryAt > 0 && clock.monotonic() < this.#retryAt)) return;
+    if (this.#isBusy || (this.#retryAt > 0 && clock.monotonic() < this.#retryAt)) return;
     if (this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES) return this.flush();
     if (dispatched < this.#dueAt(false)) return;
     if (dispatched >= this.#dueAt(clock.monotonic() - this.#ended < REST_FACTOR * this.#tookMs)) this.flush();
@@ -307,9 +313,9 @@ export class Checkpointer {
 
   /** Waits for the running flush, and keeps others from starting until the returned function is called. */
   async pause(): Promise<() => void> {
-    while (this.#flushing) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
-    this.#flushing = true;
-    return () => this.#notFlushing();
+    while (this.#isBusy) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
+    this.#isBusy = true;
+    return () => this.#becomeIdle();
   }
 
   /**
@@ -340,7 +346,11 @@ export class Checkpointer {
    */
   async logCutTo(end: number): Promise<void> {
     const { checkpoint, queueStores, failStop } = this.#deps;
-    assert(this.#flushing, 'the log is truncated while a flush could save what is truncated (I5)', failStop);
+    assert(
+      this.#isBusy,
+      'the log is truncated without a pause, so a flush could save what is truncated (I5)',
+      failStop,
+    );
     this.#covered = -1;
     this.#checkpointed = Math.min(this.#checkpointed, end);
     // A truncation to 0 is also used before an empty log moves to another offset. Its queues begin anew, so nothing of
@@ -392,7 +402,7 @@ export class Checkpointer {
     this.stop();
     queueStores.syncLanes = CLOSE_LANES;
     // Flushes must not overlap: each would rely on syncs that the other has only begun.
-    if (this.#flushing) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
+    if (this.#isBusy) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
     const failure =
       log.status.error ?? (await new Promise<GantryError | undefined>((resolve) => queueStores.flush(resolve)));
     await index?.close();

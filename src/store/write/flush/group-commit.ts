@@ -4,8 +4,9 @@
 //    no hold   |== A ==|== B ==|== A ==|      each sender waits for two syncs
 //    held      |== A and B ==|··|== A and B ==|
 //
-// So the next sync is held back until as many senders are waiting as at the end of the last one, but no longer than
-// that sync took. If holding it back gains few senders, it is tried less often. A single sender never waits.
+// So the next sync is held back until as many senders are waiting as at the end of the last one, but for at most
+// 0.5 ms, and no longer than that sync took. If holding it back gains few senders, it is tried less often. A single
+// sender never waits.
 
 import type { Clock } from '../../../common/index.ts';
 import type { AckQueue } from './ack-queue.ts';

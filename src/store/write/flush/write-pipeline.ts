@@ -1,12 +1,16 @@
-// The store does this work once in each turn of the event loop, for all messages appended in that turn, and again after
-// each sync:
+// The store does this work once in each turn of the event loop, for all messages appended in that turn.
+// MessageStore.put passes a message through admission.ts and the appender, and then calls `scheduleTurn`. The sender's
+// answer waits in ack-queue.ts.
 //
-//   put ... put ... put            append to the log's memory; nothing waits
-//        └─ clock.soon ─► turn     commit (one write) ─► release answers ─► start a sync ─► dispatch ─► wake ─► trim
-//                                  a sync ends ─────────► release answers ─► dispatch what became visible
+//   put ... put ... put      append to the log's memory; nothing waits
+//     └─► endTurn            write once ─► start a sync if one is due ─► release the answers that wait for the write
+//         progress           dispatch ─► free memory ─► call the listeners
+//   a sync ends
+//     └─► flushEnded         under SYNC_FLUSH: release the answers that wait for the sync ─► progress
 //
 // The watermarks keep their order (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is
-// flushed under SYNC_FLUSH, otherwise committed. Replication can keep it lower (replica/replication.ts).
+// `flushed` under SYNC_FLUSH, unless readUnCommitted is set, and otherwise `committed`. Replication can keep it lower
+// (replica/replication.ts).
 
 import {
   assert,
@@ -63,7 +67,7 @@ export class WritePipeline {
   readonly #turn: () => void;
   /** The array is replaced and never changed, so that a listener may remove itself. */
   #listeners: ReadonlyArray<() => void> = [];
-  #asked = false;
+  #isTurnScheduled = false;
   /** These calls of `whenDispatched` still wait. */
   #waits: Array<{ offset: number; resolve: () => void }> = [];
   #isStopped = false;
@@ -80,7 +84,7 @@ export class WritePipeline {
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#turn = guarded(deps.failStop, () => {
       this.endTurn();
-      this.#asked = false;
+      this.#isTurnScheduled = false;
       this.progress();
     });
     this.#committedTimestamp = deps.dispatcher.lastStoreTimestamp;
@@ -110,11 +114,11 @@ export class WritePipeline {
     this.endWaits(0);
   }
 
-  /** `MessageStore.whenDispatched` describes this. */
+  /** Resolves when the records below `wanted` are dispatched, or never will be. */
   whenDispatched(wanted: number): Promise<void> {
     const offset = Math.min(wanted, this.#log.wrote);
     if (this.#isStopped || offset <= this.#dispatcher.dispatched) return Promise.resolve();
-    this.ask();
+    this.scheduleTurn();
     return new Promise((resolve) => this.#waits.push({ offset, resolve }));
   }
 
@@ -129,7 +133,7 @@ export class WritePipeline {
     });
   }
 
-  /** `MessageStore.onProgress` describes this. */
+  /** Adds a listener that is called at the end of each `progress`. The returned function removes it. */
   onProgress(listener: () => void): () => void {
     this.#listeners = [...this.#listeners, listener];
     return () => {
@@ -137,15 +141,16 @@ export class WritePipeline {
     };
   }
 
-  ask(): void {
-    if (this.#asked) return;
-    this.#asked = true;
+  /** Makes `endTurn` and `progress` run at the end of this turn of the event loop. */
+  scheduleTurn(): void {
+    if (this.#isTurnScheduled) return;
+    this.#isTurnScheduled = true;
     this.#deps.clock.soon(this.#turn);
   }
 
   /** Tells whether something was already appended in this turn of the event loop. */
-  get asked(): boolean {
-    return this.#asked;
+  get isTurnScheduled(): boolean {
+    return this.#isTurnScheduled;
   }
 
   /** Returns the store time of the newest record at the last commit. */
@@ -153,9 +158,9 @@ export class WritePipeline {
     return this.#committedTimestamp;
   }
 
-  /** `MessageStore.endTurn` describes this. */
+  /** Writes what this turn has appended, and releases the answers that have waited for the write. */
   endTurn(): void {
-    if (!this.#asked) return;
+    if (!this.#isTurnScheduled) return;
     // Only written bytes are replicated, acknowledged and dispatched, so the pool must not hold them back.
     const isAwaited =
       this.#deps.replicas.needed > 0 || isSlaveRole(this.#deps.config.brokerRole) || this.#waits.length > 0;
@@ -182,7 +187,7 @@ export class WritePipeline {
   committedLater(): void {
     this.#afterCommit();
     this.progress();
-    if (this.#waits.length > 0 && this.#log.committed < this.#log.wrote) this.ask();
+    if (this.#waits.length > 0 && this.#log.committed < this.#log.wrote) this.scheduleTurn();
   }
 
   /** Called when a sync of the log has succeeded. */
@@ -219,7 +224,7 @@ export class WritePipeline {
     const keptFrom = this.#deps.replicas.mayWait ? this.#log.committed - UNCONFIRMED_BYTES : 0;
     this.#log.trim(Math.max(this.#dispatcher.doneOffset, keptFrom));
     this.#deps.times.endDispatch(more);
-    if (more) this.ask();
+    if (more) this.scheduleTurn();
     if (this.#waits.length > 0) this.endWaits(this.#log.wrote);
     for (const listener of this.#listeners) listener();
   }
@@ -269,7 +274,7 @@ export class WritePipeline {
     this.drainWaits++;
     return new Promise((resolve) => {
       const step = (): void => {
-        this.#asked = true;
+        this.#isTurnScheduled = true;
         this.#turn();
         this.#log.commit();
         this.#log.flush();

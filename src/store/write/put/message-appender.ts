@@ -84,6 +84,7 @@ export class MessageAppender {
   /** Appends a message or a whole batch in memory. With any status but PUT_OK nothing was appended. */
   append(request: PutRequest, result: PutResult): PutMessageStatus {
     if (request.batch) return this.#batch(request, result);
+    // A request is plain if it is known to name no light queue and to hold no inner batch.
     return request.plain ? this.#one(request, result) : this.#specially(request, result);
   }
 
@@ -310,9 +311,12 @@ export class MessageAppender {
     return PutMessageStatus.MESSAGE_ILLEGAL;
   }
 
-  /** Returns the time by the clock, or the last store time if the clock was set back a little. */
-  #storeTime(lately: number): number {
-    const now = lately === 0 ? this.#clock.now() : lately;
+  /**
+   * Returns the time by the clock, or the last store time if the clock was set back a little. `cachedNow` is a recent
+   * reading of the clock, or 0.
+   */
+  #storeTime(cachedNow: number): number {
+    const now = cachedNow === 0 ? this.#clock.now() : cachedNow;
     const last = this.lastStoreTimestamp;
     this.lastStoreTimestamp = now < last && now > last - CLOCK_STEP_MS ? last : now;
     return this.lastStoreTimestamp;
