@@ -1,5 +1,5 @@
-// Opens a store: makes the parts that a start needs, runs the start (recovery/start.ts), and closes them again if it
-// fails.
+// Opens a store: makes the parts that a start needs, runs the start (recovery/startup/start.ts), and closes them again
+// if it fails.
 
 import {
   type Clock,
@@ -16,30 +16,34 @@ import {
   systemRandom,
 } from '../common/index.ts';
 import { type DiskDependencies, type FileSystem, nodeFileSystem } from '../io/index.ts';
-import type { StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
-import type { QueueKinds } from './consume-queue/index.ts';
-import { parseDelayLevels } from './dispatch/delay-levels.ts';
-import { LogDispatcher } from './dispatch/dispatcher.ts';
-import type { FilterBits } from './dispatch/queue-dispatch.ts';
-import { diskLimits } from './flush/disk-guard.ts';
-import { LogFolders } from './folders/index.ts';
-import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
-import { loadLogFiles, logFoldersOf } from './ledger/ledger-folders.ts';
-import { withTopicFolders } from './names/index.ts';
-import type { DeletedTopics } from './notes/deleted-topics.ts';
-import { storeTimeAt } from './recovery/claims.ts';
-import { type RecoveryReport, Stopwatch } from './recovery/report.ts';
-import { SAVE_EVERY_MS } from './recovery/save-progress.ts';
-import { startStore } from './recovery/start.ts';
-import { findQueues, readNotes, type SavedStore, type StartDependencies } from './recovery/survey.ts';
-import type { FindSources, Repairer } from './repair/index.ts';
+import type { QueueStores } from './derived/consume-queue/index.ts';
+import { type FilterBits, LogDispatcher, parseDelayLevels } from './derived/dispatch/index.ts';
+import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './derived/index-file/index.ts';
+import { withTopicFolders } from './derived/queue-names/index.ts';
+import { TimeOrder } from './derived/time-order/index.ts';
+import type { StoreCheckpoint } from './log/checkpoint/index.ts';
+import { LogFolders } from './log/disks/index.ts';
+import { ShareParser } from './log/scan/index.ts';
+import { planSegments, RangeReader, ReadScheduler, type SegmentFile, type SegmentPlan } from './log/segment/index.ts';
+import type { FindSources, Repairer } from './recovery/repair/index.ts';
+import {
+  findQueues,
+  type RecoveryReport,
+  readNotes,
+  SAVE_EVERY_MS,
+  type SavedStore,
+  type StartDependencies,
+  Stopwatch,
+  startStore,
+  storeTimeAt,
+} from './recovery/startup/index.ts';
+import { loadLogFiles, logFoldersOf } from './replication/dledger/index.ts';
 import { parseHours } from './retention/index.ts';
-import { ShareParser } from './scan/share-parser.ts';
-import { planSegments, RangeReader, ReadLane, type SegmentFile, type SegmentPlan } from './segment/index.ts';
+import type { DeletedTopics } from './state-files/index.ts';
 import type { MessageStoreConfig } from './store-config.ts';
 import { defaultStoreConfig } from './store-config.ts';
-import { TimeOrder } from './time-order/index.ts';
+import { diskLimits } from './write/flush/index.ts';
 
 /** What the caller can pass in. Everything has a default: the real disk, clock and so on. */
 export interface StoreDependencies extends SharedReporters {
@@ -88,12 +92,12 @@ export interface StoreParts extends DiskDependencies {
   isCompactionTopic: (topic: string) => boolean;
   folders: LogFolders;
   files: SegmentFile[];
-  kinds: QueueKinds;
+  queueStores: QueueStores;
   segments: SegmentPlan;
   /** Reads all files other than the log's. */
   ranges: RangeReader;
   /** All reads of old data from disk go through here. */
-  reads: ReadLane;
+  reads: ReadScheduler;
   /** Undefined if the index is turned off. */
   index: IndexService | undefined;
   checkpoint: StoreCheckpoint;
@@ -171,7 +175,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   });
 
   watch.restart();
-  const reads = newReadLane(start);
+  const reads = newReadScheduler(start);
   const ranges = new RangeReader(reads, clock);
   const saved = readNotes(start, files, clean);
   const { checkpoint, deleted, bounds } = saved;
@@ -180,7 +184,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   const indexScan = isIndexed ? scanAhead(indexOptionsOf(saved, clean)) : undefined;
   onFailure(() => indexScan?.close());
   const found = await findQueues(saved, ranges, deps.isBatchTopic);
-  const { kinds } = found;
+  const { queueStores } = found;
   watch.end('queues');
 
   const { index, dispatcher, report } = await startStore(found, {
@@ -207,11 +211,13 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
         logger,
         findings,
         failStop,
-        kinds,
+        queueStores,
         multiDispatch: config.enableMultiDispatch,
         index,
         deletedBelow: (topic) =>
-          kinds.isBlocked(topic) ? Number.POSITIVE_INFINITY : (deleted.unsaved.get(topic) ?? deleted.endOf(topic)),
+          queueStores.isBlocked(topic)
+            ? Number.POSITIVE_INFINITY
+            : (deleted.unsaved.get(topic) ?? deleted.endOf(topic)),
         delayLevels,
         filterBits: deps.filterBits,
         times: new TimeOrder(bounds.times),
@@ -232,7 +238,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     isCompactionTopic: deps.isCompactionTopic ?? (() => false),
     folders,
     files,
-    kinds,
+    queueStores,
     segments,
     ranges,
     reads,
@@ -249,7 +255,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   };
 }
 
-/** Names each folder of the log whose reads cannot ask what the page cache has (segment/known-pages.ts). */
+/** Names each folder of the log whose reads cannot ask what the page cache has (log/segment/known-pages.ts). */
 function logReadPath({ config, fs, logger }: StartDependencies, files: readonly SegmentFile[]): void {
   const root = config.storePathRootDir;
   const samples = new Map(files.map(({ folder, path }) => [folder, path]));
@@ -263,12 +269,12 @@ function logReadPath({ config, fs, logger }: StartDependencies, files: readonly 
   }
 }
 
-function newReadLane({ clock, config, failStop, fs, logger }: StartDependencies): ReadLane {
+function newReadScheduler({ clock, config, failStop, fs, logger }: StartDependencies): ReadScheduler {
   const { gantryColdReadBytesInFlight: maxBytes, gantryColdReadBytesPerSecond: bytesPerSecond } = config;
   // A program's configuration doesn't say which values were set, so one that differs from the default counts as set.
   const isSet = bytesPerSecond !== defaultStoreConfig('').gantryColdReadBytesPerSecond;
   const adapts = config.gantryColdReadRateAdapts && !isSet;
-  return new ReadLane({ clock, failStop, maxBytes, bytesPerSecond, adapts, thread: fs.openReadThread?.(logger) });
+  return new ReadScheduler({ clock, failStop, maxBytes, bytesPerSecond, adapts, thread: fs.openReadThread?.(logger) });
 }
 
 function indexOptionsOf(saved: SavedStore, lastExitClean: boolean): IndexOptions {

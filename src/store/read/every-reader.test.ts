@@ -19,7 +19,7 @@ import {
   segmentName,
   type TagFilter,
 } from '../index.ts';
-import { putRequest } from '../put/put-request.test.support.ts';
+import { putRequest } from '../write/put/put-request.test.support.ts';
 
 const KIB = 1024;
 const IN_FLIGHT_BYTES = 256 * KIB;
@@ -300,7 +300,7 @@ for (let seed = 1; seed <= 18; seed++) {
           (error: GantryError) => assert.ok(allowed.includes(error.code), error),
         );
       });
-      for (let turns = random.int(6); turns > 0; turns--) await turn();
+      for (let pipeline = random.int(6); pipeline > 0; pipeline--) await turn();
       await Promise.all([...reads, round > 0 && world.disturb(firstTruncated)]);
     }
     assert.ok(succeeded > 100, `${succeeded} reads have succeeded`);

@@ -1,5 +1,5 @@
-// Copies the records that a cursor has selected straight into an answer, and checks them there. Each must have the size,
-// the position and the queue that its unit names. One that may have come from the disk must also pass its CRC.
+// Copies the records that a cursor has selected straight into an answer, and checks them there. Each must have the
+// size, the position and the queue that its unit names. One that may have come from the disk must also pass its CRC.
 
 import { type Clock, peekI64, viewOf } from '../../common/index.ts';
 import {
@@ -12,10 +12,9 @@ import {
   readRecord,
   Verify,
 } from '../../message/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
-import { removed } from '../commit-log/log-reads.ts';
-import { RangeRead, type Steps } from '../segment/index.ts';
-import { type DamageNotes, NOT_NAMED } from './damage-notes.ts';
+import { type CommitLog, removed } from '../log/commit-log/index.ts';
+import { RangeRead, type Steps } from '../log/segment/index.ts';
+import { type CorruptionWarnings, NOT_NAMED } from './corruption-warnings.ts';
 import type { GetResult } from './get.ts';
 import { removeRecord } from './result-records.ts';
 
@@ -25,12 +24,12 @@ const MIN_RECORD_BYTES = 68;
 export class RecordCopy {
   readonly #clock: Clock;
   readonly #log: CommitLog;
-  readonly #notes: DamageNotes;
+  readonly #notes: CorruptionWarnings;
   readonly #record = new RecordView();
   /** Targets are pooled, and a look-up costs less than a new view. */
   readonly #views = new WeakMap<Uint8Array, DataView>();
 
-  constructor({ clock, log, notes }: { clock: Clock; log: CommitLog; notes: DamageNotes }) {
+  constructor({ clock, log, notes }: { clock: Clock; log: CommitLog; notes: CorruptionWarnings }) {
     this.#clock = clock;
     this.#log = log;
     this.#notes = notes;
@@ -87,7 +86,9 @@ export class RecordCopy {
     }
   }
 
-  /** Checks a copied record in full. Returns its fault if it is corrupt, and otherwise whether it belongs to the queue. */
+  /**
+   * Checks a copied record in full. Returns its fault if it is corrupt, and otherwise whether it belongs to the queue.
+   */
   #check(result: GetResult, index: number, target: Uint8Array, view: DataView, at: number): boolean | string {
     const position = result.positions[index]!;
     const size = result.sizes[index]!;

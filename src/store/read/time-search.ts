@@ -1,20 +1,14 @@
-// Searches a queue by store time. Times rise within each stretch of the log (time-order.ts), which is searched by itself.
+// Searches a queue by store time. Times rise within each stretch of the log (time-order.ts), which is searched by
+// itself.
 
 import { viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES } from '../../message/index.ts';
-import {
-  type ConsumeQueue,
-  CQ_UNIT_BYTES,
-  FILLER_SIZE,
-  STORE_TIME_HEAD_BYTES,
-  storeTimeIn,
-  unitOffset,
-  unitSize,
-} from '../consume-queue/index.ts';
-import type { LogParts } from '../dispatch/log-parts.ts';
-import type { Steps } from '../segment/index.ts';
-import type { Stretch } from '../time-order/index.ts';
-import { canBeRecord } from './record-look.ts';
+import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from '../derived/consume-queue/index.ts';
+import type { LogParts } from '../derived/dispatch/index.ts';
+import type { Stretch } from '../derived/time-order/index.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../log/scan/index.ts';
+import type { Steps } from '../log/segment/index.ts';
+import { canBeRecord } from './record-peek.ts';
 import { type Estimates, firstReaching } from './search.ts';
 
 /**
@@ -69,7 +63,7 @@ export class TimeProbe {
   }
 
   *#fetchAround(queue: ConsumeQueue, offset: number): Steps {
-    const { queues } = this.#parts.kinds;
+    const { queues } = this.#parts.queueStores;
     this.#first = Math.max(queue.minOffset, offset - NEAR_UNITS / 2);
     this.#end = this.#first + (yield* queues.fetchUnits(queue, this.#first, NEAR_UNITS, this.#units));
     // A read ends where a file ends, or where the tail begins.

@@ -5,14 +5,14 @@ import type { Mutation } from '../mutation-list.ts';
 const LEADER = 'cluster/replication/dledger/leader.js';
 const FOLLOWER = 'cluster/replication/dledger/follower.js';
 const MEMBER = 'cluster/replication/dledger/ledger-member.js';
-const STANDING = 'store/replica/standing.js';
-const LEDGER = 'store/ledger/ledger.js';
+const STANDING = 'store/replication/replica/election-eligibility.js';
+const LEDGER = 'store/replication/dledger/ledger.js';
 
 const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string, from?: number]> = [
   ['the leader commits alone', LEADER, 'majorityValue(reached)', 'reached[0]'],
   ['a deposed leader takes messages', LEADER, 'this.#ledger.refusal = reason;', ''],
   ['entries count before they are synced', LEDGER, 'isSync ?', 'false ?'],
-  ['answers do not wait for a majority', 'store/engine.js', 'isLedger ? 1 : 0', '0'],
+  ['answers do not wait for a majority', 'store/engine.js', 'isDLedger ? 1 : 0', '0'],
   ['any entry with the same index is equal', FOLLOWER, 'return entry.equals(', 'return Boolean('],
   ['a longer log is not cut', 'cluster/replication/dledger/pusher.js', '|| theirEnd > common', ''],
   [

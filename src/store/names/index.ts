@@ -1,3 +1,0 @@
-export { QueueNames } from './queue-names.ts';
-export { reportNames, sharedFolders, sharingText } from './shared-folders.ts';
-export { nameRulesOf, TopicFolders, withTopicFolders } from './topic-folders.ts';

@@ -1,2 +1,0 @@
-export { type SavedTimeOrder, type Stretch, TimeOrder } from './time-order.ts';
-export { TimeSurvey } from './time-survey.ts';
