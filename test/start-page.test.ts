@@ -30,14 +30,17 @@ for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
   });
 }
 
-/** Runs the commands of a page that starts and kills servers on the folder `store`. */
-async function followTour(page: string, store: string): Promise<void> {
+/** Runs the commands of a page that starts and kills servers. Returns what each command has printed. */
+async function followTour(page: string): Promise<Map<string, string>> {
   const env = { PATH: process.env['PATH'], HOME: base, NAMESRV_ADDR: '' };
+  const outputs = new Map<string, string>();
   let server!: Run;
+  let store = '';
   for (const line of codeLinesOf(page, 'sh')) {
     const [command = '', expected = ''] = line.split(/ +# → /);
     let output: string;
     if (command.startsWith('gantry start')) {
+      store = /--store (\S+)/.exec(command)![1]!;
       server = new Run([...command.split(' ').slice(1), ...FREE_PORTS]);
       env.NAMESRV_ADDR = (await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/))[1]!;
       output = (await server.until(new RegExp(expected)))[0];
@@ -46,22 +49,35 @@ async function followTour(page: string, store: string): Promise<void> {
         .replace('PID', `$(cat ${store}/abort)`)
         .replace('node CLONE', `"${process.execPath}" "${process.cwd()}"`);
       const script = `gantry() { "${process.execPath}" "${program}" "$@"; }; ${typed}`;
-      output = (await promisify(exec)(script, { cwd: base, env, timeout: 60_000 })).stdout;
+      const { stdout, stderr } = await promisify(exec)(script, { cwd: base, env, timeout: 60_000 });
+      output = stdout + stderr;
       if (command.startsWith('kill')) await server.end();
     }
     assert.ok(output.replaceAll(/ +/g, ' ').includes(expected), `${line} has printed ${output}`);
+    outputs.set(command, output);
   }
   assert.equal(await server.stop(), 0);
+  return outputs;
 }
 
 test('the commands of docs/start/engine.md print what the page says', IN_UNIX_SHELL, async () => {
-  await followTour('docs/start/engine.md', 'tour');
+  await followTour('docs/start/engine.md');
 });
 
-test('the commands of docs/start/storage-design.md print what the page says', IN_UNIX_SHELL, async () => {
+test('the commands of docs/start/storage-design.md show the effects that the page says', IN_UNIX_SHELL, async () => {
   const page = 'docs/start/storage-design.md';
-  writeFileSync(`${base}/design.conf`, codeLinesOf(page, 'properties').join('\n'));
-  await followTour(page, 'design');
+  for (const [, name, text] of read(page).matchAll(/settings as `(\S+)`.*\n\n```properties\n([\s\S]*?)```/g)) {
+    writeFileSync(`${base}/${name}`, text!);
+  }
+  const outputs = await followTour(page);
+
+  // These numbers vary, so no arrow on the page can show them.
+  const statistic = (name: string): number =>
+    Number(new RegExp(`${name} +(\\d+) `).exec(outputs.get(`gantry stats | grep ${name}`)!)?.[1]);
+  const flushes = statistic('gantryTime_flush');
+  assert.ok(flushes > 1 && flushes <= 500, `2,000 messages have needed ${flushes} flushes`);
+  const bytesInPool = statistic('remainHowManyDataToCommit');
+  assert.ok(bytesInPool > 100, `${bytesInPool} bytes wait in the pool`);
 });
 
 test('the first test of docs/develop/testing.md passes', async () => {
