@@ -39,24 +39,24 @@ export function contractPage(): string {
   const parts = [
     '# What works with what',
     '<!-- scripts/reference/contract.ts writes this page: npm run conf -->',
-    'Each cell is tested on two brokers, against these clauses:',
+    'The tables on this page say which kinds of consumers work with which kinds of order. Each combination is tested on two brokers, and "works" means that it keeps all of these rules:',
     Object.keys(CLAUSES)
       .map((clause) => `- ${clause}`)
       .join('\n'),
-    'Where a consumer does not keep the order of its group, the other clauses hold, and `doctor` reports it.',
-    `For a \`Worker\` without order and by key, the command, the test broker, the metrics and the dashboard count the same lag. That is tested with retry delays from 100 ms to a week, and each of these in the middle: ${FAULTS.join('; ')}.`,
+    '"Reported" means that the consumer cannot keep the order that its group asks for. The other rules still hold, and `doctor` reports the broken order with the finding that the table names.',
+    `For a \`Worker\` that has no order or order by key, \`gantry lag\`, the test broker, the metrics and the dashboard all count the same lag. That is tested with retry delays from 100 ms to a week, and with each of these events while the retries wait: ${FAULTS.join('; ')}.`,
     '## Our client on Gantry',
-    `These hold on each route: ${ROUTES.join('; ')}.`,
+    `The results in this table are the same for each way in which the client can reach the broker: ${ROUTES.join('; ')}.`,
     tableOf(OUR_CONSUMERS, ORDERS),
     '## Stock clients on Gantry',
     'Remoting clients connect directly, and the gRPC client through a separate proxy. Other clients have [their own tests](compatibility.md).',
     tableOf(Object.values(STOCK_ROWS), ORDERS),
     `## Our client on RocketMQ ${Object.keys(JAVA_ROWS).join(' and ')}`,
-    'It connects directly. A Java broker has no order by key: a `Worker` that asks for it gets order by queue, and warns.',
+    "In these tests, Gantry's client connects directly to a Java broker. A Java broker has no order by key: a `Worker` that asks for it gets order by queue, and warns.",
     tableOf(JAVA_ROWS['5.5.0'], ['none', 'queue']),
     '## Actions on waiting jobs',
-    `[\`gantry jobs\`](../develop/failed-jobs.md) has a clause of its own: ${ACTION_CLAUSE}`,
-    `It is tested on one broker, with retry delays of ${Object.keys(ACTION_DELAYS_MS).join(' and ')}. The fault comes once before the actions, and once right after them.`,
+    `[\`gantry jobs\`](../develop/failed-jobs.md) is tested against these rules: ${ACTION_CLAUSE}`,
+    `The tests run on one broker, with retry delays of ${Object.keys(ACTION_DELAYS_MS).join(' and ')}. The fault in the last column happens once before the actions, and once right after them.`,
     [
       '| consumer | orders | its failed jobs count as | fault |',
       '| --- | --- | --- | --- |',
@@ -65,7 +65,7 @@ export function contractPage(): string {
       actionRow(STOCK_ROWS.grpc, GRPC_PUSH_ACTION_ORDERS, ['a restart']),
       actionRow(GRPC_SIMPLE_ROW, ORDERS, ['a restart']),
     ].join('\n'),
-    "A simple consumer can't report a failure, so an action changes its jobs only with `--with-held` or `withHeld`. In order by queue, a gRPC push consumer [retries inside the client](proxy.md#retries-and-dead-letters), so the clause does not apply to it.",
+    "A simple consumer can't report a failure, so an action changes its jobs only with `--with-held` or `withHeld`. In order by queue, a gRPC push consumer [retries inside the client](proxy.md#retries-and-dead-letters), so these rules do not apply to it.",
   ];
   return `${parts.join('\n\n')}\n`;
 }

@@ -27,7 +27,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['USAGE', "The command line can't be understood. Nothing was done."],
     ],
   },
-  "A server that a second signal ends at once exits with 128 plus the signal's number.",
+  "If you send a second signal to a server that is shutting down, the server ends at once, and exits with 128 plus the signal's number.",
   '## Codes of the library',
   {
     codes: ErrorCode,
@@ -220,7 +220,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
     ],
   },
   '### Codes that Gantry does not send',
-  "`ResponseCode` also has these, because they are part of RocketMQ's protocol.",
+  "`ResponseCode` also has the following codes, because they are part of RocketMQ's protocol.",
   {
     codes: ResponseCode,
     rows: [
@@ -234,7 +234,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
     ],
   },
   '## Codes over gRPC',
-  "The code stands in the `status` of a response, while gRPC's own status is OK.",
+  'The proxy reports these codes in the field `status` of its response message. The status of the gRPC call itself is OK.',
   {
     codes: Code,
     rows: [
@@ -283,7 +283,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['PROXY_TIMEOUT', 'The broker did not answer the proxy in time. A message may have been stored.'],
     ],
   },
-  'The protocol also defines these, which Gantry does not send.',
+  'The protocol also defines the following codes, which Gantry does not send.',
   {
     codes: Code,
     rows: [

@@ -12,7 +12,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'no-spare': 'a DLedger group lacks a member; or a DLedger group or a group of controllers has only two members',
   'group-without-master': 'none of the members of a broker group that answer is the master',
   'two-masters': 'several members of a broker group are master',
-  'identity-taken': 'two running brokers claim the same address, `brokerName` or id',
+  'identity-taken': 'two running brokers have the same address, `brokerName` or id',
   'no-controller': 'the controllers have no leader',
   'unknown-to-controller': 'the controller does not know a broker, or gets no heartbeats from it',
   'controller-forgot':

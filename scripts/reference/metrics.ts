@@ -62,12 +62,12 @@ const SECTIONS: ReadonlyArray<[title: string, names: RegExp, text: string]> = [
   [
     "RocketMQ's metrics",
     /^rocketmq_/,
-    'Names, labels, units and buckets are those of RocketMQ 5.5.0, and `rocketmq_lmq_number` is that of 5.5.1. Each series of a broker also has the labels `cluster`, `node_type` and `node_id`. `gantryExporterMetricsEnable=true` adds the names of the separate rocketmq-exporter, such as `rocketmq_group_diff`, but not those that it fetches from clients (`rocketmq_client_*`).',
+    'Names, labels, units and buckets are those of RocketMQ 5.5.0, and `rocketmq_lmq_number` is that of 5.5.1. Each series of a broker also has the labels `cluster`, `node_type` and `node_id`. `gantryExporterMetricsEnable=true` adds the names of the separate rocketmq-exporter, such as `rocketmq_group_diff`, but not the metrics that the exporter fetches from clients (`rocketmq_client_*`).',
   ],
   [
     "Gantry's metrics",
     /^gantry_/,
-    'Those of the bucket exist only with `gantryBucket`, those of folders only for a log in several folders, and those of members only where one command runs several brokers. `part` is `log`, `queues` or `index`. `gantry_findings` lacks what `gantry doctor` compares between servers; alert on `severity!="note"`.',
+    'The metrics of the bucket exist only with `gantryBucket`. The metrics of folders exist only if the log is in several folders, and the metrics of members only if one command runs several brokers. The label `part` is `log`, `queues` or `index`. `gantry_findings` counts only what a broker finds in itself, and not what `gantry doctor` finds by comparing servers. For an alert on it, select `severity!="note"`.',
   ],
   ['Metrics of the process', /^(process|nodejs)_/, ''],
   ['Metrics of a controller', /^/, 'Each series also has the labels `address`, `group` and `peer_id`.'],
@@ -114,7 +114,7 @@ export function metricsPage(): string {
   });
   return page(
     'Metrics',
-    'These are the names on the page for Prometheus. [Monitoring](../operate/monitoring.md) says how to turn metrics on. A value that is unknown is absent, never 0 or negative.',
+    'These are the names of the metrics as Prometheus scrapes them. [Monitoring](../operate/monitoring.md) says how to turn metrics on. A value that is unknown is absent, never 0 or negative.',
     ...sections,
     notesOf('metrics'),
   );
