@@ -138,7 +138,7 @@ export function commandsPage(): string {
     rules.get('Common options') ?? '',
     ...commands.flatMap((command) => sectionOf(command, rules)),
     "## mqadmin's names",
-    "`gantry` takes these sub-commands of `mqadmin`, as in `gantry updateTopic -c DefaultCluster -t orders`. The output is Gantry's, and other options are refused. Updates keep the settings that you don't name. The two resets act at once, without a preview. Scripts that parse the output can use [the exact sub-commands](compatibility.md#the-images-mqadmin), or [mqadmin itself](compatibility.md#mqadmin).",
+    "`gantry` takes these sub-commands of `mqadmin`, as in `gantry updateTopic -c DefaultCluster -t orders`. They print Gantry's own tables, and refuse options that this table does not list. Updates keep the settings that you don't name. The two sub-commands that reset offsets act at once, without a preview. Scripts that parse the output can use [the exact sub-commands](compatibility.md#the-images-mqadmin), or [mqadmin itself](compatibility.md#mqadmin).",
     table(['sub-command', 'options', 'runs'], mqadmin),
     '## Earlier spellings',
     'These still work, although the help does not show them.',

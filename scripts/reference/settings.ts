@@ -52,7 +52,7 @@ export function settingsPage(): string {
     const files = FILES.filter(([, tables]) => tables.includes(one)).map(([file]) => file);
     if (entries.length === 0) return [];
     const heading = `## ${one.part[0]!.toUpperCase()}${one.part.slice(1)}`;
-    return [heading, `In the file of ${files.join(', or of ')}.`, ...entries];
+    return [heading, `These settings go into the configuration file of ${files.join(', or of ')}.`, ...entries];
   });
   return page(
     'Settings',

@@ -68,7 +68,7 @@ The actions are ${ACTIONS.join(', ')} and All.`,
     .option(...DEFAULT_OPTION)
     .action(onCluster(remove));
   clusterCommand(acl, 'explain <user> <resource>', 'Say which entry allows or refuses a request, on each broker.', {
-    notes: `A refusal names the user, the resource and the address that this command takes. It assumes a correct
+    notes: `Give the user, the resource and the address that a refusal names. The command assumes a correct
 signature, and a request that is on no whitelist.`,
     examples: ['gantry acl explain shop Topic:orders --action Pub --from 10.0.0.7'],
   })

@@ -21,7 +21,7 @@ export function addMove(deadLetters: Command): void {
   const description = 'Dead-letter the message that blocks a group. Without --yes it is a preview.';
   clusterCommand(deadLetters, 'move <group> <msgId>', description, {
     notes: `It must be the first unfinished message of its queue or key, which "gantry doctor" names.
-A listener that never returns keeps its thread, and an ordered one its queue, until the consumer is restarted.`,
+A listener that never returns keeps its thread, and an ordered listener its queue, until the consumer is restarted.`,
     failsIf: 'the message blocks no queue of the group, or the dead letter could not be stored',
     examples: ['gantry dead-letters move billing 7F00000100002A9F0000000000000000 --yes'],
   })

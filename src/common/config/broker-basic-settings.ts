@@ -171,13 +171,13 @@ export const BASICS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Turn this on if a name server has deleteTopicWithBrokerRegistration. That one then gets all topics after each change. Other name servers get only the changed topics, with or without this setting.',
+    text: 'Turn this on if a name server has deleteTopicWithBrokerRegistration, which makes it delete the topics that a registration omits. The broker then sends all its topics to that name server after each change. Other name servers get only the changed topics, with or without this setting.',
   },
   enableSplitRegistration: {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Whether a registration with many topics is sent in several parts. One with more than 5,000 topics always is. A name server with deleteTopicWithBrokerRegistration still gets it in one, because it would keep only the last part.',
+    text: 'Whether a registration with many topics is sent in several parts. A registration with more than 5,000 topics is always split. A name server with deleteTopicWithBrokerRegistration still gets the registration whole, because it would keep only the last part.',
   },
   splitRegistrationSize: {
     type: 'int',
@@ -228,7 +228,7 @@ export const BASICS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Commands, files of definitions and AdminClient give this broker only the topics for which it is named. mqadmin does not know this setting. Also turn autoCreateTopicEnable off.',
+    text: 'Marks a broker that is being tried out in an existing cluster. Commands, definitions files and AdminClient create a topic on this broker only if you name the broker. mqadmin does not know this setting. Also turn autoCreateTopicEnable off.',
   },
   gantrySpreadNewTopics: {
     type: 'bool',
@@ -266,7 +266,7 @@ export const BASICS = {
     default: 200_000,
     min: 1,
     unit: 'topics',
-    text: 'With this many topics, the creation of another is refused. Retry and dead-letter topics count, but are always created. A store or a master that has more is still served.',
+    text: 'Once the broker has this many topics, it refuses to create another. Retry and dead-letter topics count, but are always created. If the store or the master already has more topics, they are all still served.',
   },
   gantryMaxGroups: {
     type: 'int',
@@ -339,7 +339,7 @@ export const BASICS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Give the retry topic of pop consumers as many queues as its topic has. With false all retries share one queue. While it is not set, those of a topic with priorities keep their queue, and so their priority.',
+    text: 'Give the retry topic of pop consumers as many queues as the original topic has. With false, all retries share one queue. If this setting is absent, the retries of a topic with priorities still keep their queue number, and so their priority.',
   },
   configManagerVersion: {
     type: 'text',

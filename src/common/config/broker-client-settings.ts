@@ -101,7 +101,7 @@ export const SENDS_AND_PULLS = {
     default: 32,
     unit: 'groups',
     min: 1,
-    text: 'How many consumer groups with SQL92 expressions enableCalcFilterBitMap is prepared for. After a change older notes are not used any more, and pulls read those messages instead.',
+    text: 'How many consumer groups with SQL92 expressions the filter bitmaps of enableCalcFilterBitMap are sized for. After a change, the bitmaps of older messages can no longer be used, and pulls read those messages instead.',
   },
   maxErrorRateOfBloomFilter: {
     type: 'int',
@@ -109,7 +109,7 @@ export const SENDS_AND_PULLS = {
     unit: '%',
     min: 1,
     max: 99,
-    text: 'Share of messages that a pull may read needlessly despite enableCalcFilterBitMap. A lower value needs more space. After a change older notes are not used any more.',
+    text: 'Share of messages that a pull may read needlessly despite the filter bitmaps of enableCalcFilterBitMap. A lower value needs more space. After a change, the bitmaps of older messages can no longer be used.',
   },
   filterDataCleanTimeSpan: {
     type: 'long',
@@ -143,7 +143,7 @@ export const SENDS_AND_PULLS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'On a slave: serve pulls. On a master: let the settings of a consumer group decide which broker it pulls from, whichBrokerWhenConsumeSlowly for old messages and brokerId for all others.',
+    text: 'On a slave, this allows consumers to pull from that slave. On a master, it lets the settings of each consumer group decide which broker the group pulls from: whichBrokerWhenConsumeSlowly for old messages, and brokerId for all other messages.',
   },
   litePullMessageEnable: {
     type: 'bool',

@@ -19,7 +19,7 @@ export const LITE_TOPICS = {
     default: 10_000,
     unit: 'ms',
     live: true,
-    text: 'How long the broker waits before it looks through all lite topics of a consumer again. It does so if it could not tell the consumer about all of them at once.',
+    text: 'The broker tells a consumer which of its lite topics have new messages. If there were too many to tell at once, the broker waits this long, and then looks through all lite topics of that consumer again.',
   },
   liteEventFullDispatchDelayTimeForWildcardGroup: {
     type: 'long',

@@ -36,7 +36,7 @@ export const POP = {
     type: 'bool',
     default: true,
     live: true,
-    text: 'Wake the waiting pop requests of a group before its lag is measured. They skip messages that their filter rejects, which then no longer count.',
+    text: 'Wake the waiting pop requests of a group before its lag is measured. The woken requests skip the messages that their filter rejects, so those messages do not count as lag.',
   },
   enableNotifyAfterPopOrderLockRelease: {
     type: 'bool',
@@ -49,7 +49,7 @@ export const POP = {
     default: 8,
     unit: 'queues',
     min: 1,
-    text: 'Number of queues in which the broker notes fetched and acknowledged messages of pop consumers. More queues let more redeliveries run side by side.',
+    text: 'Number of queues in the revive topic, the system topic in which the broker records which messages were popped and which were acknowledged. More queues let more redeliveries run side by side.',
   },
   reviveInterval: {
     type: 'long',
@@ -84,7 +84,7 @@ export const POP = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Keep notes of fetched pop messages in memory for a short time. If a message is acknowledged quickly, nothing has to be written to disk for it.',
+    text: 'Keep the record of each pop in memory for a short time before writing it to the log. If the popped messages are acknowledged within that time, nothing has to be written to disk for them.',
   },
   popCkStayBufferTime: {
     type: 'int',
@@ -98,7 +98,7 @@ export const POP = {
     default: 3000,
     unit: 'ms',
     live: true,
-    text: 'With enablePopBufferMerge: the note of a fetched message is written to disk when less than this is left until the message would be delivered again.',
+    text: 'With enablePopBufferMerge, the record of a pop waits in memory. The broker writes that record to disk when less than this time is left until its messages would be delivered again.',
   },
   popCkMaxBufferSize: {
     type: 'int',
@@ -150,7 +150,7 @@ export const POP = {
     default: 0,
     unit: '%',
     live: true,
-    text: 'How often a pop request on a topic with priorities first looks for messages to be retried, before it takes new ones. While it is not set, a pop goes by priority, and then mostly by age.',
+    text: 'How often a pop request on a topic with priorities looks for messages to be retried before it takes new messages. If this setting is absent, a pop chooses messages by priority, and within a priority mostly by age.',
   },
   priorityOrderAsc: {
     type: 'bool',
@@ -162,12 +162,12 @@ export const POP = {
     type: 'bool',
     default: true,
     config: 'none',
-    text: 'Keep the notes of fetched pop messages in a topic of the store. false needs popConsumerKVServiceEnable; notes that are in the topic are read all the same.',
+    text: 'Record which messages are popped and unfinished in a system topic of the store. You can set this to false only with popConsumerKVServiceEnable, which records them in RocksDB instead. Records that are already in the topic are read all the same.',
   },
   popConsumerKVServiceInit: {
     type: 'bool',
     default: false,
-    text: 'Open the RocksDB database kvStore, and deliver the unacknowledged pop messages in it again. A start also opens it without this setting, while it holds such messages.',
+    text: 'Open the RocksDB database kvStore, which can record unfinished popped messages, and redeliver the messages in it that are not acknowledged in time. If kvStore still holds such messages, a starting broker opens it even without this setting.',
   },
   popConsumerKVServiceLog: {
     type: 'bool',
@@ -179,7 +179,7 @@ export const POP = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Keep the notes of new pops in kvStore instead of a topic. Only a Gantry replica with popConsumerKVServiceInit gets them. Turning it on at run time needs popConsumerKVServiceInit.',
+    text: 'Record new pops in the RocksDB database kvStore instead of a system topic. A replica gets these records only if it runs Gantry with popConsumerKVServiceInit. To turn this setting on at run time, the broker needs popConsumerKVServiceInit too.',
   },
   popReviveMaxReturnSizePerRead: {
     type: 'int',
@@ -194,7 +194,7 @@ export const POP = {
     default: 16,
     unit: 'tries',
     live: true,
-    text: 'How often a message of kvStore is tried again if it cannot be read or copied to its retry topic. Then it is dropped.',
+    text: 'How often the broker tries again to redeliver a popped message that is recorded in kvStore, if the message cannot be read or cannot be copied to its retry topic. After that, the message is dropped.',
   },
   popReviveSkipIfGroupAbsent: {
     type: 'bool',

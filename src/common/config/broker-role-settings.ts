@@ -160,6 +160,6 @@ export const ROLES = {
     unit: 's',
     min: 0,
     max: 86_400,
-    text: 'How long a broker with an elected role may go on serving after SIGTERM. A master hands over in this time, and then forwards for up to 35 s. With more than 45, the rest is spent first on waiting while the group would take no sends without this broker. Keep it below the time after which the process is killed. 0 stops at once. GANTRY_STOP_HANDOVER_SECONDS overrides it.',
+    text: 'How long a broker of a group with elections may go on serving after SIGTERM. In this time a master hands its role over, and then forwards requests to its successor for up to 35 s. If the value is above 45, the broker first uses the extra time to wait until the group can take sends without it. Keep the value below the time after which the process is killed. With 0, the broker stops at once. GANTRY_STOP_HANDOVER_SECONDS overrides this setting.',
   },
 } as const;

@@ -76,7 +76,7 @@ export const BUCKET = {
     default: 0,
     min: 0,
     live: true,
-    text: "Lets this master write to gantryBucket although the backup there has messages that its store lacks, as after a restore to an earlier time, or although its backup there is gone. The value is the epoch that the broker's refusal names, so it counts only once.",
+    text: 'A master normally refuses to write to gantryBucket if the backup there has messages that its store lacks, as after a restore to an earlier time, or if its own backup has vanished from there. This setting overrides that refusal. Its value is the epoch that the refusal names, so it applies only once.',
   },
 } as const;
 

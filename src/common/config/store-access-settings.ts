@@ -85,7 +85,7 @@ export const PUTS_AND_READS = {
     unit: 'hours',
     min: 0,
     live: true,
-    text: 'How often the background scrub reads the whole log, also across restarts. In between it reads only what is new. With 0, one pass follows the other at the full rate. The same holds if this has its default, and gantryCheckBytesPerSecond or gantryCheckPauseMillis is set.',
+    text: 'How often the background scrub reads the whole log, counted across restarts. In between, it reads only what is new. With 0, each pass begins as soon as the previous pass has ended, and runs at the full rate. The scrub also runs in that way if you leave this setting at its default and set gantryCheckBytesPerSecond or gantryCheckPauseMillis.',
   },
   gantryDiscardDamage: {
     type: 'int',

@@ -77,13 +77,13 @@ export const REPLICATION = {
     min: 1000,
     max: 300_000,
     live: true,
-    text: 'A disk hangs if a write or sync of the log is unfinished for this long. A disk or a slave is slow if for this long each sync or acknowledgement has taken a twentieth of it. A master then yields, and a slave leaves the sync state set, but only if enough other replicas are four times as fast.',
+    text: 'Defines when the disk of a replica counts as bad. A disk hangs if a write or sync of the log stays unfinished for this long. A disk or a slave is slow if, for this long, each sync or acknowledgement has taken at least a twentieth of this time. A master then gives up its role, and a slave leaves the sync state set, but only if enough other replicas are four times as fast.',
   },
   gantryUncleanElections: {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Whether this replica takes part in elections without waiting for absent members, leads a DLedger group although it lacks old messages, and truncates confirmed messages that its master lacks. This can lose acknowledged messages: turn it on only until the group works again.',
+    text: 'Turns off three safeguards of this replica. It takes part in elections without waiting for absent members. It leads a DLedger group although it lacks old messages. And it truncates confirmed messages that its master lacks. This can lose acknowledged messages, so turn it on only until the group works again.',
   },
   haMaxTimeSlaveNotCatchup: {
     type: 'long',
@@ -171,7 +171,7 @@ export const REPLICATION = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Whether an empty slave copies only from the last CommitLog file of its master on. Unlike in RocketMQ, this also applies without a controller.',
+    text: 'Whether an empty slave skips the older files of its master, and begins copying with the newest CommitLog file. Unlike in RocketMQ, this also applies without a controller.',
   },
   asyncLearner: {
     type: 'bool',

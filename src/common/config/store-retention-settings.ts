@@ -62,7 +62,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: 'h',
     min: 0,
     live: true,
-    text: "How long the old retention stays in force after it was shortened, so that the change can be undone. It covers gantryLocalReservedBytes, or with gantryBucket, gantryBucketReservedHours and a topic's own time. fileReservedTime acts at once. A request to remove expired files, and a disk beyond diskSpaceCleanForciblyRatio, don't wait for it. For this long after a restore, nothing expires in the bucket.",
+    text: 'How long the old retention stays in force after it was shortened, so that the change can be undone. Without gantryBucket, this delays a lower gantryLocalReservedBytes. With gantryBucket, it delays a lower gantryBucketReservedHours and a shorter retention of a topic. A lower fileReservedTime always acts at once. The delay is ignored by a request to remove expired files, and when the disk is fuller than diskSpaceCleanForciblyRatio. For this long after a restore, nothing expires in the bucket.',
   },
   gantryBucketScrubRequestsPerHour: {
     type: 'int',

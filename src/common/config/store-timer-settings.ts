@@ -7,7 +7,7 @@ export const DELAY_AND_TIMER = {
     unit: 'ms',
     min: 1,
     config: 'broker',
-    text: 'Time between two saves of how far delayed messages were delivered. After a crash, those of this time may be delivered twice (at least once delivery).',
+    text: 'How often the broker saves how far it has delivered the messages of each delay level. After a crash, the messages that were delivered since the last save may be delivered again.',
   },
   enableScheduleMessageStats: {
     type: 'bool',
@@ -38,7 +38,7 @@ export const DELAY_AND_TIMER = {
     min: 0,
     live: true,
     config: 'broker',
-    text: 'If a delayed message cannot be stored, number of quick attempts, one every 100 ms. After them the pause grows up to a minute. It applies only if enableScheduleAsyncDeliver is on.',
+    text: 'If a delayed message is due but cannot be stored in its topic, the broker makes this many quick attempts, one every 100 ms. After those, the pause between attempts grows up to a minute. It applies only if enableScheduleAsyncDeliver is on.',
   },
   timerWheelEnable: {
     type: 'bool',
@@ -69,7 +69,7 @@ export const DELAY_AND_TIMER = {
     default: 172_800,
     unit: 'slots',
     config: 'broker',
-    text: 'Number of timer steps (timerPrecisionMs) that a timer message can wait in one go. Messages with a longer delay are stored again after this time, which costs a little space.',
+    text: 'How far ahead the timer can schedule a message, as a number of timer steps (timerPrecisionMs). A message with a longer delay is stored again each time this span has passed, which costs a little space.',
   },
   mappedFileSizeTimerLog: {
     type: 'int',
@@ -110,7 +110,7 @@ export const DELAY_AND_TIMER = {
     unit: 'messages',
     config: 'broker',
     live: true,
-    text: 'How many timer messages may be due in the same timer step (timerPrecisionMs). Beyond it, more and more of them are refused, but no acknowledgement of a pop.',
+    text: 'How many timer messages may be due in the same timer step (timerPrecisionMs). Beyond this number, the broker refuses a growing share of further messages for that step. The acknowledgements of pops, which also use the timer, are never refused.',
   },
   timerStopEnqueue: {
     type: 'bool',
