@@ -12,6 +12,8 @@ import { codeLinesOf, matches, read } from './pages.test.support.ts';
 
 const IN_UNIX_SHELL = { skip: process.platform === 'win32' && 'needs a POSIX shell' };
 const FREE_PORTS = ['--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '--no-dashboard'];
+/** One server lives through most of a tour, which takes over a minute on a busy machine. */
+const TOUR_LIMIT_MS = 300_000;
 
 for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
   test(`the commands of ${page} print what the page says`, IN_UNIX_SHELL, async () => {
@@ -41,7 +43,7 @@ async function followTour(page: string): Promise<Map<string, string>> {
     let output: string;
     if (command.startsWith('gantry start')) {
       store = /--store (\S+)/.exec(command)![1]!;
-      server = new Run([...command.split(' ').slice(1), ...FREE_PORTS]);
+      server = new Run([...command.split(' ').slice(1), ...FREE_PORTS], {}, program, [], TOUR_LIMIT_MS);
       env.NAMESRV_ADDR = (await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/))[1]!;
       output = (await server.until(new RegExp(expected)))[0];
     } else {
@@ -74,7 +76,7 @@ test('the commands of docs/start/storage-design.md show the effects that the pag
   // These numbers vary, so no arrow on the page can show them.
   const statistic = (name: string): number =>
     Number(new RegExp(`${name} +(\\d+) `).exec(outputs.get(`gantry stats | grep ${name}`)!)?.[1]);
-  const flushes = statistic('gantryTime_flush');
+  const flushes = statistic('Time_flush');
   assert.ok(flushes > 1 && flushes <= 500, `2,000 messages have needed ${flushes} flushes`);
   const bytesInPool = statistic('remainHowManyDataToCommit');
   assert.ok(bytesInPool > 100, `${bytesInPool} bytes wait in the pool`);
