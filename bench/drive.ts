@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import {
   type Load,
   type LoadDependencies,
-  type LoadFigures,
   type LoadResult,
+  type LoadStatistics,
   memory,
   type ReadShape,
   runLoad,
@@ -41,7 +41,7 @@ export interface SendOptions extends Run, Omit<SendShape, 'tags'> {
 export interface PullOptions extends Run, Pick<ReadShape, 'topic' | 'queues' | 'conns' | 'batch'> {}
 
 /** A run's figures with the broker's peak memory while it lasted. */
-export interface DrivenFigures extends LoadFigures {
+export interface DrivenFigures extends LoadStatistics {
   rssMb: number;
   anonMb: number;
 }
@@ -98,7 +98,7 @@ export async function drive(
       'usesGo' in options && options.usesGo
         ? runToEnd(prepareGo(console.error, 'peers/sender'), [json])
         : runToEnd(process.execPath, [GENERATOR, command, json]);
-    return JSON.parse(await output) as LoadFigures;
+    return JSON.parse(await output) as LoadStatistics;
   });
 }
 
@@ -162,7 +162,7 @@ interface LoadgenReport {
   client?: { cpu_us_per_message?: number };
 }
 
-function loadgenFigures(report: LoadgenReport): LoadFigures {
+function loadgenFigures(report: LoadgenReport): LoadStatistics {
   const errors = Object.entries(report.errors ?? {}).map(([code, { count }]) => [code, count] as const);
   return {
     messages: report.messages,

@@ -1,7 +1,7 @@
 // Sends far below the broker's capacity, and measures each send's latency from its planned time. This shows how the
 // broker's other work affects a producer.
 
-import type { Load, LoadFigures, LoadResult, SendShape } from '../src/cli/bench/index.ts';
+import type { Load, LoadResult, LoadStatistics, SendShape } from '../src/cli/bench/index.ts';
 import { loadOn } from './drive.ts';
 
 export const CONNECTIONS = 8;
@@ -20,7 +20,7 @@ export async function pace(
   addr: string,
   topic: string,
   goesOn: (elapsedMs: number) => boolean,
-): Promise<LoadFigures & { p999Ms: number }> {
+): Promise<LoadStatistics & { p999Ms: number }> {
   const start = performance.now();
   const load = { send: { ...PACED, topic }, warmup: WARMUP_MS / 1000, seconds: Number.POSITIVE_INFINITY };
   const { sends } = await loadOn({ addr, pid: 0 }, load, { isStopped: () => !goesOn(performance.now() - start) });

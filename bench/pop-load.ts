@@ -4,8 +4,8 @@
 
 import {
   Connection,
-  type LoadFigures,
   LoadRun,
+  type LoadStatistics,
   numberAt,
   OPAQUE_BASE,
   ResponseScanner,
@@ -34,7 +34,7 @@ export interface PopOptions {
   pid: number;
 }
 
-export interface PopFigures extends LoadFigures {
+export interface PopFigures extends LoadStatistics {
   popped: number;
   popP99Ms: number;
   groups: number;

@@ -5,8 +5,8 @@ import {
   Connection,
   encodeTemplate,
   fillDecimal,
-  type LoadFigures,
   LoadRun,
+  type LoadStatistics,
   numberAt,
   OPAQUE_BASE,
   ResponseScanner,
@@ -31,7 +31,7 @@ export interface TransactionOptions {
   pid: number;
 }
 
-export interface TransactionFigures extends LoadFigures {
+export interface TransactionFigures extends LoadStatistics {
   /** Left open, and checks of those and of others. */
   unknown: number;
   checks: number;

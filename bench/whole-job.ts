@@ -1,7 +1,7 @@
 // Measures the job for which people put a queue in front of a peak: a burst is stored, and then a new group reads it,
 // once alone and once beside producers. Every round has a topic of its own, and its reads follow its sends directly.
 
-import type { LoadFigures } from '../src/cli/bench/index.ts';
+import type { LoadStatistics } from '../src/cli/bench/index.ts';
 import { loadOn } from './drive.ts';
 import { createTopic, untilDispatched } from './requests.ts';
 import type { Figures, Target, Workload } from './workloads.ts';
@@ -11,7 +11,7 @@ const MAX_SECONDS = 300;
 const BESIDE = { topic: 'BenchBeside', topics: 1, queues: QUEUES, conns: 1, window: 64, size: 1024, rate: 1000 };
 const KEYED = { batch: 1, keys: true, tags: false, mixQueues: true };
 
-const cpuOf = ({ serverCpuMicros, messages }: LoadFigures): number => serverCpuMicros / messages;
+const cpuOf = ({ serverCpuMicros, messages }: LoadStatistics): number => serverCpuMicros / messages;
 
 /** A burst ends after `count` messages, or after `seconds`. */
 interface Burst {
@@ -42,7 +42,7 @@ async function runJob(target: Target, topic: string, { seconds = MAX_SECONDS, ..
   const began = performance.now();
   await untilDispatched(target.addr, topics.topic, QUEUES, sends.accepted);
   const dispatchSeconds = (performance.now() - began) / 1000;
-  const readBy = async (group: string, beside?: typeof BESIDE): Promise<LoadFigures> => {
+  const readBy = async (group: string, beside?: typeof BESIDE): Promise<LoadStatistics> => {
     const read = { ...topics, conns: 4, group, batch: 32, mode: 'once', tags: false } as const;
     const { reads } = await loadOn(target, { ...whole, read, ...(beside && { send: { ...beside, ...KEYED } }) });
     if (reads.accepted !== sends.accepted) throw new Error(`${reads.accepted} of ${sends.accepted} were read`);

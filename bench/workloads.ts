@@ -1,7 +1,7 @@
 // Defines the workloads that run in rounds against a shared broker, and the figures that each gives.
 
 import { setTimeout as delay } from 'node:timers/promises';
-import type { LoadFigures } from '../src/cli/bench/index.ts';
+import type { LoadStatistics } from '../src/cli/bench/index.ts';
 import { memory } from '../src/cli/bench/index.ts';
 import { maxOffset, storedMessages } from '../test/interop/probe.ts';
 import type { SendOptions } from './drive.ts';
@@ -85,7 +85,7 @@ export function sendFigures(driven: DrivenFigures): Figures {
 export const REFUSED = 'refused as busy';
 
 /** How many those are. @throws if there are other codes, or nothing was done: then something else was measured. */
-export function refused({ errors, messages }: LoadFigures): number {
+export function refused({ errors, messages }: LoadStatistics): number {
   const { 2: busy = 0, ...wrong } = errors;
   if (Object.keys(wrong).length > 0) throw new Error(`responses with error codes: ${JSON.stringify(errors)}`);
   if (messages === 0) throw new Error(`nothing was acknowledged; ${REFUSED}: ${busy}`);

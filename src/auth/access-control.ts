@@ -102,12 +102,12 @@ export class AccessControl {
   /** Returns the user who has signed an admitted request. It is empty if a whitelist has admitted an unproven name. */
   signerOf(request: Request): string {
     const { enabled, whitelist } = this.config.authentication;
-    const claimed = request.header.get('AccessKey') ?? '';
-    if (!enabled) return this.authorizes(String(request.code)) ? claimed : '';
-    if (whitelist.size === 0 || !whitelist.has(String(request.code))) return claimed;
-    const account = this.#usable(claimed);
+    const stated = request.header.get('AccessKey') ?? '';
+    if (!enabled) return this.authorizes(String(request.code)) ? stated : '';
+    if (whitelist.size === 0 || !whitelist.has(String(request.code))) return stated;
+    const account = this.#usable(stated);
     this.#signatures ??= new SignatureCheck();
-    return typeof account !== 'string' && this.#signatures.passes(request, account.key, undefined) ? claimed : '';
+    return typeof account !== 'string' && this.#signatures.passes(request, account.key, undefined) ? stated : '';
   }
 
   /** Returns why the caller of an earlier request may not do this now, or undefined. Refusals go to the audit log. */

@@ -55,7 +55,7 @@ export async function openAccounts(
   // turning access control on.
   if (!enabled && !migrates && settings.text('authenticationMetadataProvider') === undefined) return undefined;
   const store = new AccountStore(fs, folder);
-  // A store without any user, as after a restore without them, is seeded anew.
+  // A store without any user, as after a restore without them, is seeded again.
   const decided = store.list().length === 0 ? [] : [...(decidedUsers?.() ?? [])];
   for (const username of decided) if (store.get(username) === undefined) store.deletedAtStart.add(username);
   const first = [credentialsIn(settings, 'initAuthenticationUser', 'username', 'password'), innerCredentials(settings)];

@@ -1,4 +1,4 @@
-// Reads the backup only to see that it is intact: a file's pieces before the file leaves the disk, and everything else
+// Reads the backup only to see that it is intact: a file's log objects before the file leaves the disk, and everything else
 // slowly in the background. backup-repair.ts handles what they find.
 
 import {
@@ -14,13 +14,13 @@ import {
 } from '../common/index.ts';
 import type { MessageStore, Removal, RetentionFloor } from '../store/index.ts';
 import type { Uploader } from './backup/index.ts';
-import { type BackupRepair, checkPiece } from './backup-repair.ts';
+import { type BackupRepair, checkLogObject } from './backup-repair.ts';
 import { type Catalog, checkSection, sectionKeys } from './cold/index.ts';
 import { BucketDamage, type BucketLog, manifestKey } from './format/index.ts';
 import { RetryPause } from './retry-pause.ts';
 import { verifyBucket } from './verify/index.ts';
 
-/** Retention waits for a check only while a piece arrives this often, so a bucket that hangs can't keep a disk full. */
+/** Retention waits for a check only while a log object arrives this often, so a bucket that hangs can't keep a disk full. */
 const PROGRESS_MS = 1000;
 /** A file that something else has kept on the disk for this long after its check is checked again. */
 const CHECK_LASTS_MS = HOUR_MS;
@@ -39,13 +39,13 @@ export interface BackupChecksDependencies extends BaseDependencies {
   log(end: number): Promise<BucketLog>;
 }
 
-/** Keeps a file on the disk until this broker has read all of its pieces from the bucket. */
+/** Keeps a file on the disk until this broker has read all of its log objects from the bucket. */
 export class RemovalCheck implements RetentionFloor {
   readonly name = 'the backup, which has not verified their upload yet';
   readonly countsBytes = true;
   readonly #deps: BackupChecksDependencies;
   readonly #retry: RetryPause;
-  /** The file that begins at `start` has intact pieces up to `to`. The check began at `atMs`. */
+  /** The file that begins at `start` has intact log objects up to `to`. The check began at `atMs`. */
   #checked = { start: -1, to: -1, atMs: 0 };
   readonly #checking = new SharedRun();
   #isStopped = false;
@@ -81,7 +81,7 @@ export class RemovalCheck implements RetentionFloor {
     }
   }
 
-  /** After a failure, the next check continues with the piece that has failed. */
+  /** After a failure, the next check continues with the log object that has failed. */
   async #check({ start, end }: Pick<Removal, 'start' | 'end'>, repaired?: string): Promise<void> {
     const { clock, repair, uploader } = this.#deps;
     if (this.#checked.start !== start || this.#checked.to >= end) {
@@ -89,10 +89,10 @@ export class RemovalCheck implements RetentionFloor {
     }
     const log = await this.#deps.log(end);
     try {
-      for await (const piece of log.pieces(this.#checked.to, end)) {
+      for await (const logObject of log.logObjects(this.#checked.to, end)) {
         if (this.#isStopped) return;
-        await checkPiece(log, piece);
-        this.#checked.to = piece.end;
+        await checkLogObject(log, logObject);
+        this.#checked.to = logObject.end;
       }
     } catch (error) {
       if (!(error instanceof BucketDamage)) throw error;
@@ -117,9 +117,9 @@ export class Scrub {
   readonly #rounds: Rounds;
   /** The scrub reads this many more objects before the next listing. */
   #readsLeft = 0;
-  /** Where the next piece begins. It starts anywhere, so that frequent restarts don't check the same pieces only. */
-  #nextPiece: number | undefined;
-  /** The sections that the pass has yet to read. They follow the last piece. */
+  /** Where the next log object begins. It starts anywhere, so that frequent restarts don't check the same log objects only. */
+  #nextLogObject: number | undefined;
+  /** The sections that the pass has yet to read. They follow the last log object. */
   #sections: string[] = [];
 
   constructor(deps: BackupChecksDependencies) {
@@ -161,7 +161,7 @@ export class Scrub {
 
   async #list({ bucket, manifest }: BucketLog): Promise<number> {
     const { repair } = this.#deps;
-    // A listing takes a request for each file of the log and each page of 64 pieces, and two for each table.
+    // A listing takes a request for each file of the log and each page of 64 log objects, and two for each table.
     const requests = 2 * (Math.ceil((manifest.end - manifest.start) / manifest.fileSize) + manifest.tables.length);
     this.#readsLeft = Math.max(MIN_READS_PER_LISTING, requests);
     const report = await verifyBucket(bucket, { quick: true });
@@ -180,14 +180,14 @@ export class Scrub {
     const section = this.#sections.pop();
     if (section !== undefined) return await checkSection(log.bucket, section);
     const { start, end } = log.manifest;
-    const from = this.#nextPiece ?? start + Math.floor(random.fraction() * (end - start));
+    const from = this.#nextLogObject ?? start + Math.floor(random.fraction() * (end - start));
     // If a page can't be read, the next step goes on with the next file.
-    this.#nextPiece = from + log.manifest.fileSize;
-    for await (const piece of log.pieces(from, end)) {
-      this.#nextPiece = piece.end;
-      return await checkPiece(log, piece);
+    this.#nextLogObject = from + log.manifest.fileSize;
+    for await (const logObject of log.logObjects(from, end)) {
+      this.#nextLogObject = logObject.end;
+      return await checkLogObject(log, logObject);
     }
-    this.#nextPiece = start;
+    this.#nextLogObject = start;
     this.#sections = catalog()?.chains().flatMap(sectionKeys) ?? [];
   }
 }

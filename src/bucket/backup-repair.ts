@@ -1,12 +1,12 @@
 // Finds objects of the backup that are lost or corrupt, and stores them again (docs/reference/cold-tier.md, "Lost and
 // corrupt objects").
 //
-//   a read, the indexer, the check before a file leaves the disk, or the scrub ─► damage ─┬─► a piece: from the disk
-//                                                                                         ├─► a page: from the pieces
-//                                                                                         ├─► a section: from the pieces
+//   a read, the indexer, the check before a file leaves the disk, or the scrub ─► damage ─┬─► a log object: from the disk
+//                                                                                         ├─► a page: from the log objects
+//                                                                                         ├─► a section: from the log objects
 //                                                                                         └─► a manifest or catalog: a new one
 //
-// Pieces and pages get their old names and contents again. So any broker may store them, whoever is the writer.
+// Log objects and pages get their old names and contents again. So any broker may store them, whoever is the writer.
 
 import {
   type BaseDependencies,
@@ -25,13 +25,13 @@ import {
   type BucketLog,
   type Entry,
   endOfKey,
-  isPiece,
+  isLogObject,
   LogIndex,
+  type LogObject,
+  logObjectKey,
   MANIFESTS,
   objectBytes,
-  type Piece,
   pageKey,
-  pieceKey,
   unlessDamaged,
   withPauses,
 } from './format/index.ts';
@@ -119,16 +119,17 @@ export class BackupRepair {
   }
 
   /**
-   * Returns true if a piece or page is intact now, or is not needed any more. A piece needs its bytes on this disk.
+   * Returns true if a log object or page is intact now, or is not needed any more. A log object needs its bytes on this disk.
    * @throws BucketError, BucketDamage, and errors of the local disk.
    */
   async repairLog(key: string): Promise<boolean> {
     const log = await this.#deps.log();
     const entry = await entryOf(log, key);
     if (entry === undefined) return endOfKey(key) !== undefined;
-    const check = () => isIntact(isPiece(entry) ? checkPiece(log, entry) : new LogIndex(log.bucket).entriesOf(entry));
+    const check = () =>
+      isIntact(isLogObject(entry) ? checkLogObject(log, entry) : new LogIndex(log.bucket).entriesOf(entry));
     if (await check()) return true;
-    const object = isPiece(entry) ? await this.#pieceFromDisk(key, entry) : await rebuildPage(log, entry);
+    const object = isLogObject(entry) ? await this.#logObjectFromDisk(key, entry) : await rebuildPage(log, entry);
     if (object === undefined) return false;
     await log.bucket.put(key, object);
     if (!(await check())) return false;
@@ -136,18 +137,18 @@ export class BackupRepair {
     return true;
   }
 
-  async #pieceFromDisk(key: string, { start, stored, last, lastCrc }: Piece): Promise<Uint8Array | undefined> {
+  async #logObjectFromDisk(key: string, { start, stored, last, lastCrc }: LogObject): Promise<Uint8Array | undefined> {
     const { clock, logger, store } = this.#deps;
     if (start < store.watermarks.minimum || start + stored > store.watermarks.committed) return undefined;
     const pause = (): Promise<void> => nextTurn(clock);
     const buffer = Buffer.allocUnsafe(objectBytes(stored));
-    // Self-repair has tried its other sources by now, and a piece with one corrupt block is better than none.
+    // Self-repair has tried its other sources by now, and a log object with one corrupt block is better than none.
     const takesDamage = (error: unknown): boolean => {
       logger.warn(`${errorText(error)}; these bytes go into the bucket as they are`);
       return true;
     };
     await readLocal(store, start, buffer.subarray(0, stored), takesDamage, pause);
-    // The last record shows that the disk has the same history as the piece.
+    // The last record shows that the disk has the same history as the log object.
     if (crc32(buffer, last - start, stored) !== lastCrc) return undefined;
     return await withPauses(addChecksums(key, buffer, stored), pause);
   }
@@ -170,8 +171,8 @@ export class BackupRepair {
   }
 }
 
-/** Reads a piece for its checksums, and keeps none of it. @throws as `BucketLog.scan` */
-export function checkPiece(log: BucketLog, { start, stored }: Piece): Promise<void> {
+/** Reads a log object for its checksums, and keeps none of it. @throws as `BucketLog.scan` */
+export function checkLogObject(log: BucketLog, { start, stored }: LogObject): Promise<void> {
   return log.scan(start, start + stored, () => {}, { isUncached: true });
 }
 
@@ -179,13 +180,13 @@ async function isIntact(read: Promise<unknown>): Promise<boolean> {
   return (await unlessDamaged(read.then(() => true))) ?? false;
 }
 
-/** Returns the piece or page of this name, unless the log no longer has it. */
+/** Returns the log object or page of this name, unless the log no longer has it. */
 async function entryOf({ bucket, manifest }: BucketLog, key: string): Promise<Entry | undefined> {
   const [end = 0, index] = [endOfKey(key), new LogIndex(bucket)];
   for (let entries = manifest.log; end > manifest.start; ) {
     const entry = entries.find((each) => each.end >= end);
     if (entry === undefined) break;
-    if (isPiece(entry)) return pieceKey(entry, manifest.fileSize) === key ? entry : undefined;
+    if (isLogObject(entry)) return logObjectKey(entry, manifest.fileSize) === key ? entry : undefined;
     if (pageKey(entry) === key) return entry;
     entries = await index.entriesOf(entry);
   }

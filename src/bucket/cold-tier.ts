@@ -55,7 +55,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   /** Adds itself to the store, and makes no request until `start`. */
   constructor(given: ColdTierDependencies) {
     const { clock, logger, store, uploader } = given;
-    // Expiry begins with the PUT of a catalog, and uses the retention times in this broker's topic table. A deposed
+    // Expiry begins with the PUT of a catalog, and uses the retention times in this broker's topic table. A fenced
     // master that has not noticed its successor may have an outdated, shorter time, by which a topic would lose messages.
     const bucket = intercept(given.bucket, (request, operation) =>
       operation === 'put' ? uploader.requireLatest().then(request) : request(),
@@ -215,7 +215,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
         return await recordAt(this.#lookUps(log), catalog, offset);
       }
       // The record's file has expired since this catalog was saved. A newer one has the record if it was repacked.
-      await this.#view.refreshAnew();
+      await this.#view.refreshAgain();
       return await this.#reading(`${offset}`, undefined, (newer) => recordAt(this.#lookUps(log), newer, offset));
     });
   }

@@ -1,7 +1,7 @@
 // The cold tier's work in the background. Every broker loads the catalog from time to time. The master that writes the
 // backup also indexes finished files, lets old ones expire, and removes the objects that are no longer needed.
 //
-// Each step changes a draft of the catalog, and takes effect when that draft is saved. An object is stored before a
+// Each step changes a pending copy of the catalog, and takes effect when that pending catalog is saved. An object is stored before a
 // catalog names it, and is removed only after a newer catalog no longer does. So a stop at any point leaves at most
 // some unused objects, which are removed later.
 //
@@ -134,7 +134,7 @@ export class ColdUpkeep {
     if (isDue || typeof view.catalog === 'string') {
       const writer = uploader.manifest?.writer;
       // A refresh that began before this broker became the writer may have missed its predecessor's last catalog.
-      await this.#attempt('load', view.refreshAnew());
+      await this.#attempt('load', view.refreshAgain());
       this.#seenBy = writer;
       // Another master may have dropped sections after a fork. Their numbers are used again, but not their names.
       this.#token = this.#newToken();
@@ -210,28 +210,28 @@ export class ColdUpkeep {
     const { bucket, uploader } = this.#deps;
     if (manifest.start < catalog.log.from) await uploader.expireBelow(catalog.log.from);
     await sweep(bucket, catalog, this.#pause);
-    return await this.#change(catalog, async (draft) => void draft.sweeps.splice(0));
+    return await this.#change(catalog, async (pending) => void pending.sweeps.splice(0));
   }
 
-  /** Truncates the draft at the start of a file. Its sections' numbers are used again, so they get a new token. */
-  #truncate(draft: Catalog, manifest: Manifest, file: number): Promise<void> {
+  /** Truncates the pending catalog at the start of a file. Its sections' numbers are used again, so they get a new token. */
+  #truncate(pending: Catalog, manifest: Manifest, file: number): Promise<void> {
     const { bucket, sections, store } = this.#deps;
     this.#token = this.#newToken();
     const deps: ForkDependencies = {
       ...sections,
       deletedBelow: (topic) => store.deletedBelow(topic),
       repack: async (topic, section, below) => {
-        const repacker = new Repacker({ bucket, token: this.#token, pause: this.#pause }, draft, [topic]);
+        const repacker = new Repacker({ bucket, token: this.#token, pause: this.#pause }, pending, [topic]);
         await repacker.add(section, below);
         await repacker.finish();
       },
     };
-    return followFork(deps, draft, manifest, file);
+    return followFork(deps, pending, manifest, file);
   }
 
   async #followFork(catalog: Catalog, manifest: Manifest, file: number): Promise<true> {
     const { bucket, logger } = this.#deps;
-    await this.#change(catalog, (draft) => this.#truncate(draft, manifest, file));
+    await this.#change(catalog, (pending) => this.#truncate(pending, manifest, file));
     const topics = [...catalog.packs].flatMap(([topic, { to }]) => (to > file ? [topic] : []));
     if (topics.length > 0) {
       logger.warn(
@@ -245,9 +245,9 @@ export class ColdUpkeep {
   /** No section knows where the records of these topics are, so the whole log is indexed again. */
   async #undelete(catalog: Catalog, manifest: Manifest, topics: readonly string[]): Promise<true> {
     const { bucket, logger } = this.#deps;
-    await this.#change(catalog, async (draft) => {
-      await this.#truncate(draft, manifest, draft.log.from);
-      for (const topic of topics) draft.undelete(topic);
+    await this.#change(catalog, async (pending) => {
+      await this.#truncate(pending, manifest, pending.log.from);
+      for (const topic of topics) pending.undelete(topic);
     });
     logger.warn(`this store has ${topics.join(', ')} from before their deletion, so ${bucket.url} is indexed again`);
     for (const topic of topics) {
@@ -270,8 +270,8 @@ export class ColdUpkeep {
     const deps = await this.#indexerDependencies(() => true);
     const deletedBelow = (topic: string): number =>
       Math.max(deps.deletedBelow(topic), catalog.deleted.get(topic)?.at ?? 0);
-    await this.#change(catalog, (draft) =>
-      rebuildSection({ ...sections, ...deps, deletedBelow }, draft, draft.log.first + place),
+    await this.#change(catalog, (pending) =>
+      rebuildSection({ ...sections, ...deps, deletedBelow }, pending, pending.log.first + place),
     );
     logger.warn(`${key} in ${bucket.url} was lost or corrupt, and has been rebuilt from the log`);
     return true;
@@ -286,7 +286,8 @@ export class ColdUpkeep {
     // Before the first section there is nothing to expire.
     const kept =
       catalog.log.end === 0 ? undefined : nextKept(catalog, { nowMs: clock.now(), graceMs, reservedMs, keepMs });
-    if (kept !== undefined) return await this.#change(catalog, async (draft) => void Object.assign(draft, { kept }));
+    if (kept !== undefined)
+      return await this.#change(catalog, async (pending) => void Object.assign(pending, { kept }));
     reportShortened(findings, catalog, graceMs, REFRESH_MS + cleanResourceInterval);
     return false;
   }
@@ -304,10 +305,10 @@ export class ColdUpkeep {
 
   async #indexNext(catalog: Catalog, isUrgent: () => boolean): Promise<true> {
     const deps = await this.#indexerDependencies(isUrgent);
-    return await this.#change(catalog, (draft) => {
+    return await this.#change(catalog, (pending) => {
       // The queues of a topic that was created again would replace the deleted ones without a trace.
-      this.#prune(draft);
-      return indexNextFile(deps, draft);
+      this.#prune(pending);
+      return indexNextFile(deps, pending);
     });
   }
 
@@ -355,27 +356,27 @@ export class ColdUpkeep {
       this.#warnings.warn('needed', `${what} is expired and stays: some of it is still needed by ${needer}`);
       return false;
     }
-    await this.#change(catalog, (draft) => expire(deps, draft, expired));
+    await this.#change(catalog, (pending) => expire(deps, pending, expired));
     store.retention.announce({ ...removal, what });
     logger.info(`${what} has expired${expired.kept.length > 0 ? ', except for the topics that are kept longer' : ''}`);
     return true;
   }
 
-  /** Lets `change` work on a draft of the catalog, and saves that draft. */
-  async #change(catalog: Catalog, change: (draft: Catalog) => Promise<void>): Promise<true> {
+  /** Lets `change` work on a pending copy of the catalog, and saves that pending catalog. */
+  async #change(catalog: Catalog, change: (pending: Catalog) => Promise<void>): Promise<true> {
     const { uploader, view } = this.#deps;
-    const draft = catalog.draft();
-    await change(draft);
+    const pending = catalog.pending();
+    await change(pending);
     await this.#pause();
-    this.#prune(draft);
-    draft.epoch = epochOf(uploader.manifest!.writer);
-    await view.save(draft);
+    this.#prune(pending);
+    pending.epoch = epochOf(uploader.manifest!.writer);
+    await view.save(pending);
     return true;
   }
 
-  #prune(draft: Catalog): void {
+  #prune(pending: Catalog): void {
     const { clock, store } = this.#deps;
-    draft.prune((topic) => store.deletedBelow(topic), clock.now(), keptMs(draft));
+    pending.prune((topic) => store.deletedBelow(topic), clock.now(), keptMs(pending));
   }
 
   /** Gives other work a turn, and ends this work if the broker has stopped or is no longer the writer. */

@@ -156,11 +156,11 @@ export class ColdView {
     }
   }
 
-  /** Stores the writer's draft as the newest catalog, and uses it from then on. @throws as `Catalog.save` */
-  async save(draft: Catalog): Promise<void> {
+  /** Stores the writer's pending catalog as the newest catalog, and uses it from then on. @throws as `Catalog.save` */
+  async save(pending: Catalog): Promise<void> {
     const cuts = this.#cuts;
-    await draft.save(this.#deps.bucket);
-    this.#use(draft, draft.log.to, cuts);
+    await pending.save(this.#deps.bucket);
+    this.#use(pending, pending.log.to, cuts);
   }
 
   /**
@@ -187,7 +187,7 @@ export class ColdView {
   }
 
   /** Like `refresh`, but it joins no load that began before this call, since that one may miss the newest catalog. */
-  async refreshAnew(): Promise<void> {
+  async refreshAgain(): Promise<void> {
     await this.#refreshing.current?.catch(() => {});
     await this.refresh();
   }
@@ -259,7 +259,7 @@ export class ColdView {
     if (end <= Math.min(minimum, unprovenFrom)) return end;
     // The files that have left the disk can't be compared. If the two logs have diverged within them, they are the
     // bucket's only if a later record is in both logs. The same goes for files on the disk that lie before the bucket's
-    // start: what has expired there may have been the log of a deposed master.
+    // start: what has expired there may have been the log of a fenced master.
     const { sharedEnd, isProven } = await compareLogs(log, store);
     return Math.min(end, sharedEnd, isProven ? end : Math.min(minimum, unprovenFrom));
   }

@@ -16,7 +16,7 @@ import { PROMPT_MS, promptReport } from '../monitoring/survey/index.ts';
 import { CommandFailure, facts, Progress, print, printJson, safeText } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';
-import { figure, printRows } from './commands/cluster-command.ts';
+import { numberColumn, printRows } from './commands/cluster-command.ts';
 import { furtherBackupsText } from './further-backups.ts';
 import { bucketOf, sourceOptions } from './store/restore.ts';
 
@@ -91,11 +91,11 @@ async function statusOfBrokers(cluster: Cluster): Promise<void> {
     { title: 'BROKER', text: (row) => row.broker },
     { title: 'BUCKET', text: (row) => row.url ?? '' },
     { title: 'STATE', text: (row) => row.state, style: (row) => (troubleOf(row) === undefined ? undefined : 'yellow') },
-    figure('BEHIND', (row) => ifKnown(row, row.behindMs), durationText),
-    figure('WAITING', (row) => ifKnown(row, row.behindBytes), bytesText),
-    figure('LOG', (row) => ifKnown(row, row.bytes), bytesText),
-    figure('COLD', (row) => row.coldBytes, bytesText),
-    figure('PUTS', (row) => row.counts?.puts),
+    numberColumn('BEHIND', (row) => ifKnown(row, row.behindMs), durationText),
+    numberColumn('WAITING', (row) => ifKnown(row, row.behindBytes), bytesText),
+    numberColumn('LOG', (row) => ifKnown(row, row.bytes), bytesText),
+    numberColumn('COLD', (row) => row.coldBytes, bytesText),
+    numberColumn('PUTS', (row) => row.counts?.puts),
   ]);
   for (const { broker, gapBytes } of rows) {
     if (gapBytes) warn(`${broker}: the backup lacks ${bytesText(gapBytes)}; a restore begins after that gap`);

@@ -18,7 +18,6 @@ import { addDeadLetters, addReplay } from './commands/dead-letters.ts';
 import { addDefinitions } from './commands/definitions.ts';
 import { addDoctor } from './commands/doctor.ts';
 import { addEvents } from './commands/events.ts';
-import { addFigures } from './commands/figures.ts';
 import { addFind } from './commands/find.ts';
 import { type Ends, isShownAlias } from './commands/frame.ts';
 import { addGroups } from './commands/groups.ts';
@@ -39,6 +38,7 @@ import { addReset } from './commands/reset.ts';
 import { addRestore } from './commands/restore.ts';
 import { addServers } from './commands/servers.ts';
 import { addStart } from './commands/start.ts';
+import { addStatistics } from './commands/statistics.ts';
 import { addStatus } from './commands/status.ts';
 import { addStore } from './commands/store/index.ts';
 import { addTop } from './commands/top.ts';
@@ -67,7 +67,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Messages:': [addTrace, addJobs, addCancel, addReplay, addTransactions],
   'Access:': [addUsers, addAcl, addQuotas],
   'Cluster:': [addCluster, addDefinitions, addReplicas, addControllers, addWrites, addKv],
-  'Monitoring:': [addEvents, addTop, addFigures, addProfile, addCapacity, addBench],
+  'Monitoring:': [addEvents, addTop, addStatistics, addProfile, addCapacity, addBench],
   'Stores and backups:': [addStore, addBackup, addRestore, addMaintain, addMigrate],
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };

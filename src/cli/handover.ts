@@ -8,7 +8,7 @@ import { countOf, durationText, GantryError, systemClock, systemRandom } from '.
 import type { ExtFields } from '../remoting/index.ts';
 import { CommandFailure, print, printJson, StatusLines, safeText, table, usage } from '../server/terminal/index.ts';
 import type { Cluster } from './cluster.ts';
-import { figure } from './commands/cluster-command.ts';
+import { numberColumn } from './commands/cluster-command.ts';
 import type { HandoverOptions } from './commands/cluster-handover.ts';
 
 type Ask = (request: 'state' | 'begin', fields?: ExtFields) => Promise<HandoverState>;
@@ -131,7 +131,7 @@ function preview({ address, brokerName }: HandoverState, plan: HandoverPlan): vo
   print(safeText(`${address} is the master of ${brokerName}.`));
   if (candidates.length > 0) {
     const rows = table(candidates, [
-      figure('ID', (row) => row.id),
+      numberColumn('ID', (row) => row.id),
       { title: 'REPLICA', text: (row) => row.address ?? '-' },
       {
         title: 'TAKES OVER',

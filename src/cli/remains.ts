@@ -3,14 +3,14 @@
 import { awaited, named, type WaitOptions } from '../client/index.ts';
 import type { Remainder } from '../protocol/index.ts';
 import { print, safeText, table } from '../server/terminal/index.ts';
-import { figure } from './commands/cluster-command.ts';
+import { numberColumn } from './commands/cluster-command.ts';
 
 export function printRemains(remains: readonly Remainder[], options: WaitOptions): void {
   const waitsFor = awaited(remains, options);
   const rows = table(remains, [
     { title: 'KIND', text: (row) => row.kind },
     { title: 'NAME', text: (row) => row.name },
-    figure('COUNT', (row) => row.count),
+    numberColumn('COUNT', (row) => row.count),
     { title: 'WHAT', text: (row) => `${row.text}${waitsFor.includes(row) ? '' : ' (ignored)'}` },
   ]);
   print(`\n${rows}\n`);

@@ -48,8 +48,8 @@ function lossBy(settings: Settings, key: string, wanted: number): string | undef
 }
 
 async function expiryText(cluster: Cluster, address: string, settings: Settings): Promise<string> {
-  const figures = await cluster.admin.brokerRuntimeInfo(address).catch(() => undefined);
-  const oldestMs = Number(figures?.['earliestMessageTimeStamp']);
+  const statistics = await cluster.admin.brokerRuntimeInfo(address).catch(() => undefined);
+  const oldestMs = Number(statistics?.['earliestMessageTimeStamp']);
   const oldest = oldestMs > 0 ? `Its oldest message is from ${timeText(oldestMs)}. ` : '';
   return `${oldest}They go whether consumed or not, and for good: at deleteWhen (${settings.get('deleteWhen')}), or at once if the disk is filling up.`;
 }

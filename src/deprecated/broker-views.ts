@@ -55,7 +55,7 @@ export function contextView(internals: Internals): BrokerContext {
   const adapters: Partial<Record<string, object>> = {
     revive: events,
     pop: { revive: withEvents('pop.revive', services.pop?.revive) },
-    timer: { figures: withEvents('timer.figures', services.timer?.figures) },
+    timer: { figures: withEvents('timer.statistics', services.timer?.figures) },
     watch: {
       network: () => services.watch.server?.network(),
       haInfo: () => services.watch.server?.haInfo(),

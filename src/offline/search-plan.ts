@@ -27,7 +27,7 @@ export class SearchPlan {
     this.#wanted = wanted;
     const all = topic === undefined || scan ? [] : [...store.savedQueues.list(topic)];
     const queues = all.filter(({ queueId }) => queueId === (queue ?? queueId));
-    this.#queues = queues.every((one) => this.#looksSound(one)) ? queues : [];
+    this.#queues = queues.every((one) => this.#looksIntact(one)) ? queues : [];
     const shortest = this.#queues.reduce((least, one) => Math.min(least, one.physicalEnd), Number.POSITIVE_INFINITY);
     this.#covered = this.#queues.length === 0 ? 0 : Math.max(shortest, this.#durableEnd(this.#queues[0]!));
   }
@@ -62,7 +62,7 @@ export class SearchPlan {
     return place < before && new LogCursor(this.#store.log).at(place) ? place : undefined;
   }
 
-  #looksSound({ bytes, last, first, topic, queueId }: QueueFiles): boolean {
+  #looksIntact({ bytes, last, first, topic, queueId }: QueueFiles): boolean {
     const { log } = this.#store;
     if (bytes.odd.length > 0 || bytes.foreign.length > 0 || last === undefined || (first > 0 && log.start === 0)) {
       return false;

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { Tenure } from '../broker/cluster/register/tenure.ts';
+import { Seniority } from '../broker/cluster/register/seniority.ts';
 import { Producer, PushConsumer } from '../client/index.ts';
 import type { NameServer } from '../cluster/namesrv/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
@@ -164,7 +164,7 @@ test('a topic whose only broker is down is not called missing, but a deleted one
 for (const where of ['beside it', 'alone']) {
   test(`a request that waits at a deposed master ends when another one is elected (proxy ${where})`, async (t) => {
     // No controller elects here, and a name server refuses a second master that says that its role is fixed.
-    t.mock.method(Tenure.prototype, 'fields', () => ({}));
+    t.mock.method(Seniority.prototype, 'fields', () => ({}));
     const nameServer = await nameServerOf(t);
     const paused = await masterOf(t, nameServer, 'broker-a');
     await slaveOf(t, nameServer);

@@ -17,7 +17,7 @@ import { FrameReader, type FrameSink } from './frame-reader.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import { InputBacklog } from './input-backlog.ts';
 import { KeptBody } from './kept-body.ts';
-import type { Claim, Claimant } from './memory-budget.ts';
+import type { Claimant, Reservation } from './memory-budget.ts';
 import { OutgoingRequests, type RequestChannel, type RequestOptions } from './outgoing-requests.ts';
 import { FIRST_OPAQUE, LAST_READ_FIELD } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
@@ -318,8 +318,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     return new KeptBody(bytes, this.#reader.takeSlab(buffer), this.#hub.frameSlabs);
   }
 
-  takeClaim(): Claim | undefined {
-    return this.#reader.takeClaim();
+  takeReservation(): Reservation | undefined {
+    return this.#reader.takeReservation();
   }
 
   #beginTurn(): void {

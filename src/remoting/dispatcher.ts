@@ -11,7 +11,7 @@ import { HeaderView } from './header-view.ts';
 import type { KeptBody } from './kept-body.ts';
 import { isProbeCode, PROBE_FIELD } from './link-watch.ts';
 import { frameOf, LoopbackChannel } from './loopback-channel.ts';
-import type { Claim } from './memory-budget.ts';
+import type { Reservation } from './memory-budget.ts';
 import type {
   Channel,
   ExtFields,
@@ -55,8 +55,8 @@ export interface ServedChannel extends Channel, HubMember {
   ): void;
   /** Keeps the current request's body, `buffer[start, end)`, beyond the handler's call. */
   keepBody(buffer: Buffer, start: number, end: number): KeptBody;
-  /** Hands over the current request's claim on the memory budget, if it has one. */
-  takeClaim?(): Claim | undefined;
+  /** Hands over the current request's reservation in the memory budget, if it has one. */
+  takeReservation?(): Reservation | undefined;
   /** Called when a request is held for later, and when it is released. */
   holdRequest(): void;
   releaseRequest(): void;
@@ -183,8 +183,8 @@ class DeferredResponder implements Responder {
   readonly opaque: number;
   /** Whether the peer still waits for the answer. */
   #open: boolean;
-  /** A long request is likely to be held in memory until it is answered, so it keeps its claim that long. */
-  readonly #claim: Claim | undefined;
+  /** A long request is likely to be held in memory until it is answered, so it keeps its reservation that long. */
+  readonly #reservation: Reservation | undefined;
   readonly #withholder: Withholder | undefined;
 
   constructor({ channel, code, oneway, opaque }: FrameRequest, withholder?: Withholder) {
@@ -193,7 +193,7 @@ class DeferredResponder implements Responder {
     this.code = code;
     this.opaque = opaque;
     this.#open = !oneway;
-    this.#claim = oneway ? undefined : channel.takeClaim?.();
+    this.#reservation = oneway ? undefined : channel.takeReservation?.();
     if (this.#open) channel.inFlight++;
   }
 
@@ -203,12 +203,12 @@ class DeferredResponder implements Responder {
     if (!this.#withholder?.(code, remark)) respondWithin(this, code, remark, ext, body);
   }
 
-  /** Stops counting the request as in flight, and frees its claim. This responder sends no answer afterwards. */
+  /** Stops counting the request as in flight, and frees its reservation. This responder sends no answer afterwards. */
   protected giveUp(): void {
     if (!this.#open) return;
     this.#open = false;
     this.channel.inFlight--;
-    this.#claim?.release();
+    this.#reservation?.release();
   }
 }
 

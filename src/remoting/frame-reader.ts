@@ -4,7 +4,7 @@
 
 import type { SlabPool } from '../common/index.ts';
 import { GantryError } from '../common/index.ts';
-import type { Claim } from './memory-budget.ts';
+import type { Reservation } from './memory-budget.ts';
 
 /** Gets the frame `buffer[start, end)`, without its length field. If it returns false, the reader stops after it. */
 export type FrameSink = (buffer: Buffer, start: number, end: number) => boolean;
@@ -12,39 +12,39 @@ export type FrameSink = (buffer: Buffer, start: number, end: number) => boolean;
 /** The size of the length field. It is also the smallest valid length, because every frame has a header word. */
 const LENGTH_BYTES = 4;
 
-/** Longer frames need a claim on the memory budget (memory-budget.ts), and are read into buffers of the pool. */
+/** Longer frames need a reservation in the memory budget (memory-budget.ts), and are read into buffers of the pool. */
 const LONG_BYTES = 64 * 1024;
 
 export class FrameReader {
   readonly #limit: number;
   readonly #slabs: SlabPool | undefined;
-  readonly #claimFor: ((bytes: number) => Claim | undefined) | undefined;
+  readonly #reserveFor: ((bytes: number) => Reservation | undefined) | undefined;
   /** The length field of the unfinished frame. */
   readonly #head = Buffer.alloc(LENGTH_BYTES);
-  /** Holds the unfinished frame. It is allocated once the frame's size is known and any claim for it is granted. */
+  /** Holds the unfinished frame. It is allocated once the frame's size is known and any reservation for it is granted. */
   #carry: Buffer | undefined;
   #carried = 0;
   /** The full size of the unfinished frame; 0 while its length is not complete. */
   #total = 0;
 
-  /** The claim of the long frame that is being read or handled. */
-  #claim: Claim | undefined;
+  /** The reservation of the long frame that is being read or handled. */
+  #reservation: Reservation | undefined;
   /** The pooled buffer of the frame that the sink is handling. It returns to the pool when the sink is done. */
   #lent: Buffer | undefined;
 
   /**
    * `limit` is the largest frame in bytes, with its length field. Long frames get their buffers from `slabs`, and
-   * their claims from `claimFor`.
+   * their reservations from `reserveFor`.
    */
-  constructor(limit: number, slabs?: SlabPool, claimFor?: (bytes: number) => Claim | undefined) {
+  constructor(limit: number, slabs?: SlabPool, reserveFor?: (bytes: number) => Reservation | undefined) {
     this.#limit = limit;
     this.#slabs = slabs;
-    this.#claimFor = claimFor;
+    this.#reserveFor = reserveFor;
   }
 
-  /** Whether the next frame waits for its claim. Until then `read` takes no bytes. */
+  /** Whether the next frame waits for its reservation. Until then `read` takes no bytes. */
   get isWaiting(): boolean {
-    return this.#claim !== undefined && !this.#claim.isGranted;
+    return this.#reservation !== undefined && !this.#reservation.isGranted;
   }
 
   /** The number of bytes of the unfinished frame that have arrived so far. */
@@ -67,26 +67,26 @@ export class FrameReader {
     return buffer;
   }
 
-  /** Lets the sink keep the frame's claim, which it must release. */
-  takeClaim(): Claim | undefined {
-    // If a frame is half read, the claim belongs to that frame. The caller is then an earlier request that was held and
-    // is handled again, and it must not take the claim.
+  /** Lets the sink keep the frame's reservation, which it must release. */
+  takeReservation(): Reservation | undefined {
+    // If a frame is half read, the reservation belongs to that frame. The caller is then an earlier request that was held and
+    // is handled again, and it must not take the reservation.
     if (this.#carried > 0) return undefined;
-    const claim = this.#claim;
-    this.#claim = undefined;
-    return claim;
+    const reservation = this.#reservation;
+    this.#reservation = undefined;
+    return reservation;
   }
 
   /** Drops an unfinished frame, because the connection has ended. */
   abandon(): void {
     if (this.#carry !== undefined && this.#carry.length > LONG_BYTES) this.#slabs?.give(this.#carry);
     this.#forget();
-    this.takeClaim()?.release();
+    this.takeReservation()?.release();
   }
 
   /**
    * Hands each frame that is now whole to `sink`, and returns where it stopped. That is `end`, or earlier if the sink
-   * returned false or a frame waits for its claim.
+   * returned false or a frame waits for its reservation.
    * @throws GantryError FRAME for an invalid length; the connection is then unusable.
    */
   read(buffer: Buffer, start: number, end: number, sink: FrameSink): number {
@@ -111,12 +111,12 @@ export class FrameReader {
     this.#forget();
     if (total <= LONG_BYTES) return sink(frame, LENGTH_BYTES, total);
     this.#lent = frame;
-    this.#claim?.arrived();
+    this.#reservation?.arrived();
     const goesOn = sink(frame, LENGTH_BYTES, total);
-    // The buffer returns to the pool before the claim is released, so that the next frame that is granted room can
+    // The buffer returns to the pool before the reservation is released, so that the next frame that is granted room can
     // reuse it.
     if (this.takeSlab(frame) !== undefined) this.#slabs?.give(frame);
-    this.takeClaim()?.release();
+    this.takeReservation()?.release();
     return goesOn;
   }
 
@@ -133,10 +133,10 @@ export class FrameReader {
       while (this.#carried < LENGTH_BYTES && at < end) this.#head[this.#carried++] = buffer[at++]!;
       if (this.#carried < LENGTH_BYTES) return at;
       this.#total = this.#totalAt(this.#head, 0);
-      if (this.#total > LONG_BYTES) this.#claim = this.#claimFor?.(this.#total);
+      if (this.#total > LONG_BYTES) this.#reservation = this.#reserveFor?.(this.#total);
     }
     if (this.isWaiting) return at;
-    this.#claim?.progress();
+    this.#reservation?.progress();
     this.#carry ??= this.#room();
     const more = Math.min(end - at, this.#total - this.#carried);
     buffer.copy(this.#carry, this.#carried, at, at + more);

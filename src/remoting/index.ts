@@ -56,10 +56,10 @@ export { unescapeInto, unescapeText } from './json-unescape.ts';
 export { KeptBody } from './kept-body.ts';
 export { PROBE_FIELD } from './link-watch.ts';
 export { type AnswerListener, LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
-export { budgetFor, type Claim, MemoryBudget } from './memory-budget.ts';
+export { budgetFor, type Claim, MemoryBudget, type Reservation } from './memory-budget.ts';
 export { confirmExit } from './peer-exit.ts';
 export { WithdrawnError } from './pending-calls.ts';
-export { claimPort, listenOn, localAddressOf, type WantedPort } from './ports.ts';
+export { listenOn, localAddressOf, reservePort, type WantedPort } from './ports.ts';
 export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
 export {

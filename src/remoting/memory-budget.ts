@@ -1,15 +1,15 @@
 // Bounds the memory that all connections of a server hold together, whatever their protocol.
 //
-// A short request is read immediately and is not counted. A long one needs a claim for its whole length before it is
-// read. Until the claim is granted, its bytes wait at the sender, held back by TCP or by HTTP/2's flow control. A claim
+// A short request is read immediately and is not counted. A long one needs a reservation for its whole length before it is
+// read. Until the reservation is granted, its bytes wait at the sender, held back by TCP or by HTTP/2's flow control. A reservation
 // is granted in two cases:
 //
-// - The part of the budget that would stay free is at least as large as the claim. So very long requests never crowd
+// - The part of the budget that would stay free is at least as large as the reservation. So very long requests never crowd
 //   out shorter ones.
-// - It is the oldest of all claims. So every request gets its turn, even one that is longer than the whole budget.
+// - It is the oldest of all reservations. So every request gets its turn, even one that is longer than the whole budget.
 //
 // Answers have a share of the same size (answer-memory.ts). So have the first bytes of gRPC messages, which can't wait
-// for a claim.
+// for a reservation.
 //
 // A frame of up to 64 KiB, or a gRPC message of up to 128 KiB, counts as short. Over remoting, what follows a waiting
 // request on its connection waits too. Over gRPC only that call waits. Forty connections that each send 15 MiB at once
@@ -21,7 +21,7 @@ import { AnswerMemory, DEFAULT_STALL_MS } from './answer-memory.ts';
 import { SharedSum } from './shared-sum.ts';
 
 const MIB = 1024 * 1024;
-/** The default limit for the claims, and also for each of the two sums. */
+/** The default limit for the reservations, and also for each of the two sums. */
 const MAX_BUDGET_BYTES = 48 * MIB;
 const MIN_BUDGET_BYTES = 8 * MIB;
 
@@ -31,7 +31,7 @@ export function budgetFor(memoryBytes: number): number {
 }
 
 /**
- * Granted claims are checked this often while others wait. A claim's time limits are counted in these checks and not by
+ * Granted reservations are checked this often while others wait. A reservation's time limits are counted in these checks and not by
  * the clock. So no peer is dropped merely because our own event loop was blocked.
  */
 const CHECK_MS = 1_000;
@@ -40,13 +40,16 @@ const TRICKLE_FACTOR = 12;
 
 /** The reader of a long request. */
 export interface Claimant {
-  /** Called when a claim that had to wait is granted. */
+  /** Called when a reservation that had to wait is granted. */
   granted(): void;
-  /** Called when the claim was taken away because the request did not arrive. The reader must drop the request. */
+  /** Called when the reservation was taken away because the request did not arrive. The reader must drop the request. */
   evicted(reason: string): void;
 }
 
 /** Reserves room for one long request, from its first bytes until it is answered. */
+export type Reservation = Claim;
+
+/** A reservation. The class, `Claimant` and the members `claim` and `claims` keep their released names. */
 export class Claim {
   readonly bytes: number;
   isGranted = false;
@@ -70,13 +73,13 @@ export class Claim {
 
   /**
    * Notes that the request is whole. From now on its connection is never closed for being slow. If the answer is slow
-   * while other claims wait, this claim is released, but the connection stays open.
+   * while other reservations wait, this reservation is released, but the connection stays open.
    */
   arrived(): void {
     this.claimant = undefined;
   }
 
-  /** Ends the claim, whether it was granted or not. A second call does nothing. */
+  /** Ends the reservation, whether it was granted or not. A second call does nothing. */
   release(): void {
     this.#budget.release(this);
   }
@@ -87,13 +90,13 @@ export class MemoryBudget {
   readonly slabs: SlabPool = new SlabPool(16 * MIB, 16 * MIB);
   /** Counts the bytes of answers that peers have not read. */
   readonly unsent: AnswerMemory;
-  /** Counts the memory for the first bytes of gRPC messages, which a client may send before a claim is granted. */
+  /** Counts the memory for the first bytes of gRPC messages, which a client may send before a reservation is granted. */
   readonly unfinished: SharedSum;
   readonly #clock: Clock;
   readonly #limit: number;
   readonly #maxSilentChecks: number;
-  /** Granted and waiting claims, the oldest first. */
-  readonly #claims = new Set<Claim>();
+  /** Granted and waiting reservations, the oldest first. */
+  readonly #reservations = new Set<Claim>();
   #used = 0;
   #waiting = 0;
   #checker: Timer | undefined;
@@ -111,57 +114,57 @@ export class MemoryBudget {
     this.#limit = limit;
   }
 
-  /** The number of claims that are granted or wait. */
+  /** The number of reservations that are granted or wait. */
   get claims(): number {
-    return this.#claims.size;
+    return this.#reservations.size;
   }
 
-  /** The number of claims that wait. */
+  /** The number of reservations that wait. */
   get waiting(): number {
     return this.#waiting;
   }
 
-  /** Asks for room. If the claim is not granted immediately, `claimant.granted` is called later. */
+  /** Asks for room. If the reservation is not granted immediately, `claimant.granted` is called later. */
   claim(bytes: number, claimant: Claimant): Claim {
-    const claim = new Claim(this, bytes, claimant);
-    this.#claims.add(claim);
-    if (this.#fits(claim)) this.#grant(claim);
+    const reservation = new Claim(this, bytes, claimant);
+    this.#reservations.add(reservation);
+    if (this.#fits(reservation)) this.#grant(reservation);
     else {
       this.#waiting++;
       this.#checker ??= this.#clock.every(CHECK_MS, () => this.#check());
     }
-    return claim;
+    return reservation;
   }
 
-  release(claim: Claim): void {
-    if (!this.#claims.delete(claim)) return;
-    if (claim.isGranted) this.#used -= this.#weightOf(claim);
+  release(reservation: Claim): void {
+    if (!this.#reservations.delete(reservation)) return;
+    if (reservation.isGranted) this.#used -= this.#weightOf(reservation);
     else this.#waiting--;
     assert(this.#used >= 0 && this.#waiting >= 0, 'more claims are released than were made');
     if (this.#checker !== undefined) this.#grantWaiting();
   }
 
-  /** No claim counts for more than half of the budget, so that the longest request leaves room for others. */
-  #weightOf(claim: Claim): number {
-    return Math.min(claim.bytes, Math.floor(this.#limit / 2));
+  /** No reservation counts for more than half of the budget, so that the longest request leaves room for others. */
+  #weightOf(reservation: Claim): number {
+    return Math.min(reservation.bytes, Math.floor(this.#limit / 2));
   }
 
-  #fits(claim: Claim): boolean {
-    return this.#used + 2 * this.#weightOf(claim) <= this.#limit;
+  #fits(reservation: Claim): boolean {
+    return this.#used + 2 * this.#weightOf(reservation) <= this.#limit;
   }
 
-  #grant(claim: Claim): void {
-    claim.isGranted = true;
-    this.#used += this.#weightOf(claim);
+  #grant(reservation: Claim): void {
+    reservation.isGranted = true;
+    this.#used += this.#weightOf(reservation);
   }
 
   #grantWaiting(): void {
     let isOldest = true;
-    for (const claim of this.#claims) {
-      if (!claim.isGranted && (isOldest || this.#fits(claim))) {
+    for (const reservation of this.#reservations) {
+      if (!reservation.isGranted && (isOldest || this.#fits(reservation))) {
         this.#waiting--;
-        this.#grant(claim);
-        claim.claimant?.granted();
+        this.#grant(reservation);
+        reservation.claimant?.granted();
       }
       isOldest = false;
     }
@@ -172,14 +175,14 @@ export class MemoryBudget {
 
   #check(): void {
     const maxChecks = TRICKLE_FACTOR * this.#maxSilentChecks;
-    for (const claim of [...this.#claims].filter(({ isGranted }) => isGranted)) {
-      const isSilent = ++claim.silentChecks > this.#maxSilentChecks;
-      if (!isSilent && ++claim.checks <= maxChecks) continue;
+    for (const reservation of [...this.#reservations].filter(({ isGranted }) => isGranted)) {
+      const isSilent = ++reservation.silentChecks > this.#maxSilentChecks;
+      if (!isSilent && ++reservation.checks <= maxChecks) continue;
       const fault = isSilent
-        ? `sent nothing more of a request of ${claim.bytes} bytes for ${(this.#maxSilentChecks * CHECK_MS) / 1000} s`
-        : `did not finish a request of ${claim.bytes} bytes in ${(maxChecks * CHECK_MS) / 1000} s`;
-      claim.claimant?.evicted(`it ${fault}, while others waited for the memory`);
-      claim.release();
+        ? `sent nothing more of a request of ${reservation.bytes} bytes for ${(this.#maxSilentChecks * CHECK_MS) / 1000} s`
+        : `did not finish a request of ${reservation.bytes} bytes in ${(maxChecks * CHECK_MS) / 1000} s`;
+      reservation.claimant?.evicted(`it ${fault}, while others waited for the memory`);
+      reservation.release();
     }
   }
 }

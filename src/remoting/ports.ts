@@ -39,7 +39,7 @@ export async function listenOn(server: Server, wanted: WantedPort, backlog?: num
       server.on('error', reject).listen({ host: wanted.host, port: wanted.port, backlog }, resolve);
     });
   // The ports of a simulated network are not those of this machine, and follow the rules of Linux.
-  await claimPort(wanted, listen, server instanceof Server ? process.platform : 'linux');
+  await reservePort(wanted, listen, server instanceof Server ? process.platform : 'linux');
   return (server.address() as AddressInfo).port;
 }
 
@@ -47,7 +47,7 @@ export async function listenOn(server: Server, wanted: WantedPort, backlog?: num
  * Runs `bind` unless another program already serves the port, and turns its failure into one line for the operator.
  * @throws GantryError PORT_TAKEN or ADDRESS
  */
-export async function claimPort(
+export async function reservePort(
   wanted: WantedPort,
   bind: () => Promise<void>,
   platform: string = process.platform,

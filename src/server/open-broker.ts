@@ -129,7 +129,7 @@ export function takeStoreOf(plan: BrokerPlan, running: Running, logger: Logger):
 /** What differs for a broker that shares its machine with others. */
 export interface Sharing {
   /**
-   * If this is given, the broker opens no port for metrics. Its figures are collected in this object, and the
+   * If this is given, the broker opens no port for metrics. Its statistics are collected in this object, and the
    * supervisor's process publishes them.
    */
   readonly counts?: Monitoring | undefined;

@@ -8,7 +8,7 @@ import { dirname } from 'node:path';
 import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 import { requireRocksDbLibrary } from '../io/rocksdb/index.ts';
-import { claimPort, localAddressOf, type WantedPort } from '../remoting/index.ts';
+import { localAddressOf, reservePort, type WantedPort } from '../remoting/index.ts';
 
 /**
  * Checks that the store's directory can be made or written, without making it.
@@ -87,7 +87,7 @@ export function checkRocksDb(settings: Settings): void {
 
 /** Tests whether a port is free, and leaves it free. @throws GantryError PORT_TAKEN or ADDRESS */
 export async function checkPort(wanted: Required<WantedPort>): Promise<void> {
-  if (wanted.port !== 0) await claimPort(wanted, () => bindBriefly(wanted));
+  if (wanted.port !== 0) await reservePort(wanted, () => bindBriefly(wanted));
 }
 
 const PROBE_MS = 500;

@@ -73,7 +73,7 @@ export async function stopInOrder(running: Running, logger: Logger, onTick?: () 
 export function tuneForServing(): void {
   // V8 may mistake the objects of open requests for long-lived ones. Collecting them then costs a seventh of the CPU
   // time, which this flag prevents. The flag is set after the start, because a changed flag makes Node compile its own
-  // modules anew.
+  // modules again.
   process.getBuiltinModule('node:v8').setFlagsFromString('--no-allocation-site-pretenuring');
 }
 

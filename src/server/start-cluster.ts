@@ -10,7 +10,6 @@ import { defaultMetricsConfig, Monitoring } from '../monitoring/metrics/index.ts
 import { layoutOf } from '../store/tables/index.ts';
 import {
   brokerSpecs,
-  type Claims,
   checkBroker,
   checkMemory,
   holdsMessages,
@@ -20,6 +19,7 @@ import {
   type MemberSpec,
   memberSettings,
   metricsOfMembers,
+  type Owners,
   planReplicas,
   readLayout,
   removeLayout,
@@ -121,14 +121,14 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
 
 /** Makes the checks that change nothing, and returns the folders of the brokers. */
 async function checkMembers(specs: readonly MemberSpec[], front: Front, wish: ClusterSpec): Promise<string[]> {
-  const claims: Claims = new Map([
+  const owners: Owners = new Map([
     [`port ${front.namesrv.number('listenPort')}`, 'the name server'],
     [`port ${front.proxy.number('grpcServerPort')}`, 'the proxy'],
   ]);
   const { warnings } = wish.settings;
   const folders = [];
   for (const spec of specs) {
-    const { address, store } = await checkBroker(spec.name, memberSettings(spec, wish.environment), claims, '--port');
+    const { address, store } = await checkBroker(spec.name, memberSettings(spec, wish.environment), owners, '--port');
     if (address.warning !== undefined && !warnings.includes(address.warning)) warnings.push(address.warning);
     folders.push(store);
   }
@@ -146,8 +146,8 @@ function makeFolders(
   running: Running,
   logger: Logger,
 ): { keep(): void } {
-  const shelves = ['brokers', 'replicas', 'controllers'].map((name) => `${store}/${name}`);
-  const made = [...new Set([store, ...shelves, ...folders])].filter((folder) => !fs.existsSync(folder));
+  const subFolders = ['brokers', 'replicas', 'controllers'].map((name) => `${store}/${name}`);
+  const made = [...new Set([store, ...subFolders, ...folders])].filter((folder) => !fs.existsSync(folder));
   let isKept = false;
   running.push(() => {
     // If one of the folders has a pid file, another start that runs at the same time is using it, so nothing is

@@ -108,7 +108,7 @@ export class Member implements TestMember {
     const deps = {
       fs: this.disk,
       clock: this.#standstill.clockOver(clock),
-      // Heartbeats and elections use real time, so `advance` neither disconnects nor deposes anyone.
+      // Heartbeats and elections use real time, so `advance` neither disconnects nor replaces anyone.
       peerClock: this.#standstill.clockOver(systemClock),
     };
     await start(this, this.#broker?.port ?? 0, deps, (broker) => {

@@ -10,7 +10,7 @@ import type { StartClusterOptions } from './start-options.ts';
 
 const LONG_MS = 60_000;
 const GRPC_OK = 20_000;
-/** With these, a stall of a loaded machine deposes nobody. */
+/** With these, a stall of a loaded machine replaces nobody. */
 const PATIENT = {
   config: { controllerHeartBeatTimeoutMills: LONG_MS },
   storeConfig: { haMaxTimeSlaveNotCatchup: LONG_MS, slaveTimeout: LONG_MS, syncFlushTimeout: LONG_MS },

@@ -55,5 +55,5 @@ test('the timed messages that Java has left are delivered, and no others', async
   const doneMs = java['timer']!.at(-1)![1]!;
   const waiting = java['timer']!.filter((row) => isRow(row) && row[0]! >= doneMs);
   assert.ok(waiting.length > 0);
-  assert.equal(w.broker.context.timer.figures.delivered, waiting.length);
+  assert.equal(w.broker.context.timer.statistics.delivered, waiting.length);
 });

@@ -126,7 +126,7 @@ for (const name of [...NAMES, '514-plain-crash', '533-plain-crash', '550-plain-c
       const grown = store.maxOffsetInQueue(topic, Number(queueId)) - (before.get(queue) ?? 0);
       assert.equal(grown, count, queue);
     }
-    assert.equal(timer.figures.setAside, 0);
+    assert.equal(timer.statistics.setAside, 0);
     await timer.stop();
     await store.close();
     await timer.close();

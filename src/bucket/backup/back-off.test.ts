@@ -33,11 +33,11 @@ test('a writer whose claims keep vanishing uploads its log less and less often',
   const origin = await Origin.start(t, MAX_LAG_MS);
   const { bucket } = origin;
   await origin.send(1);
-  let claims = 0;
+  let markers = 0;
   bucket.before = (operation, key) => {
-    if (operation === 'put' && key.startsWith('epochs/')) claims++;
-    for (const claim of origin.keys('epochs/')) bucket.objects.delete(claim);
+    if (operation === 'put' && key.startsWith('epochs/')) markers++;
+    for (const marker of origin.keys('epochs/')) bucket.objects.delete(marker);
   };
   await putsInAnHour(origin);
-  assert.ok(claims > 5 && claims < 16, `${claims} claims`);
+  assert.ok(markers > 5 && markers < 16, `${markers} claims`);
 });

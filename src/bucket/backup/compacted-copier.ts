@@ -91,7 +91,7 @@ export class CompactedCopier {
     let count = 0;
     for (const { topic, queueId } of compacted?.queues() ?? []) {
       const parts: Array<CompactedQueue['parts'][number]> = [];
-      for await (const bytes of compacted!.records(topic, queueId, sizes.pieceBytes / 4)) {
+      for await (const bytes of compacted!.records(topic, queueId, sizes.logObjectBytes / 4)) {
         const name = String(count++);
         await bucket.put(`${folder}/${name}`, bytes);
         this.#check();

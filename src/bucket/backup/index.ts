@@ -1,5 +1,4 @@
 export { compareLogs, divergenceOf } from './compare-logs.ts';
-export { cutPiece } from './cut-piece.ts';
 export { rebuildPage } from './rebuild-page.ts';
 export {
   type CompactedSource,
@@ -9,4 +8,5 @@ export {
   type UploadSizes,
 } from './source.ts';
 export type { UploadStatus } from './status.ts';
+export { truncateLogObject } from './truncate-log-object.ts';
 export { Uploader } from './uploader.ts';

@@ -11,15 +11,15 @@ import {
   getNeeded,
   isEntryList,
   logBytesOf,
+  logObjectFolder,
   PAGES,
   type Page,
   pageKey,
-  pieceFolder,
   rangeOfKey,
   scanBlocks,
 } from '../format/index.ts';
 import { type Bucket, listAll } from '../target/index.ts';
-import { pieceOf } from './cut-piece.ts';
+import { logObjectOf } from './truncate-log-object.ts';
 
 type Listed = NonNullable<ReturnType<typeof rangeOfKey>> & { readonly key: string; readonly size: number };
 
@@ -28,7 +28,7 @@ export async function rebuildPage({ bucket, manifest }: BucketLog, page: Page): 
   const { fileSize } = manifest;
   const folders = page.level > 1 ? [PAGES] : [];
   for (let at = page.start - (page.start % fileSize); page.level === 1 && at < page.end; at += fileSize) {
-    folders.push(pieceFolder(at));
+    folders.push(logObjectFolder(at));
   }
   const listed: Listed[] = [];
   for (const folder of folders) {
@@ -39,7 +39,7 @@ export async function rebuildPage({ bucket, manifest }: BucketLog, page: Page): 
       }
     }
   }
-  // Where objects begin at one place, a later writer has replaced an earlier one, or a merged piece the small ones.
+  // Where objects begin at one place, a later writer has replaced an earlier one, or a merged log object the small ones.
   listed.sort((a, b) => a.start - b.start || b.writer.localeCompare(a.writer) || b.end - a.end);
   const entries: Entry[] = [];
   for (const object of listed) {
@@ -56,7 +56,7 @@ async function entryOf(bucket: Bucket, object: Listed, fileSize: number): Promis
   if (level === 0) {
     const bytes = Buffer.allocUnsafe(logBytesOf(object.size));
     await scanBlocks(bucket, { key, stored: bytes.length }, 0, bytes.length, (part, at) => bytes.set(part, at));
-    return pieceOf(bytes, start, end, writer, fileSize);
+    return logObjectOf(bytes, start, end, writer, fileSize);
   }
   const bytes = await getNeeded(bucket, key);
   const entries = decodeDocument(bucket.url, key, bytes);

@@ -27,21 +27,21 @@ export interface CompactedSource extends Pick<MessageStore, 'deletedBelow'> {
 
 /** Tests make these small, so that short histories meet every limit. */
 export interface UploadSizes {
-  /** A piece has at most this many bytes, unless one record is longer. */
-  readonly pieceBytes: number;
-  /** Shorter pieces are merged, once they have this many bytes together or are `smallPieces` in number. */
+  /** A log object has at most this many bytes, unless one record is longer. */
+  readonly logObjectBytes: number;
+  /** Shorter log objects are merged, once they have this many bytes together or are `smallLogObjects` in number. */
   readonly smallBytes: number;
-  readonly smallPieces: number;
+  readonly smallLogObjects: number;
   /** This many entries make a page. */
   readonly pageEntries: number;
 }
 
 export const DEFAULT_SIZES: UploadSizes = {
-  // A reader of one topic needs a GET for each piece. If a hundredth of the messages are its own, and they have 1 KiB,
+  // A reader of one topic needs a GET for each log object. If a hundredth of the messages are its own, and they have 1 KiB,
   // this size brings it more than 100 of them.
-  pieceBytes: 16 * 1024 * 1024,
+  logObjectBytes: 16 * 1024 * 1024,
   smallBytes: 1024 * 1024,
-  smallPieces: 32,
+  smallLogObjects: 32,
   pageEntries: 64,
 };
 

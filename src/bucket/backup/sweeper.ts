@@ -1,12 +1,12 @@
 // Removes objects that are no longer needed. It decides only by committed manifests (writer.ts), which every later
-// writer builds on. So it does no harm even if its own writer has been deposed meanwhile.
+// writer builds on. So it does no harm even if its own writer has been fenced meanwhile.
 
-import { COMPACTED, endOfKey, type Manifest, manifestKey, manifestNames, PAGES, PIECES } from '../format/index.ts';
+import { COMPACTED, endOfKey, LOG_OBJECTS, type Manifest, manifestKey, manifestNames, PAGES } from '../format/index.ts';
 import { listAll } from '../target/index.ts';
 import type { UploadDependencies } from './source.ts';
 
 /**
- * A piece that was merged into a larger one is kept this long, and for this many more manifests, because readers may
+ * A log object that was merged into a larger one is kept this long, and for this many more manifests, because readers may
  * use an older manifest.
  */
 const REPLACED_MS = 60_000;
@@ -19,7 +19,7 @@ export class Sweeper {
   readonly #deps: UploadDependencies;
   readonly #check: () => void;
   #replaced: Array<{ key: string; sequence: number; atMs: number }> = [];
-  /** The pieces and pages below this physical offset have been removed. */
+  /** The log objects and pages below this physical offset have been removed. */
   #expiredTo = 0;
   /** The folder of a copy of the compaction logs. All older copies have been removed. */
   #onlyCompacted: string | undefined;
@@ -33,7 +33,7 @@ export class Sweeper {
     this.#thinnedAtMs = deps.clock.monotonic();
   }
 
-  /** Notes pieces that `manifest` no longer names. */
+  /** Notes log objects that `manifest` no longer names. */
   noteReplaced(keys: readonly string[], { sequence }: Manifest): void {
     const atMs = this.#deps.clock.monotonic();
     this.#replaced.push(...keys.map((key) => ({ key, sequence, atMs })));
@@ -48,7 +48,7 @@ export class Sweeper {
       this.#replaced.shift();
     }
     const hasExpired = manifest.expiredMs !== undefined && manifest.start > this.#expiredTo;
-    if (hasExpired) for (const prefix of [PIECES, PAGES]) await this.#removeBelow(prefix, manifest);
+    if (hasExpired) for (const prefix of [LOG_OBJECTS, PAGES]) await this.#removeBelow(prefix, manifest);
     if (hasExpired || now - this.#thinnedAtMs >= THIN_EVERY_MS) {
       await this.#thin(manifest, hasExpired);
       this.#thinnedAtMs = now;

@@ -2,8 +2,8 @@
 //
 //   compare with the newest manifest ─► claim the next epoch ─► compare with the newest manifest again
 //
-// The first comparison keeps an unrelated store from deposing the rightful writer with its claim. The second one
-// decides, because the previous writer may have added a manifest before the claim was stored.
+// The first comparison keeps an unrelated store from fencing the rightful writer with its epoch marker. The second one
+// decides, because the previous writer may have added a manifest before the epoch marker was stored.
 //
 // What a master does, by what the bucket has:
 //
@@ -17,10 +17,10 @@
 //   decided which log is the truth. Else it refuses.
 // - a log that has nothing in common with its own ─► refuses.
 //
-// If the logs have no record in common, the `elections` of both show where they diverge. A piece that reaches beyond
+// If the logs have no record in common, the `elections` of both show where they diverge. A log object that reaches beyond
 // that place is copied up to it.
 //
-// `gantryBucketTakeOver` overrules a refusal for all but the second case. After a fork, the pieces of the other history
+// `gantryBucketTakeOver` overrules a refusal for all but the second case. After a fork, the log objects of the other history
 // stay until they expire, and so does the last manifest that names them.
 
 import { bytesText, durationText, GantryError, HOUR_MS, timeText, viewOf, waitFor } from '../../common/index.ts';
@@ -39,12 +39,12 @@ import {
   unlessDamaged,
   writerId,
 } from '../format/index.ts';
-import { ask, isAnswered, readClaims } from './claims.ts';
 import { compareLogs, divergenceOf } from './compare-logs.ts';
-import { piecesBelow } from './kept-pieces.ts';
-import type { DraftStart } from './log-draft.ts';
+import { ask, isAnswered, readEpochMarkers } from './epoch-markers.ts';
+import { logObjectsBelow } from './kept-log-objects.ts';
+import type { PendingLogStart } from './pending-log.ts';
+import { type PackedTable, packTable, type TableCopy } from './pending-tables.ts';
 import { readLocal, type UploadDependencies } from './source.ts';
-import { type PackedTable, packTable, type TableCopy } from './table-draft.ts';
 
 /** This master must not write to the prefix as things stand. */
 export class Refusal extends GantryError {
@@ -59,7 +59,7 @@ export class Refusal extends GantryError {
 
 /** The state that a new writer takes over from its predecessor. */
 export interface Inheritance
-  extends DraftStart,
+  extends PendingLogStart,
     Pick<Manifest, 'storeId' | 'parent' | 'restored' | 'forks' | 'expiredMs' | 'compacted'> {
   readonly writer: string;
   readonly progress: TableCopy;
@@ -80,13 +80,13 @@ const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
 const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
 
 /**
- * Claims the prefix for this master. `deposed` is the id under which it wrote earlier, if another writer has replaced
+ * Claims the prefix for this master. `fenced` is the id under which it wrote earlier, if another writer has replaced
  * it since. `check` throws once the broker is no longer master.
  * @throws Refusal, BucketError, BucketDamage, and errors of the local disk.
  */
 export async function takeOver(
   deps: UploadDependencies,
-  deposed: string | undefined,
+  fenced: string | undefined,
   check: () => void,
 ): Promise<Inheritance> {
   const { bucket, clock, config, logger, random, store } = deps;
@@ -94,26 +94,26 @@ export async function takeOver(
     const log = await BucketLog.open(bucket, onDamage);
     check();
     if (log === undefined) refuseIfVanished(deps);
-    return log && { log, head: log.manifest, ...(await judge(deps, log, deposed)) };
+    return log && { log, head: log.manifest, ...(await judge(deps, log, fenced)) };
   };
   const first = await look(() => {});
   const note = readStoreNote(deps.fs, store.config.storePathRootDir, deps.logger);
   const restoredEnd = first && note && (await chooseAfterRestore(deps, note, first, check));
   if (first?.refusal !== undefined) throw first.refusal;
-  // The manifest's epoch is considered too, in case somebody has removed the claims. A new backup continues from the
+  // The manifest's epoch is considered too, in case somebody has removed the epoch markers. A new backup continues from the
   // store's last epoch, so that a gantryBucketTakeOver that was left in the settings never matches again.
-  const writers = [(await readClaims(bucket)).latest, (first?.head ?? note)?.writer];
+  const writers = [(await readEpochMarkers(bucket)).latest, (first?.head ?? note)?.writer];
   const epochs = writers.map((id) => (id === undefined ? 0 : epochOf(id)));
   const writer = writerId(Math.max(...epochs) + 1, random.fraction());
   check();
-  const claim = { cluster: config.brokerClusterName, brokerName: config.brokerName, timeMs: clock.now() };
-  await bucket.put(`${EPOCHS}${writer}`, Buffer.from(JSON.stringify({ ...claim, term: deps.term() })));
+  const marker = { cluster: config.brokerClusterName, brokerName: config.brokerName, timeMs: clock.now() };
+  await bucket.put(`${EPOCHS}${writer}`, Buffer.from(JSON.stringify({ ...marker, term: deps.term() })));
   const found = await look((damage) => logger.warn(`${damage.message}; the backup continues from the manifest before`));
   if (found?.refusal !== undefined) throw found.refusal;
   // Another master has claimed the same epoch, and has written in it. Readers tell by the epoch whether a fork is newer
   // than what they know, so this master needs a later one.
   if (found !== undefined && epochOf(found.head.writer) === epochOf(writer)) {
-    return await takeOver(deps, deposed, check);
+    return await takeOver(deps, fenced, check);
   }
   const { minimum, committed } = store.watermarks;
   const empty = { writer, start: minimum, end: minimum, gaps: [], log: [] };
@@ -125,8 +125,8 @@ export async function takeOver(
     return { ...empty, storeId, forks: [], progress: NO_PROGRESS };
   }
   const { head, isOneHistory } = found;
-  const { log, keptEnd } = await piecesBelow(found.log, found.keptEnd, writer);
-  // If no piece stays, the backup begins again with the local log, unless that is known to lead up to the backup's
+  const { log, keptEnd } = await logObjectsBelow(found.log, found.keptEnd, writer);
+  // If no log object stays, the backup begins again with the local log, unless that is known to lead up to the backup's
   // start. The two logs may have parted in what has expired, and the cold tier may still have topics from there.
   const leadsToStart = head.start === minimum || (isOneHistory && head.start > minimum && head.start <= committed);
   const hasLog = keptEnd > head.start || (keptEnd === head.start && leadsToStart);
@@ -281,7 +281,7 @@ async function isWriterRunning(
 }
 
 /** @throws Refusal if no setting can overrule it. */
-async function judge(deps: UploadDependencies, log: BucketLog, deposed: string | undefined): Promise<Verdict> {
+async function judge(deps: UploadDependencies, log: BucketLog, fenced: string | undefined): Promise<Verdict> {
   const { config, fs, store } = deps;
   const { manifest: head } = log;
   const { mappedFileSizeCommitLog, storePathRootDir } = store.config;
@@ -296,7 +296,7 @@ async function judge(deps: UploadDependencies, log: BucketLog, deposed: string |
   const sharedEnd = Math.min(comparedEnd, divergence ?? Infinity);
   const epoch = epochOf(head.writer);
   const note = readStoreNote(fs, storePathRootDir);
-  const isOwn = (head.writer === note?.writer && !note.isOfSlave) || head.writer === deposed;
+  const isOwn = (head.writer === note?.writer && !note.isOfSlave) || head.writer === fenced;
   // Every group has an election 1 at offset 0, so elections alone don't show that this is the same store.
   const isOneHistory = isProven || isOwn || (divergence !== undefined && note?.storeId === head.storeId);
   const verdict = { keptEnd: sharedEnd, isOneHistory, isProven };
@@ -329,7 +329,7 @@ async function judge(deps: UploadDependencies, log: BucketLog, deposed: string |
     );
   }
   // Two copies of a store that both run as master would otherwise take the prefix from each other for ever.
-  if (deposed !== undefined && !isOwn && term === head.term && store.watermarks.confirmed <= head.end) {
+  if (fenced !== undefined && !isOwn && term === head.term && store.watermarks.confirmed <= head.end) {
     return refuse('another master, which runs on a clone of this store, writes there', OWN_PREFIX);
   }
   return verdict;

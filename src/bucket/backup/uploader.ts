@@ -1,5 +1,5 @@
 // Keeps a bucket up to date with the log and the tables of a master. It runs a round (writer.ts) at fixed intervals,
-// and uploads full pieces in between. The broker never waits for it: if the bucket fails, the uploader falls behind,
+// and uploads full log objects in between. The broker never waits for it: if the bucket fails, the uploader falls behind,
 // reports the cause, and tries again.
 
 import {
@@ -18,9 +18,9 @@ import { AnswerWatch } from './answer-watch.ts';
 import type { UploadDependencies } from './source.ts';
 import type { UploadStatus } from './status.ts';
 import { Refusal, takeOver } from './take-over.ts';
-import { Deposed, Writer } from './writer.ts';
+import { Fenced, Writer } from './writer.ts';
 
-/** How often the uploader checks whether the log has grown by a full piece. */
+/** How often the uploader checks whether the log has grown by a full log object. */
 const POLL_INTERVAL_MS = 100;
 /**
  * The interval between rounds, as a fraction of gantryBucketMaxLagMillis. The remaining time is left for the round's
@@ -31,9 +31,9 @@ const ROUND_PART = 0.7;
 const REFUSED_ROUNDS = 4;
 /**
  * The pause after a failure doubles up to so many rounds. An outage ends by itself, and the backup should follow soon.
- * Other failures wait for a person, and every attempt is billed. A deposed writer uploads its log again each time.
+ * Other failures wait for a person, and every attempt is billed. A fenced writer uploads its log again each time.
  */
-const MAX_PAUSE_ROUNDS = { away: 1, other: 8, deposed: 64 };
+const MAX_PAUSE_ROUNDS = { away: 1, other: 8, fenced: 64 };
 
 const FINDINGS = ['backup-failing', 'backup-refused'];
 
@@ -50,12 +50,12 @@ const ADVICE = {
 };
 
 /** The uploader's state from when the broker becomes master until it ceases to be. */
-interface Tenure {
+interface MasterTerm {
   writer?: Writer | undefined;
   /** The id under which this master wrote until another one took over. */
-  deposed?: string | undefined;
+  fenced?: string | undefined;
   /** How often that has happened since the last committed manifest. */
-  depositions?: number;
+  timesFenced?: number;
   timer?: Timer | undefined;
   isSweeping?: boolean;
   failure?: { readonly error: unknown; readonly count: number } | undefined;
@@ -72,7 +72,7 @@ export class Uploader {
   readonly #bucket: Bucket;
   readonly #answers: AnswerWatch;
   readonly #warnings: RateLimitedWarning;
-  #tenure: Tenure | undefined;
+  #term: MasterTerm | undefined;
   #manifest: Manifest | undefined;
   #expireBelow = 0;
   #log: BucketLog | undefined;
@@ -85,11 +85,11 @@ export class Uploader {
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     deps.store.watchLog({
       cut: (offset) => {
-        if (this.#tenure?.writer?.survivesCut(offset) !== false) return;
+        if (this.#term?.writer?.survivesCut(offset) !== false) return;
         this.stop();
         this.start();
       },
-      topicDeleted: (topic) => this.#tenure?.writer?.compacted.topicDeleted(topic),
+      topicDeleted: (topic) => this.#term?.writer?.compacted.topicDeleted(topic),
     });
   }
 
@@ -105,23 +105,23 @@ export class Uploader {
 
   /** Returns the id in the names of this broker's objects, while it is the writer. */
   get writer(): string | undefined {
-    return this.#tenure?.writer?.manifest?.writer;
+    return this.#term?.writer?.manifest?.writer;
   }
 
   get status(): UploadStatus {
     const { bucket, clock, config, store } = this.#deps;
-    const tenure = this.#tenure;
+    const term = this.#term;
     const { start = 0, end = 0, gaps = [], writer } = this.#manifest ?? {};
-    const error = tenure?.failure?.error;
+    const error = term?.failure?.error;
     const { confirmed, minimum } = store.watermarks;
-    const behindBytes = tenure === undefined ? 0 : Math.max(0, confirmed - Math.max(end, minimum));
-    const isBehind = tenure !== undefined && (behindBytes > 0 || error !== undefined);
+    const behindBytes = term === undefined ? 0 : Math.max(0, confirmed - Math.max(end, minimum));
+    const isBehind = term !== undefined && (behindBytes > 0 || error !== undefined);
     const gapBytes = gaps.reduce((sum, [from, to]) => sum + to - from, 0);
     const working = this.isWriter ? 'uploading' : 'starting';
-    const troubled = error instanceof Refusal || error instanceof Deposed ? 'refused' : 'failing';
+    const troubled = error instanceof Refusal || error instanceof Fenced ? 'refused' : 'failing';
     return {
       url: bucket.url,
-      state: tenure === undefined ? 'standby' : error === undefined ? working : troubled,
+      state: term === undefined ? 'standby' : error === undefined ? working : troubled,
       problem: error === undefined ? undefined : errorText(error),
       fault: faultOf(error),
       epoch: writer === undefined ? 0 : epochOf(writer),
@@ -130,8 +130,8 @@ export class Uploader {
       bytes: end - start - gapBytes,
       gapBytes,
       behindBytes,
-      behindMs: isBehind ? Math.max(0, clock.now() - tenure.completeMs) : 0,
-      unansweredMs: tenure === undefined ? 0 : this.#answers.unansweredMs,
+      behindMs: isBehind ? Math.max(0, clock.now() - term.completeMs) : 0,
+      unansweredMs: term === undefined ? 0 : this.#answers.unansweredMs,
       maxLagMs: config.gantryBucketMaxLagMillis,
       counts: { ...bucket.counts },
     };
@@ -157,9 +157,9 @@ export class Uploader {
   /** Call this when the broker has become master. */
   start(): void {
     const { clock } = this.#deps;
-    if (this.#tenure !== undefined) return;
-    this.#tenure = { roundAtMs: clock.monotonic(), completeMs: clock.now(), waiting: [] };
-    this.#wakeIn(this.#tenure, 0);
+    if (this.#term !== undefined) return;
+    this.#term = { roundAtMs: clock.monotonic(), completeMs: clock.now(), waiting: [] };
+    this.#wakeIn(this.#term, 0);
   }
 
   /**
@@ -167,13 +167,13 @@ export class Uploader {
    * one is sent.
    */
   stop(): void {
-    const tenure = this.#tenure;
-    if (tenure === undefined) return;
-    this.#tenure = undefined;
+    const term = this.#term;
+    if (term === undefined) return;
+    this.#term = undefined;
     this.#manifest = undefined;
     this.#expireBelow = 0;
-    tenure.timer?.cancel();
-    for (const { reject } of tenure.waiting.splice(0)) reject(notMaster());
+    term.timer?.cancel();
+    for (const { reject } of term.waiting.splice(0)) reject(notMaster());
     for (const id of FINDINGS) this.#deps.findings.withdraw(id);
   }
 
@@ -181,11 +181,11 @@ export class Uploader {
    * Runs a round immediately. If the backlog is long, one round may not upload all of it. @throws the round's error.
    */
   uploadNow(): Promise<void> {
-    const tenure = this.#tenure;
-    if (tenure === undefined) return Promise.reject(notMaster());
+    const term = this.#term;
+    if (term === undefined) return Promise.reject(notMaster());
     return new Promise((resolve, reject) => {
-      tenure.waiting.push({ resolve, reject });
-      if (tenure.timer !== undefined) this.#wakeIn(tenure, 0);
+      term.waiting.push({ resolve, reject });
+      if (term.timer !== undefined) this.#wakeIn(term, 0);
     });
   }
 
@@ -202,13 +202,13 @@ export class Uploader {
 
   /** Replaces a manifest that is lost or corrupt. @throws as `uploadNow`. */
   storeFullManifest(): Promise<void> {
-    this.#tenure?.writer?.distrustManifests();
+    this.#term?.writer?.distrustManifests();
     return this.uploadNow();
   }
 
   /** Asks the bucket whether this broker is still its writer. @throws Deposed if it is not, and BucketError. */
   async requireLatest(): Promise<void> {
-    const writer = this.#tenure?.writer;
+    const writer = this.#term?.writer;
     if (writer === undefined) throw notMaster();
     await writer.requireLatest();
   }
@@ -217,61 +217,61 @@ export class Uploader {
     return this.#deps.config.gantryBucketMaxLagMillis * ROUND_PART;
   }
 
-  #wakeIn(tenure: Tenure, delayMs: number): void {
+  #wakeIn(term: MasterTerm, delayMs: number): void {
     const { clock } = this.#deps;
-    tenure.timer?.cancel();
-    tenure.timer = clock.after(delayMs, () => this.#wake(tenure));
+    term.timer?.cancel();
+    term.timer = clock.after(delayMs, () => this.#wake(term));
     // A caller waits for this round, so the process must not end before it. `soon` keeps it alive; a timer does not.
-    if (tenure.waiting.length > 0) clock.soon(() => this.#wake(tenure));
+    if (term.waiting.length > 0) clock.soon(() => this.#wake(term));
   }
 
   /** Does nothing while a step is under way. */
-  #wake(tenure: Tenure): void {
-    if (tenure.timer === undefined || this.#tenure !== tenure) return;
-    tenure.timer.cancel();
-    tenure.timer = undefined;
-    void this.#step(tenure);
+  #wake(term: MasterTerm): void {
+    if (term.timer === undefined || this.#term !== term) return;
+    term.timer.cancel();
+    term.timer = undefined;
+    void this.#step(term);
   }
 
-  async #step(tenure: Tenure): Promise<void> {
+  async #step(term: MasterTerm): Promise<void> {
     const { clock, failStop } = this.#deps;
-    const waiting = tenure.waiting.splice(0);
+    const waiting = term.waiting.splice(0);
     let pauseMs: number;
     try {
-      await this.#work(tenure, waiting.length > 0);
-      pauseMs = Math.min(POLL_INTERVAL_MS, tenure.roundAtMs - clock.monotonic());
+      await this.#work(term, waiting.length > 0);
+      pauseMs = Math.min(POLL_INTERVAL_MS, term.roundAtMs - clock.monotonic());
       for (const { resolve } of waiting) resolve();
     } catch (error) {
       for (const { reject } of waiting) reject(error);
-      if (this.#tenure !== tenure || reportBroken(failStop, error)) return;
-      pauseMs = this.#failed(tenure, error);
+      if (this.#term !== term || reportBroken(failStop, error)) return;
+      pauseMs = this.#failed(term, error);
     }
-    if (this.#tenure === tenure) this.#wakeIn(tenure, Math.max(0, pauseMs));
+    if (this.#term === term) this.#wakeIn(term, Math.max(0, pauseMs));
   }
 
-  async #work(tenure: Tenure, isAsked: boolean): Promise<void> {
+  async #work(term: MasterTerm, isAsked: boolean): Promise<void> {
     const { bucket, clock, logger, findings, failStop } = this.#deps;
     const check = (): void => {
-      if (this.#tenure !== tenure) throw notMaster();
+      if (this.#term !== term) throw notMaster();
     };
-    const goesOn = (): boolean => clock.monotonic() < tenure.roundAtMs;
-    tenure.writer ??= new Writer(this.#deps, await takeOver(this.#deps, tenure.deposed, check), check);
-    const { writer } = tenure;
+    const goesOn = (): boolean => clock.monotonic() < term.roundAtMs;
+    term.writer ??= new Writer(this.#deps, await takeOver(this.#deps, term.fenced, check), check);
+    const { writer } = term;
     check();
-    if (!isAsked && goesOn() && tenure.failure === undefined) {
-      return writer.log.uploadWhole(() => goesOn() && tenure.waiting.length === 0);
+    if (!isAsked && goesOn() && term.failure === undefined) {
+      return writer.log.uploadWhole(() => goesOn() && term.waiting.length === 0);
     }
-    tenure.roundAtMs = clock.monotonic() + this.#roundMs;
+    term.roundAtMs = clock.monotonic() + this.#roundMs;
     const isFirst = writer.manifest === undefined;
     // Until a writer has stored its first manifest, its predecessor may claim the prefix again. So the first round ends
     // after half the usual time.
-    const endMs = tenure.roundAtMs - (isFirst ? this.#roundMs / 2 : 0);
+    const endMs = term.roundAtMs - (isFirst ? this.#roundMs / 2 : 0);
     const completeMs = await writer.round(this.#expireBelow, () => clock.monotonic() < endMs);
     check();
     this.#manifest = writer.manifest;
-    tenure.completeMs = Math.max(tenure.completeMs, completeMs);
-    tenure.failure = undefined;
-    tenure.depositions = 0;
+    term.completeMs = Math.max(term.completeMs, completeMs);
+    term.failure = undefined;
+    term.timesFenced = 0;
     for (const id of FINDINGS) findings.clear(id);
     if (isFirst) logger.info(`the backup goes to ${bucket.url}, in epoch ${epochOf(writer.id)}`);
     const failure = writer.compacted.takeFailure();
@@ -282,34 +282,34 @@ export class Uploader {
         `compacted topics cannot be copied, so the bucket's log stays (${cause}); tried again`,
       );
     }
-    void this.#sweep(tenure, writer);
+    void this.#sweep(term, writer);
   }
 
   /** Runs concurrently with the rounds, since there may be thousands of objects to remove. */
-  async #sweep(tenure: Tenure, writer: Writer): Promise<void> {
-    if (tenure.isSweeping) return;
-    tenure.isSweeping = true;
+  async #sweep(term: MasterTerm, writer: Writer): Promise<void> {
+    if (term.isSweeping) return;
+    term.isSweeping = true;
     try {
       await writer.sweeper.sweep(writer.manifest!);
     } catch (error) {
-      if (this.#tenure !== tenure || reportBroken(this.#deps.failStop, error)) return;
+      if (this.#term !== term || reportBroken(this.#deps.failStop, error)) return;
       this.#warnings.warn('sweep', `old objects cannot be removed from the bucket (${errorText(error)}); tried again`);
     } finally {
-      tenure.isSweeping = false;
+      term.isSweeping = false;
     }
   }
 
   /** Notes a failure, and returns the time until the next try. */
-  #failed(tenure: Tenure, error: unknown): number {
+  #failed(term: MasterTerm, error: unknown): number {
     const { bucket, clock, config, logger, findings } = this.#deps;
-    const count = (tenure.failure?.count ?? 0) + 1;
-    tenure.failure = { error, count };
-    if (error instanceof Deposed) {
-      tenure.deposed = tenure.writer!.id;
-      tenure.writer = undefined;
+    const count = (term.failure?.count ?? 0) + 1;
+    term.failure = { error, count };
+    if (error instanceof Fenced) {
+      term.fenced = term.writer!.id;
+      term.writer = undefined;
       logger.warn(`the backup to ${bucket.url} is interrupted: ${error.message}`);
-      tenure.depositions = (tenure.depositions ?? 0) + 1;
-      return backOffMs(tenure.depositions, { firstMs: this.#roundMs, maxMs: this.#roundMs * MAX_PAUSE_ROUNDS.deposed });
+      term.timesFenced = (term.timesFenced ?? 0) + 1;
+      return backOffMs(term.timesFenced, { firstMs: this.#roundMs, maxMs: this.#roundMs * MAX_PAUSE_ROUNDS.fenced });
     }
     if (error instanceof Refusal) {
       const text = `This broker has no backup. It does not write to ${bucket.url}, because ${error.message}.`;
@@ -319,7 +319,7 @@ export class Uploader {
     }
     const fault = faultOf(error);
     // A short outage is reported only once the backup is further behind than its limit.
-    if (fault !== 'away' || clock.now() - tenure.completeMs > config.gantryBucketMaxLagMillis) {
+    if (fault !== 'away' || clock.now() - term.completeMs > config.gantryBucketMaxLagMillis) {
       const text = `The backup to ${bucket.url} fails: ${errorText(error)}.`;
       findings.raise({ id: 'backup-failing', severity: 'warning', text, advice: adviceOn(error, bucket) });
     }

@@ -3,22 +3,22 @@
 //   copy the tables ─► upload the log up to there ─► sync the local log ─► store the manifest ─► check for a successor
 //
 // A manifest is "committed" once it is stored and the check after it has found no successor. Every later writer is then
-// sure to see it. Full pieces are uploaded between the rounds too. A round in which nothing has changed only checks for
+// sure to see it. Full log objects are uploaded between the rounds too. A round in which nothing has changed only checks for
 // a successor.
 //
 // It uploads confirmed bytes only, and names them in a manifest only once they are synced on its own disk. So a power
 // failure takes nothing from its log that the bucket has. It also checks for a successor before it stores a catalog of
-// the cold tier. If the listing lacks its own claim, somebody has emptied the prefix: it takes that manifest back,
+// the cold tier. If the listing lacks its own epoch marker, somebody has emptied the prefix: it takes that manifest back,
 // warns, and begins again as a new writer (take-over.ts).
 
 import { GantryError, pause } from '../../common/index.ts';
 import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../format/index.ts';
-import { answer, type Claims, readClaims } from './claims.ts';
 import { CompactedCopier } from './compacted-copier.ts';
-import { LogDraft } from './log-draft.ts';
+import { answer, type EpochMarkers, readEpochMarkers } from './epoch-markers.ts';
+import { PendingLog } from './pending-log.ts';
+import { type PackedTable, PendingTables } from './pending-tables.ts';
 import type { UploadDependencies } from './source.ts';
 import { Sweeper } from './sweeper.ts';
-import { type PackedTable, TableDraft } from './table-draft.ts';
 import type { Inheritance } from './take-over.ts';
 
 const FULL_EVERY_MS = 600_000;
@@ -26,8 +26,8 @@ const FULL_EVERY_MS = 600_000;
 const CONFIRM_POLLS = 10;
 const CONFIRM_POLL_MS = 20;
 
-/** Another master has claimed a later epoch, or this writer's claim is gone. */
-export class Deposed extends GantryError {
+/** Another master has claimed a later epoch, or this writer's epoch marker is gone. */
+export class Fenced extends GantryError {
   constructor(reason: string) {
     super('BUCKET', reason);
   }
@@ -35,14 +35,14 @@ export class Deposed extends GantryError {
 
 export class Writer {
   readonly id: string;
-  readonly log: LogDraft;
+  readonly log: PendingLog;
   readonly sweeper: Sweeper;
   readonly compacted: CompactedCopier;
   /** The newest committed manifest. */
   manifest: Manifest | undefined;
   readonly #deps: UploadDependencies;
   readonly #inherited: Inheritance;
-  readonly #tables: TableDraft;
+  readonly #tables: PendingTables;
   readonly #check: () => void;
   #sequence = 0;
   #fullAtMs = Number.NEGATIVE_INFINITY;
@@ -53,12 +53,12 @@ export class Writer {
   /** `check` throws once the broker is no longer master. */
   constructor(deps: UploadDependencies, inherited: Inheritance, check: () => void) {
     this.id = inherited.writer;
-    this.log = new LogDraft(deps, this.id, inherited, check);
+    this.log = new PendingLog(deps, this.id, inherited, check);
     this.sweeper = new Sweeper(deps, check);
     this.compacted = new CompactedCopier(deps, this.id, inherited.compacted, check);
     this.#deps = deps;
     this.#inherited = inherited;
-    this.#tables = new TableDraft(deps, inherited.progress, check);
+    this.#tables = new PendingTables(deps, inherited.progress, check);
     this.#check = check;
     this.#expiredMs = inherited.expiredMs;
   }
@@ -80,7 +80,7 @@ export class Writer {
 
   /**
    * Brings the bucket up to date, and drops the files of its log below `expireBelow`. Once `goesOn` returns false, the
-   * round uploads no more pieces. Returns a time up to which the bucket has everything.
+   * round uploads no more log objects. Returns a time up to which the bucket has everything.
    * @throws Deposed, BucketError, and errors of the local disk.
    */
   async round(expireBelow: number, goesOn: () => boolean): Promise<number> {
@@ -102,26 +102,26 @@ export class Writer {
       last.maxLagMs === config.gantryBucketMaxLagMillis &&
       last.compacted === this.compacted.copy;
     const hasNews = !isSame || this.#isInDoubt || !this.#tables.isStored(tables);
-    const claims = hasNews ? await this.#publish(tables) : await this.requireLatest();
+    const markers = hasNews ? await this.#publish(tables) : await this.requireLatest();
     this.#check();
-    await answer(bucket, claims);
+    await answer(bucket, markers);
     return this.#tables.progress.timeMs;
   }
 
   /**
-   * Lists the claims, and throws unless this writer's is the highest. `justStored` is the key of a manifest that is
-   * removed again if the writer's own claim is gone.
+   * Lists the epoch markers, and throws unless this writer's is the highest. `justStored` is the key of a manifest that is
+   * removed again if the writer's own epoch marker is gone.
    * @throws Deposed, BucketError
    */
-  async requireLatest(justStored?: string): Promise<Claims> {
+  async requireLatest(justStored?: string): Promise<EpochMarkers> {
     const { bucket } = this.#deps;
-    const claims = await readClaims(bucket, this.id);
-    const { latest = '' } = claims;
-    if (latest > this.id) throw new Deposed(`the writer ${latest} has taken over`);
-    if (latest >= this.id) return claims;
-    // If the prefix was emptied, the manifest names pieces that are gone, and no later writer may continue from it.
+    const markers = await readEpochMarkers(bucket, this.id);
+    const { latest = '' } = markers;
+    if (latest > this.id) throw new Fenced(`the writer ${latest} has taken over`);
+    if (latest >= this.id) return markers;
+    // If the prefix was emptied, the manifest names log objects that are gone, and no later writer may continue from it.
     if (justStored !== undefined) await bucket.delete(justStored);
-    throw new Deposed('somebody has removed objects of the backup');
+    throw new Fenced('somebody has removed objects of the backup');
   }
 
   async #expire(wanted: number): Promise<void> {
@@ -133,17 +133,17 @@ export class Writer {
     const start = below - (below % store.config.mappedFileSizeCommitLog);
     if (start <= log.start) return;
     // Manifests that are older than the last expired message are removed too, so that message's time is needed. The
-    // last piece may hold only a filler, which has no time, so all pieces of the last file are considered.
+    // last log object may hold only a filler, which has no time, so all log objects of the last file are considered.
     let expiredMs = this.#expiredMs ?? 0;
     const lastFile = Math.max(log.start, start - store.config.mappedFileSizeCommitLog);
-    for await (const { newestMs } of new LogIndex(bucket).pieces(log.log, lastFile, start)) {
+    for await (const { newestMs } of new LogIndex(bucket).logObjects(log.log, lastFile, start)) {
       expiredMs = Math.max(expiredMs, newestMs);
     }
     this.#expiredMs = expiredMs;
     log.expireBelow(start);
   }
 
-  async #publish(tables: readonly PackedTable[]): Promise<Claims> {
+  async #publish(tables: readonly PackedTable[]): Promise<EpochMarkers> {
     const { bucket, clock, config, fs, store } = this.#deps;
     const { log } = this;
     await log.fold();
@@ -184,7 +184,7 @@ export class Writer {
     };
     this.#isInDoubt = true;
     await bucket.put(key, [encodeDocument(manifest), ...layout.parts]);
-    const claims = await this.requireLatest(key);
+    const markers = await this.requireLatest(key);
     this.#check();
     if (this.manifest === undefined) {
       saveStoreNote(fs, store.config.storePathRootDir, { storeId, writer: this.id, url: bucket.url });
@@ -194,6 +194,6 @@ export class Writer {
     if (isFull) this.#fullAtMs = clock.monotonic();
     layout.stored();
     this.sweeper.noteReplaced(log.takeReplaced(), manifest);
-    return claims;
+    return markers;
   }
 }

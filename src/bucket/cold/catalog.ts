@@ -122,7 +122,7 @@ export function extendChain(chain: Chain, token: string, to: number, newest: num
   return sectionKey(chain, chain.end++);
 }
 
-/** Readers share a catalog, so it is never changed once it is saved. A writer changes a `draft`. */
+/** Readers share a catalog, so it is never changed once it is saved. A writer changes a `pending`. */
 export class Catalog {
   /** This is 0 for a catalog that was never saved. */
   number = 0;
@@ -210,11 +210,11 @@ export class Catalog {
     throw failure;
   }
 
-  draft(): Catalog {
+  pending(): Catalog {
     return Object.assign(new Catalog(this.#saved()), { number: this.number + 1 });
   }
 
-  /** Stores a draft as the newest catalog. @throws BucketError, and GantryError BUCKET if another writer was faster. */
+  /** Stores a pending catalog as the newest catalog. @throws BucketError, and GantryError BUCKET if another writer was faster. */
   async save(bucket: Bucket): Promise<void> {
     const key = CATALOGS + digits(this.number);
     const isNew = await bucket.put(key, encodeDocument(this.#saved()), { ifAbsent: true });

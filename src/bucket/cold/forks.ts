@@ -7,7 +7,7 @@ import { Section, type SectionDependencies } from './section.ts';
 
 export interface ForkDependencies extends SectionDependencies {
   deletedBelow(topic: string): number;
-  /** Adds the records of a topic's section that lie below a physical offset to the draft, as a new section. */
+  /** Adds the records of a topic's section that lie below a physical offset to the pending catalog, as a new section. */
   repack(topic: string, section: Section, below: number): Promise<void>;
 }
 
@@ -18,49 +18,53 @@ export function forkIn(catalog: Catalog, manifest: Manifest): number | undefined
 }
 
 /**
- * Truncates the draft at `file`, the start of a file, from which the log is then indexed again. If that file is gone
+ * Truncates the pending catalog at `file`, the start of a file, from which the log is then indexed again. If that file is gone
  * from the log, the repacked topics have the only copy of its records before the fork, and keep them.
  */
 export async function followFork(
   deps: ForkDependencies,
-  draft: Catalog,
+  pending: Catalog,
   manifest: Manifest,
   file: number,
 ): Promise<void> {
-  const isGone = file < Math.min(manifest.start, draft.log.from);
-  const at = isGone ? firstForkAfter(manifest, draft.epoch) : file;
-  for (const [topic, chain] of draft.packs) {
+  const isGone = file < Math.min(manifest.start, pending.log.from);
+  const at = isGone ? firstForkAfter(manifest, pending.epoch) : file;
+  for (const [topic, chain] of pending.packs) {
     if (chain.to <= at) continue;
     const last = await lastBefore(deps, chain, at);
     const next = isGone
       ? await Section.open(deps, chain, last === undefined ? chain.first : last.number + 1)
       : undefined;
     const packed = await last?.directory();
-    for (const queue of draft.queuesOf(topic)) queue.packedEnd = packed?.runOf(queue).end ?? 0;
-    draft.nextPack = Math.max(draft.nextPack, chain.end);
+    for (const queue of pending.queuesOf(topic)) queue.packedEnd = packed?.runOf(queue).end ?? 0;
+    pending.nextPack = Math.max(pending.nextPack, chain.end);
     cutChain(chain, last, last?.head.to ?? chain.from);
     if (next !== undefined) await deps.repack(topic, next, at);
   }
-  const last = await lastBefore(deps, draft.log, at);
+  const last = await lastBefore(deps, pending.log, at);
   const directory = await last?.directory();
-  cutChain(draft.log, last, isGone ? file + manifest.fileSize : file);
-  for (const queue of draft.queues()) {
+  cutChain(pending.log, last, isGone ? file + manifest.fileSize : file);
+  for (const queue of pending.queues()) {
     queue.end = Math.max(queue.packedEnd, directory?.runOf(queue).end ?? 0);
     if (queue.last < at) continue;
     // The place of a queue's last record costs GETs, so an upper bound stands in for it. That won't do if the topic was
     // deleted before `at`, because the place tells whether the queue is older than the deletion.
     const deletedAt = deps.deletedBelow(queue.topic);
-    const exact = deletedAt > 0 && deletedAt < at ? await lastPosition(deps, draft, queue) : undefined;
+    const exact = deletedAt > 0 && deletedAt < at ? await lastPosition(deps, pending, queue) : undefined;
     queue.last = exact ?? at - 1;
     queue.lastMs = 0;
   }
-  draft.epoch = epochOf(manifest.writer);
+  pending.epoch = epochOf(manifest.writer);
 }
 
 /** Returns the physical offset of a queue's last record, or undefined if the queue is empty. */
-async function lastPosition(deps: SectionDependencies, draft: Catalog, queue: ColdQueue): Promise<number | undefined> {
+async function lastPosition(
+  deps: SectionDependencies,
+  pending: Catalog,
+  queue: ColdQueue,
+): Promise<number | undefined> {
   if (queue.first >= queue.end) return undefined;
-  const chain = queue.end > queue.packedEnd ? draft.log : draft.packs.get(queue.topic)!;
+  const chain = queue.end > queue.packedEnd ? pending.log : pending.packs.get(queue.topic)!;
   const hasEnd = async (section: Section) => (await section.directory()).runOf(queue).end >= queue.end;
   const [units] = (await (await Section.first(deps, chain, chain.end, hasEnd))?.unitsOf([queue])) ?? [];
   return units?.length ? units.position(units.length - 1) : undefined;

@@ -24,7 +24,7 @@ import type { Catalog, ColdQueue } from './catalog.ts';
 import { SectionBuilder } from './section-builder.ts';
 import type { SpareBuffers } from './spare-buffers.ts';
 
-/** A section ends with the piece that brings it to this length. Each section costs a reader two GETs. */
+/** A section ends with the log object that brings it to this length. Each section costs a reader two GETs. */
 const SECTION_BYTES = 128 * 1024 * 1024;
 const GET_BYTES = 2 * 1024 * 1024;
 /** While another file is waiting, this many GETs are made at a time. One alone can be too slow for a distant bucket. */
@@ -67,11 +67,11 @@ interface Topic {
 }
 
 /**
- * Indexes the file that begins where the draft's log ends, and adds its sections to the draft.
+ * Indexes the file that begins where the pending catalog's log ends, and adds its sections to the pending catalog.
  * @throws BucketError, BucketDamage
  */
-export async function indexNextFile(deps: IndexerDependencies, draft: Catalog): Promise<void> {
-  await new FileIndexer(deps, draft).run();
+export async function indexNextFile(deps: IndexerDependencies, pending: Catalog): Promise<void> {
+  await new FileIndexer(deps, pending).run();
 }
 
 /**
@@ -87,7 +87,7 @@ export async function reindexRange(deps: IndexerDependencies, past: Catalog, rep
 
 class FileIndexer {
   readonly #deps: IndexerDependencies;
-  readonly #draft: Catalog;
+  readonly #pending: Catalog;
   readonly #fileEnd: number;
   readonly #end: number;
   readonly #repeat: Repeat | undefined;
@@ -99,24 +99,24 @@ class FileIndexer {
   #builder: SectionBuilder;
   #leftOut = 0;
 
-  constructor(deps: IndexerDependencies, draft: Catalog, repeat?: Repeat) {
+  constructor(deps: IndexerDependencies, pending: Catalog, repeat?: Repeat) {
     const { fileSize } = deps.log.manifest;
     this.#deps = deps;
-    this.#draft = draft;
-    this.#fileEnd = draft.log.to - (draft.log.to % fileSize) + fileSize;
+    this.#pending = pending;
+    this.#fileEnd = pending.log.to - (pending.log.to % fileSize) + fileSize;
     this.#end = Math.min(this.#fileEnd, repeat?.to ?? Infinity);
     this.#repeat = repeat;
     this.#gets = deps.log.manifest.end < this.#end + fileSize ? 1 : HURRIED_GETS;
-    this.#builder = new SectionBuilder(draft.log.to, false, deps.buffers);
+    this.#builder = new SectionBuilder(pending.log.to, false, deps.buffers);
   }
 
   async run(): Promise<void> {
     const { log, logger } = this.#deps;
-    const start = this.#draft.log.to;
-    for await (const piece of log.pieces(start, this.#end)) {
-      if (piece.start - this.#builder.from >= SECTION_BYTES) await this.#endSection(piece.start);
-      await this.#scan(Math.max(start, piece.start), Math.min(this.#end, piece.start + piece.stored));
-      this.#builder.endPiece(Math.min(this.#end, piece.end));
+    const start = this.#pending.log.to;
+    for await (const logObject of log.logObjects(start, this.#end)) {
+      if (logObject.start - this.#builder.from >= SECTION_BYTES) await this.#endSection(logObject.start);
+      await this.#scan(Math.max(start, logObject.start), Math.min(this.#end, logObject.start + logObject.stored));
+      this.#builder.endLogObject(Math.min(this.#end, logObject.end));
     }
     // Expiry goes file by file, so a section ends with each file, even if it is empty.
     await this.#endSection(this.#end);
@@ -127,15 +127,21 @@ class FileIndexer {
   }
 
   async #endSection(to: number): Promise<void> {
-    const draft = this.#draft;
-    const steps = this.#builder.finishInSteps(draft.log, this.#deps.token, to, [...draft.queues()], ({ end }) => end);
+    const pending = this.#pending;
+    const steps = this.#builder.finishInSteps(
+      pending.log,
+      this.#deps.token,
+      to,
+      [...pending.queues()],
+      ({ end }) => end,
+    );
     const [key, object] = await withPauses(steps, this.#deps.pause);
     this.#builder = new SectionBuilder(to, false, this.#deps.buffers);
     await this.#deps.log.bucket.put(key, object);
   }
 
-  /** Fetches [from, to), which lies in one piece. Returns undefined if these bytes are lost. */
-  async #fetch(from: number, to: number, pieceEnd: number, mayRepair = true): Promise<Uint8Array | undefined> {
+  /** Fetches [from, to), which lies in one log object. Returns undefined if these bytes are lost. */
+  async #fetch(from: number, to: number, logObjectEnd: number, mayRepair = true): Promise<Uint8Array | undefined> {
     const { buffers, log, logger, localMinimum } = this.#deps;
     const bytes = buffers.of('log', to - from);
     const getBytes = Math.max(GET_BYTES, Math.ceil(bytes.length / this.#gets));
@@ -148,15 +154,17 @@ class FileIndexer {
     if (failure === undefined) return bytes;
     const error: unknown = failure.reason;
     if (!(error instanceof BucketDamage)) throw error;
-    if (mayRepair && (await this.#deps.repair(error))) return await this.#fetch(from, to, pieceEnd, false);
+    if (mayRepair && (await this.#deps.repair(error))) return await this.#fetch(from, to, logObjectEnd, false);
     // If the disk still has the file, that is the only intact copy, and throwing keeps the file from being removed. If
-    // the file has left the disk, its messages are lost either way, and indexing continues after the damaged piece.
+    // the file has left the disk, its messages are lost either way, and indexing continues after the damaged log object.
     if (from >= localMinimum || this.#repeat !== undefined) throw error;
-    logger.error(`${error.message}, and its file has left the disk: the messages from ${from} to ${pieceEnd} are lost`);
+    logger.error(
+      `${error.message}, and its file has left the disk: the messages from ${from} to ${logObjectEnd} are lost`,
+    );
     return undefined;
   }
 
-  /** Goes through a piece in parts. Each part begins with the first record that the part before did not hold whole. */
+  /** Goes through a log object in parts. Each part begins with the first record that the part before did not hold whole. */
   async #scan(start: number, end: number): Promise<void> {
     const reader = this.#reader;
     const partBytes = this.#gets * GET_BYTES;
@@ -170,19 +178,19 @@ class FileIndexer {
         if (this.#builder.isFull) await this.#endSection(reader.position);
         goesOn = this.#scanSome(bytes, from, to === end);
       }
-      // A part without a whole record begins with a very long one, or with damage. Both need the rest of the piece.
+      // A part without a whole record begins with a very long one, or with damage. Both need the rest of the log object.
       length = reader.position > from ? partBytes : end - start;
     }
   }
 
   /** Returns false if the next record must be read from a new part. */
-  #scanSome(bytes: Uint8Array, base: number, endsPiece: boolean): boolean {
+  #scanSome(bytes: Uint8Array, base: number, endsLogObject: boolean): boolean {
     const reader = this.#reader;
     for (let n = 0; n < STEP_RECORDS && reader.bytesLeft > 0 && !this.#builder.isFull; n++) {
       const found = reader.next(Verify.STRUCTURE, this.#record);
       if (found === Found.RECORD) this.#take(bytes, this.#record.physicalOffset - base);
       else if (found === Found.FILE_END) break;
-      else if (!endsPiece) return false;
+      else if (!endsLogObject) return false;
       else {
         // These bytes were damaged before they were uploaded. The search for the next record begins one byte past their
         // start.
@@ -237,16 +245,16 @@ class FileIndexer {
     if (position < deletedBelow) {
       // A restore to before the deletion needs the file for as long as any other.
       this.#builder.noteTime(this.#record);
-      if (deletedBelow < Infinity) this.#draft.leaveOut(topic, position, deletedBelow);
+      if (deletedBelow < Infinity) this.#pending.leaveOut(topic, position, deletedBelow);
       return false;
     }
-    let queue = this.#draft.find(topic, queueId);
+    let queue = this.#pending.find(topic, queueId);
     if (this.#repeat !== undefined) return this.#putAgain(queue, offset, count, bytes, start);
     const isPossible = offset >= 0 && offset < MAX_QUEUE_OFFSET;
-    // A queue that is at offset 0 again belongs to a topic that was deleted and created anew, even if this broker has
+    // A queue that is at offset 0 again belongs to a topic that was deleted and created again, even if this broker has
     // no note of the deletion.
     if (isPossible && (queue === undefined || queue.last < deletedBelow || offset === 0)) {
-      queue = this.#draft.begin(topic, queueId, offset, position);
+      queue = this.#pending.begin(topic, queueId, offset, position);
     }
     // No checksum of the record covers its queue offset. A damaged offset that is too high would make all later records
     // look like repeats. So an offset is refused if it skips more messages than could fit into the log between the

@@ -1,4 +1,4 @@
-// Rebuilds lost or corrupt sections of the log from its pieces. The new sections get the old numbers and a new token,
+// Rebuilds lost or corrupt sections of the log from its log objects. The new sections get the old numbers and a new token,
 // because readers may have cached parts of the old ones.
 
 import { unlessDamaged } from '../format/index.ts';
@@ -13,10 +13,10 @@ import { checkSection, Section, type SectionDependencies } from './section.ts';
  */
 export async function rebuildSection(
   deps: IndexerDependencies & SectionDependencies,
-  draft: Catalog,
+  pending: Catalog,
   number: number,
 ): Promise<void> {
-  const chain = draft.log;
+  const chain = pending.log;
   const intactFrom = async (first: number, step: number): Promise<Section | undefined> => {
     for (let at = first; at >= chain.first && at < chain.end; at += step) {
       const checked = checkSection(deps.bucket, sectionKey(chain, at));
@@ -30,7 +30,7 @@ export async function rebuildSection(
   const first = before === undefined ? chain.first : before.number + 1;
   const end = after?.number ?? chain.end;
   // The indexer works on a copy of the catalog as it was after the section before.
-  const past = draft.draft();
+  const past = pending.pending();
   Object.assign(past.log, { end: first, to: before?.head.to ?? chain.from, newest: before?.head.newest ?? 0 });
   past.log.tokens = chain.tokens.filter(([from]) => from < first);
   const directory = await before?.directory();
@@ -39,7 +39,7 @@ export async function rebuildSection(
   await reindexRange(deps, past, {
     to: after?.head.from ?? chain.to,
     end,
-    endOf: (queue) => following?.runOf(queue).end ?? draft.find(queue.topic, queue.queueId)!.end,
+    endOf: (queue) => following?.runOf(queue).end ?? pending.find(queue.topic, queue.queueId)!.end,
   });
   const rest = chain.tokens.filter((_, i) => (chain.tokens[i + 1]?.[0] ?? chain.end) > end);
   chain.tokens = [...past.log.tokens, ...rest.map(([from, token]) => [Math.max(from, end), token] as const)];

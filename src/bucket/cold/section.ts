@@ -25,7 +25,7 @@ const MAX_DAMAGED_PROBES = 16;
 export interface SectionDependencies {
   readonly bucket: Bucket;
   readonly cache: ByteCache;
-  /** Reads the physical offsets [from, to) from the log's pieces. */
+  /** Reads the physical offsets [from, to) from the log's log objects. */
   readLog(from: number, to: number): Promise<Uint8Array>;
   /** Is told of damage that a search has stepped over. */
   onDamage?(damage: BucketDamage): void;

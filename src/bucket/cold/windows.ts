@@ -1,4 +1,4 @@
-// Fetches records one window at a time. A window is a range of the log, usually one piece, in which the records of all
+// Fetches records one window at a time. A window is a range of the log, usually one log object, in which the records of all
 // topics are mixed. One GET fetches the range, and the records of the wanted topic are sorted into one extract for each
 // of its queues. Only the extracts are cached. So a topic that is a hundredth of the log needs a hundredth of the
 // memory, and queues that are read at different places don't push each other out of the cache.

@@ -8,8 +8,8 @@ import { scanBlocks } from './blocks.ts';
 import { BucketDamage } from './damage.ts';
 import { newestManifest } from './find-manifest.ts';
 import { LogIndex } from './log-index.ts';
-import { firstForkAfter, type Manifest, type Piece } from './manifest.ts';
-import { epochOf, manifestKey, pieceKey } from './names.ts';
+import { firstForkAfter, type LogObject, type Manifest } from './manifest.ts';
+import { epochOf, logObjectKey, manifestKey } from './names.ts';
 
 /** Returns the physical offset up to which two manifests of one bucket describe the same log. */
 export function sharedEnd(older: Manifest, newer: Manifest): number {
@@ -34,7 +34,7 @@ export class BucketLog {
     return manifest && new BucketLog(bucket, manifest);
   }
 
-  /** A read may replace this manifest with a newer one, if a piece has been merged or has expired. */
+  /** A read may replace this manifest with a newer one, if a log object has been merged or has expired. */
   get manifest(): Manifest {
     return this.#manifest;
   }
@@ -57,9 +57,9 @@ export class BucketLog {
     return from >= start && to <= end && gaps.every((gap) => to <= gap[0] || from >= gap[1]);
   }
 
-  /** Yields the pieces that overlap [from, to). A `read` of one piece's range takes one GET. */
-  pieces(from: number, to: number): AsyncGenerator<Piece> {
-    return this.#index.pieces(this.#manifest.log, Math.max(from, this.#manifest.start), to);
+  /** Yields the log objects that overlap [from, to). A `read` of one log object's range takes one GET. */
+  logObjects(from: number, to: number): AsyncGenerator<LogObject> {
+    return this.#index.logObjects(this.#manifest.log, Math.max(from, this.#manifest.start), to);
   }
 
   /**
@@ -80,7 +80,7 @@ export class BucketLog {
   }
 
   /**
-   * Hands the bytes [from, to) of the log to `take`, in order and each once, with one GET for each piece that they
+   * Hands the bytes [from, to) of the log to `take`, in order and each once, with one GET for each log object that they
    * touch. The zeros of fillers are left out.
    * @throws BucketError, BucketDamage, and GantryError REMOVED if the bucket does not have the range (any more).
    */
@@ -96,8 +96,8 @@ export class BucketLog {
       try {
         return await this.#scanWith(manifest, next, to, takeNext, options);
       } catch (error) {
-        // The writer removes pieces that it has merged, so a missing piece is looked up in a newer manifest. If that
-        // manifest names the same piece, the piece is really lost.
+        // The writer removes log objects that it has merged, so a missing log object is looked up in a newer manifest. If that
+        // manifest names the same log object, the log object is really lost.
         if (!(error instanceof BucketDamage && error.isMissing) || error.key === missed) throw error;
         missed = error.key;
         if (this.#manifest === manifest) await this.refresh();
@@ -115,9 +115,9 @@ export class BucketLog {
   /** Returns where the log ended at `timeMs`: before the first record that was stored later, or at its present end. */
   async endAt(timeMs: number): Promise<number> {
     const { log, start, end } = this.#manifest;
-    const piece = await this.#index.firstAfter(log, start, timeMs);
-    if (piece === undefined) return end;
-    const bytes = await this.read(piece.start, piece.start + piece.stored);
+    const logObject = await this.#index.firstAfter(log, start, timeMs);
+    if (logObject === undefined) return end;
+    const bytes = await this.read(logObject.start, logObject.start + logObject.stored);
     const view = viewOf(bytes);
     const record = new RecordView();
     let at = 0;
@@ -125,13 +125,13 @@ export class BucketLog {
       if (record.storeTimestamp > timeMs) break;
       at += record.frameSize;
     }
-    if (at > 0 || piece.start % this.#manifest.fileSize !== 0) return piece.start + at;
+    if (at > 0 || logObject.start % this.#manifest.fileSize !== 0) return logObject.start + at;
     // The filler before that record was written with it. With the filler, a topic that was deleted after `timeMs` would
     // seem to have been deleted within the log.
-    for await (const before of this.pieces(piece.start - 1, piece.start)) {
+    for await (const before of this.logObjects(logObject.start - 1, logObject.start)) {
       return before.start + before.stored - BLANK_BYTES;
     }
-    return piece.start;
+    return logObject.start;
   }
 
   #require(from: number, to: number): void {
@@ -143,16 +143,16 @@ export class BucketLog {
 
   async #scanWith(manifest: Manifest, from: number, to: number, take: TakeBytes, options?: ScanOptions): Promise<void> {
     let at = from;
-    for await (const piece of this.#index.pieces(manifest.log, from, to)) {
-      const { start, stored } = piece;
+    for await (const logObject of this.#index.logObjects(manifest.log, from, to)) {
+      const { start, stored } = logObject;
       if (start > at) break;
       const storedEnd = Math.min(to, start + stored);
       if (storedEnd > at) {
-        const object = { key: pieceKey(piece, manifest.fileSize), stored };
-        const takeInLog: TakeBytes = (bytes, inPiece) => take(bytes, start + inPiece);
+        const object = { key: logObjectKey(logObject, manifest.fileSize), stored };
+        const takeInLog: TakeBytes = (bytes, inLogObject) => take(bytes, start + inLogObject);
         await scanBlocks(this.bucket, object, at - start, storedEnd - start, takeInLog, options);
       }
-      at = Math.min(to, piece.end);
+      at = Math.min(to, logObject.end);
     }
     if (at >= to) return;
     throw new BucketDamage(this.bucket.url, manifestKey(manifest), `names no piece for the physical offset ${at}`);

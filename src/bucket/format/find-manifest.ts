@@ -38,7 +38,7 @@ export async function newestManifest(
 
 /**
  * Yields `newest` and its ancestors, newest first, but only those that were written by `untilMs` and whose progress
- * lies within the log of `newest`. That leaves out the manifests that a master wrote after it was deposed, and those
+ * lies within the log of `newest`. That leaves out the manifests that a master wrote after it was fenced, and those
  * whose progress belongs to a log that a fork has replaced. Damaged manifests are reported and skipped.
  */
 export async function* earlierManifests(

@@ -1,12 +1,12 @@
-// Finds pieces. A manifest lists the newest pieces itself, and older ones through pages, which form a tree.
+// Finds log objects. A manifest lists the newest log objects itself, and older ones through pages, which form a tree.
 //
-//   manifest:  [ page of level 2 ] [ page of level 1 ] [ page of level 1 ] [ piece ] [ piece ]
-//                 64 pages            64 pieces           64 pieces
+//   manifest:  [ page of level 2 ] [ page of level 1 ] [ page of level 1 ] [ log object ] [ log object ]
+//                 64 pages            64 log objects           64 log objects
 
 import { crc32, setNewest } from '../../common/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { BucketDamage, getNeeded } from './damage.ts';
-import { decodeDocument, type Entry, isEntryList, isPiece, type Page, type Piece } from './manifest.ts';
+import { decodeDocument, type Entry, isEntryList, isLogObject, type LogObject, type Page } from './manifest.ts';
 import { pageKey } from './names.ts';
 
 /** A page takes about 10 KB of memory. */
@@ -21,31 +21,31 @@ export class LogIndex {
     this.#bucket = bucket;
   }
 
-  /** Yields the pieces that overlap [from, to), in order. @throws BucketDamage, BucketError */
-  async *pieces(entries: readonly Entry[], from: number, to: number): AsyncGenerator<Piece> {
+  /** Yields the log objects that overlap [from, to), in order. @throws BucketDamage, BucketError */
+  async *logObjects(entries: readonly Entry[], from: number, to: number): AsyncGenerator<LogObject> {
     for (const entry of entries) {
       if (entry.start >= to) return;
       if (entry.end <= from) continue;
-      if (isPiece(entry)) yield entry;
-      else yield* this.pieces(await this.entriesOf(entry), from, to);
+      if (isLogObject(entry)) yield entry;
+      else yield* this.logObjects(await this.entriesOf(entry), from, to);
     }
   }
 
-  /** Returns the first piece from `from` on that has a record stored after `timeMs`. */
-  async firstAfter(entries: readonly Entry[], from: number, timeMs: number): Promise<Piece | undefined> {
+  /** Returns the first log object from `from` on that has a record stored after `timeMs`. */
+  async firstAfter(entries: readonly Entry[], from: number, timeMs: number): Promise<LogObject | undefined> {
     for (const entry of entries) {
       if (entry.end <= from || entry.newestMs <= timeMs) continue;
-      const piece = isPiece(entry) ? entry : await this.firstAfter(await this.entriesOf(entry), from, timeMs);
-      if (piece !== undefined) return piece;
+      const logObject = isLogObject(entry) ? entry : await this.firstAfter(await this.entriesOf(entry), from, timeMs);
+      if (logObject !== undefined) return logObject;
     }
     return undefined;
   }
 
-  /** Returns entries for the pieces that end at or before `end`. */
+  /** Returns entries for the log objects that end at or before `end`. */
   async below(entries: readonly Entry[], end: number): Promise<Entry[]> {
     const kept = entries.filter((entry) => entry.end <= end);
     const next = entries[kept.length];
-    if (next === undefined || next.start >= end || isPiece(next)) return kept;
+    if (next === undefined || next.start >= end || isLogObject(next)) return kept;
     return [...kept, ...(await this.below(await this.entriesOf(next), end))];
   }
 

@@ -23,7 +23,7 @@ interface Stretch extends Range {
 }
 
 /** One object with bytes of the log. It holds whole records of one file. */
-export interface Piece extends Stretch {
+export interface LogObject extends Stretch {
   readonly level: 0;
   /**
    * The object has this many bytes of the log. The rest up to `end` is the inside of a filler (the padding that ends a
@@ -41,9 +41,9 @@ export interface Page extends Stretch {
   readonly crc: number;
 }
 
-export type Entry = Piece | Page;
+export type Entry = LogObject | Page;
 
-export function isPiece(entry: Entry): entry is Piece {
+export function isLogObject(entry: Entry): entry is LogObject {
   return entry.level === 0;
 }
 
@@ -117,7 +117,7 @@ export interface Manifest extends ManifestName {
   readonly completeMs: number;
   /**
    * The writer's gantryBucketMaxLagMillis. A running writer answers a restored store's question within this time
-   * (bucket/backup/claims.ts).
+   * (bucket/backup/epoch-markers.ts).
    */
   readonly maxLagMs?: number | undefined;
   /** The latest store time of the messages that have expired, if any have. Older manifests are removed. */
@@ -203,7 +203,7 @@ export function isEntryList(value: unknown, belowLevel: number): value is Entry[
     const entry = item as unknown as Entry;
     if (entry.start < end || entry.end <= entry.start || entry.level >= belowLevel) return false;
     end = entry.end;
-    return !isPiece(entry) || (hasCounts(item, 'stored', 'last') && entry.stored <= entry.end - entry.start);
+    return !isLogObject(entry) || (hasCounts(item, 'stored', 'last') && entry.stored <= entry.end - entry.start);
   };
   return Array.isArray(value) && value.every(isNext);
 }

@@ -3,7 +3,7 @@
 
 export const EPOCHS = 'epochs/';
 export const MANIFESTS = 'manifests/';
-export const PIECES = 'log/';
+export const LOG_OBJECTS = 'log/';
 export const PAGES = 'index/';
 export const COMPACTED = 'compacted/';
 
@@ -27,8 +27,8 @@ export function epochOf(writer: string): number {
   return Number(writer.slice(0, 10));
 }
 
-/** Returns the writer that an object in `epochs/` names, or undefined if the object is not a writer's claim. */
-export function writerOfClaim(key: string): string | undefined {
+/** Returns the writer that an object in `epochs/` names, or undefined if the object is not a writer's epoch marker. */
+export function writerOfMarker(key: string): string | undefined {
   const writer = key.slice(EPOCHS.length);
   return WRITER.test(writer) ? writer : undefined;
 }
@@ -71,13 +71,13 @@ export interface Range {
   readonly writer: string;
 }
 
-/** The pieces of one file of the log share a folder. */
-export function pieceFolder(fileStart: number): string {
-  return `${PIECES}${digits(fileStart, 20)}/`;
+/** The log objects of one file of the log share a folder. */
+export function logObjectFolder(fileStart: number): string {
+  return `${LOG_OBJECTS}${digits(fileStart, 20)}/`;
 }
 
-export function pieceKey({ start, end, writer }: Range, fileSize: number): string {
-  return `${pieceFolder(start - (start % fileSize))}${digits(start, 20)}-${end - start}-${writer}`;
+export function logObjectKey({ start, end, writer }: Range, fileSize: number): string {
+  return `${logObjectFolder(start - (start % fileSize))}${digits(start, 20)}-${end - start}-${writer}`;
 }
 
 export function pageKey({ start, end, writer, level }: Range & { readonly level: number }): string {
@@ -89,7 +89,7 @@ export function compactedFolder(covers: number, writer: string, attempt: number)
   return `${COMPACTED}${writer}-${digits(attempt, 10)}-${covers}`;
 }
 
-/** Returns what the name of a piece or page says, or undefined if the key names neither. */
+/** Returns what the name of a log object or page says, or undefined if the key names neither. */
 export function rangeOfKey(key: string): (Range & { readonly level: number }) | undefined {
   const [, start, length, writer] = /^log\/\d{20}\/(\d{20})-(\d+)-(.*)/.exec(key) ?? [];
   if (writer !== undefined) return { level: 0, start: Number(start), end: Number(start) + Number(length), writer };
@@ -98,7 +98,7 @@ export function rangeOfKey(key: string): (Range & { readonly level: number }) | 
   return { level: Number(page[3]), start: Number(page[1]) - Number(page[2]), end: Number(page[1]), writer: page[4]! };
 }
 
-/** Returns the physical offset at which a piece or page ends, or undefined if the key names neither. */
+/** Returns the physical offset at which a log object or page ends, or undefined if the key names neither. */
 export function endOfKey(key: string): number | undefined {
   return rangeOfKey(key)?.end;
 }

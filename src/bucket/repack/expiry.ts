@@ -1,7 +1,7 @@
-// Decides what has expired in the bucket, and takes it out of a draft of the cold tier's catalog. sweep.ts removes the
+// Decides what has expired in the bucket, and takes it out of a pending copy of the cold tier's catalog. sweep.ts removes the
 // objects only after that catalog is saved. docs/formats/cold-tier.md explains catalogs, sections and chains.
 //
-//   log     ··· expired ···│······· shared pieces, for gantryBucketReservedHours ·······│··· also on disk ···│
+//   log     ··· expired ···│······· shared log objects, for gantryBucketReservedHours ·······│··· also on disk ···│
 //   topic   │·· repacked ··│                                   a topic that is kept longer
 //
 // Nothing expires that is still on the master's disk, since the bucket is its backup.
@@ -15,7 +15,7 @@ export interface ExpiryDependencies extends SectionDependencies, RepackDependenc
   readonly nowMs: number;
   readonly fileSize: number;
   readonly localMinimum: number;
-  /** How long the shared pieces are kept. */
+  /** How long the shared log objects are kept. */
   readonly reservedMs: number;
   /** How long the bucket keeps a topic's messages. */
   keepMs(topic: string): number;
@@ -43,7 +43,7 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
       },
     );
     const end = young?.number ?? chain.end;
-    const last = end > chain.first ? await soundSection(deps, chain, end - 1) : undefined;
+    const last = end > chain.first ? await intactSection(deps, chain, end - 1) : undefined;
     if (last !== undefined) {
       return { topic, last, kept: [], removal: await removalOf(chain, last, catalog.queuesOf(topic)) };
     }
@@ -51,7 +51,7 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
   const chain = catalog.log;
   let newest = 0;
   for (let number = chain.first; number < chain.end; number++) {
-    const last = await soundSection(deps, chain, number);
+    const last = await intactSection(deps, chain, number);
     if (last === undefined) continue;
     newest = Math.max(newest, last.head.newest);
     if (newest > deps.nowMs - deps.reservedMs || last.head.to > deps.localMinimum) return undefined;
@@ -70,14 +70,14 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
 
 async function firstYoung(deps: SectionDependencies, chain: Chain, since: number): Promise<Section | undefined> {
   for (let number = chain.first; number < chain.end; number++) {
-    const section = await soundSection(deps, chain, number);
+    const section = await intactSection(deps, chain, number);
     if (section !== undefined && section.head.newest > since) return section;
   }
   return undefined;
 }
 
 /** Returns undefined for a damaged section, which must not keep all later ones from expiring. */
-async function soundSection(deps: SectionDependencies, chain: Chain, number: number): Promise<Section | undefined> {
+async function intactSection(deps: SectionDependencies, chain: Chain, number: number): Promise<Section | undefined> {
   const section = await unlessDamaged(Section.open(deps, chain, number));
   const directory = section && (await unlessDamaged(section.directory()));
   return directory && section;
@@ -93,20 +93,20 @@ async function removalOf(chain: Chain, last: Section, queues: readonly ColdQueue
   return { start: chain.from, end: last.head.to, forced: false, moves };
 }
 
-/** Repacks what is kept, and takes the expired sections out of the draft. */
+/** Repacks what is kept, and takes the expired sections out of the pending catalog. */
 export async function expire(
   deps: ExpiryDependencies,
-  draft: Catalog,
+  pending: Catalog,
   { topic, last, kept, removal }: Expired,
 ): Promise<void> {
-  const chain = topic === undefined ? draft.log : draft.packs.get(topic)!;
+  const chain = topic === undefined ? pending.log : pending.packs.get(topic)!;
   if (kept.length > 0) {
-    const repacker = new Repacker(deps, draft, kept);
+    const repacker = new Repacker(deps, pending, kept);
     for (let number = chain.first; number <= last.number; number++) {
       await repacker.add(await Section.open(deps, chain, number));
     }
     await repacker.finish();
   }
-  for (const { topic: name, queueId, to } of removal.moves) draft.find(name, queueId)!.first = to;
-  draft.shorten(chain, last.number + 1, last.head.to);
+  for (const { topic: name, queueId, to } of removal.moves) pending.find(name, queueId)!.first = to;
+  pending.shorten(chain, last.number + 1, last.head.to);
 }

@@ -12,13 +12,13 @@ const FINDING = 'retention-shortened';
 export interface Specs {
   readonly nowMs: number;
   readonly graceMs: number;
-  /** How long the settings want the shared pieces to be kept. */
+  /** How long the settings want the shared log objects to be kept. */
   readonly reservedMs: number;
   /** Returns the time of a topic that has one of its own. */
   keepMs(topic: string): number | undefined;
 }
 
-/** Returns how long the bucket keeps a topic's messages, or without `topic` the shared pieces. */
+/** Returns how long the bucket keeps a topic's messages, or without `topic` the shared log objects. */
 export function keptMs({ kept }: Catalog, topic: string = LOG): number {
   return Math.max(kept.get(topic)?.value ?? 0, kept.get(LOG)?.value ?? 0);
 }

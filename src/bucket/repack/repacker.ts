@@ -1,5 +1,5 @@
-// Copies the records of topics that are kept longer than the log out of the shared pieces, into sections of their own.
-// The shared pieces can then expire, and only the topics that are kept take up space in the bucket.
+// Copies the records of topics that are kept longer than the log out of the shared log objects, into sections of their own.
+// The shared log objects can then expire, and only the topics that are kept take up space in the bucket.
 
 import { GantryError, getOrCreate, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
@@ -37,7 +37,7 @@ interface Part {
 
 export class Repacker {
   readonly #deps: RepackDependencies;
-  readonly #draft: Catalog;
+  readonly #pending: Catalog;
   readonly #topics: readonly string[];
   /** The unfinished section of each topic, and where its last record ends in the log. */
   readonly #open = new Map<string, { builder: SectionBuilder; to: number }>();
@@ -45,9 +45,9 @@ export class Repacker {
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
 
-  constructor(deps: RepackDependencies, draft: Catalog, topics: readonly string[]) {
+  constructor(deps: RepackDependencies, pending: Catalog, topics: readonly string[]) {
     this.#deps = deps;
-    this.#draft = draft;
+    this.#pending = pending;
     this.#topics = topics;
   }
 
@@ -60,7 +60,7 @@ export class Repacker {
     const wanted = (units: Units): Units => units.slice(0, countBelow(units));
     const all: Part[][] = [];
     for (const topic of this.#topics) {
-      const queues = this.#draft.queuesOf(topic);
+      const queues = this.#pending.queuesOf(topic);
       all.push((await section.unitsOf(queues)).map((units, i) => ({ queue: queues[i]!, units: wanted(units) })));
     }
     const { windows } = section.head;
@@ -78,7 +78,7 @@ export class Repacker {
     }
   }
 
-  /** Stores what is left. The draft then names all new sections. */
+  /** Stores what is left. The pending catalog then names all new sections. */
   async finish(): Promise<void> {
     await this.#storeDownTo(0);
   }
@@ -114,15 +114,17 @@ export class Repacker {
   }
 
   async #storeDownTo(limit: number): Promise<void> {
-    const draft = this.#draft;
+    const pending = this.#pending;
     const largestFirst = [...this.#open].sort(([, a], [, b]) => b.builder.byteLength - a.builder.byteLength);
     let held = largestFirst.reduce((sum, [, { builder }]) => sum + builder.byteLength, 0);
     for (const [topic, { builder, to }] of largestFirst) {
       if (held <= limit) return;
       held -= builder.byteLength;
       this.#open.delete(topic);
-      const chain = getOrCreate(draft.packs, topic, () => emptyChain(packFolder(topic), builder.from, draft.nextPack));
-      const steps = builder.finishInSteps(chain, this.#deps.token, to, draft.queuesOf(topic), (q) => q.packedEnd);
+      const chain = getOrCreate(pending.packs, topic, () =>
+        emptyChain(packFolder(topic), builder.from, pending.nextPack),
+      );
+      const steps = builder.finishInSteps(chain, this.#deps.token, to, pending.queuesOf(topic), (q) => q.packedEnd);
       const [key, object] = atOnce(steps);
       await this.#deps.bucket.put(key, object);
     }

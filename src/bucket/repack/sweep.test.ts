@@ -7,11 +7,11 @@ import { sweep } from './sweep.ts';
 
 const goOn = async (): Promise<void> => {};
 
-/** Stores a section of a repacked topic as the repacker does, and returns its key. The draft is not saved. */
-async function repack(bucket: MemoryBucket, draft: Catalog, topic: string): Promise<string> {
-  const chain = draft.packs.get(topic) ?? emptyChain(packFolder(topic), 0, draft.nextPack);
-  draft.packs.set(topic, chain);
-  Object.assign(draft.begin(topic, 0, 0, 0), { packedEnd: 1, end: 1 });
+/** Stores a section of a repacked topic as the repacker does, and returns its key. The pending catalog is not saved. */
+async function repack(bucket: MemoryBucket, pending: Catalog, topic: string): Promise<string> {
+  const chain = pending.packs.get(topic) ?? emptyChain(packFolder(topic), 0, pending.nextPack);
+  pending.packs.set(topic, chain);
+  Object.assign(pending.begin(topic, 0, 0, 0), { packedEnd: 1, end: 1 });
   const key = extendChain(chain, '123', 100, 1);
   await bucket.put(key, Buffer.from(topic));
   return key;
@@ -22,26 +22,26 @@ const sectionsOf = ({ objects }: MemoryBucket): string[] =>
 
 test("a deposed writer's sweep spares the sections of a topic that was repacked anew", async () => {
   const bucket = new MemoryBucket();
-  const deposed = Catalog.empty('id', 1, 0).draft();
-  const old = await repack(bucket, deposed, 'T');
-  deposed.prune(() => 1, 0, 0);
-  await deposed.save(bucket);
-  const next = (await Catalog.load(bucket))!.draft();
+  const fenced = Catalog.empty('id', 1, 0).pending();
+  const old = await repack(bucket, fenced, 'T');
+  fenced.prune(() => 1, 0, 0);
+  await fenced.save(bucket);
+  const next = (await Catalog.load(bucket))!.pending();
   next.sweeps = [];
   await next.save(bucket);
-  const anew = await repack(bucket, next.draft(), 'T');
+  const anew = await repack(bucket, next.pending(), 'T');
   assert.notEqual(anew, old);
-  await sweep(bucket, deposed, goOn);
+  await sweep(bucket, fenced, goOn);
   assert.deepEqual(sectionsOf(bucket), [anew]);
 });
 
 test('the sections of an attempt that was never saved are removed with the next file of the log', async () => {
   const bucket = new MemoryBucket();
   bucket.pageObjects = 2;
-  const catalog = Catalog.empty('id', 1, 0).draft();
+  const catalog = Catalog.empty('id', 1, 0).pending();
   const kept: string[] = [];
   for (let n = 0; n < 20; n++) kept.push(await repack(bucket, catalog, 'B'));
-  const failed = catalog.draft();
+  const failed = catalog.pending();
   for (const topic of ['A', 'C', 'C', 'C']) await repack(bucket, failed, topic);
   catalog.shorten(catalog.log, 0, 0);
   await catalog.save(bucket);

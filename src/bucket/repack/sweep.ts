@@ -1,5 +1,5 @@
 // Removes the sections that a saved catalog no longer needs, and those that failed attempts have left. A writer may be
-// deposed at any moment, and its removals may arrive late. So it removes only objects that no later catalog can name.
+// fenced at any moment, and its removals may arrive late. So it removes only objects that no later catalog can name.
 
 import { type Catalog, LOG_FOLDER, PACK_FOLDERS } from '../cold/index.ts';
 import { type Bucket, folderOf, listAll } from '../target/index.ts';

@@ -1,9 +1,9 @@
-// Fetches the log into its files, several ranges at a time. A range is a piece, or a part of a long one.
+// Fetches the log into its files, several ranges at a time. A range is a log object, or a part of a long one.
 
 import { dirname } from 'node:path';
 import { countOf, GantryError, type Logger, SharedRun } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, syncFile, syncFolder, withFile, writeAt } from '../../io/index.ts';
-import { BLOCK_BYTES, BucketDamage, type Piece, sharedEnd } from '../format/index.ts';
+import { BLOCK_BYTES, BucketDamage, type LogObject, sharedEnd } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
 import type { WorkDirectory } from './work-directory.ts';
 
@@ -12,7 +12,7 @@ import type { WorkDirectory } from './work-directory.ts';
  * range, which makes 40 MiB in all.
  */
 const LANES = 10;
-/** A range has whole blocks of its piece, so that no block is fetched twice. */
+/** A range has whole blocks of its log object, so that no block is fetched twice. */
 export const RANGE_BYTES: number = 128 * BLOCK_BYTES;
 /** After this many bytes the files are synced, and a later attempt need not fetch them again. */
 export const SAVE_EVERY_BYTES: number = 64 * 1024 ** 2;
@@ -27,9 +27,9 @@ export interface FetchDependencies {
   readonly progress: (done: number, total: number) => void;
 }
 
-/** The physical offsets of a part of a piece. From `storedEnd` to `end` lie the zeros of a filler. */
+/** The physical offsets of a part of a log object. From `storedEnd` to `end` lie the zeros of a filler. */
 interface Range {
-  readonly piece: Piece;
+  readonly logObject: LogObject;
   readonly start: number;
   readonly storedEnd: number;
   readonly end: number;
@@ -54,8 +54,8 @@ export class LogFetch {
   readonly #saving = new SharedRun();
   #failure: { error: unknown } | undefined;
   #damage: { count: number; start: number; end: number } | undefined;
-  /** A piece counts once, however many of its ranges are damaged. */
-  readonly #damaged = new WeakSet<Piece>();
+  /** A log object counts once, however many of its ranges are damaged. */
+  readonly #damaged = new WeakSet<LogObject>();
 
   constructor(plan: RestorePlan, work: WorkDirectory, deps: FetchDependencies) {
     this.#plan = plan;
@@ -72,7 +72,7 @@ export class LogFetch {
    */
   async run(follow: () => Promise<void>): Promise<void> {
     const { log, newest, from, end } = this.#plan;
-    const ranges = rangesOf(log.pieces(this.#written, end), this.#written, end, this.#deps.rangeBytes);
+    const ranges = rangesOf(log.logObjects(this.#written, end), this.#written, end, this.#deps.rangeBytes);
     // Create a file even for an empty log, which would otherwise begin at 0.
     if (from === end && from > 0) this.#fileAt(from);
     const following = follow().catch(this.#fail);
@@ -122,13 +122,13 @@ export class LogFetch {
     // A new buffer for each range would cause a full garbage collection every few ranges.
     const buffer = Buffer.allocUnsafeSlow(Math.min(rangeBytes, this.#fileSize));
     for (let next = await ranges.next(); !next.done && this.#failure === undefined; next = await ranges.next()) {
-      const { piece, start, storedEnd, end } = next.value;
+      const { logObject, start, storedEnd, end } = next.value;
       try {
         if (storedEnd > start) await this.#write(start, await log.read(start, storedEnd, buffer));
         this.#wrote(start, end);
       } catch (error) {
         if (!(error instanceof BucketDamage)) throw error;
-        this.#noteDamage(piece, error);
+        this.#noteDamage(logObject, error);
       }
       this.#doneBytes += end - start;
       progress(this.#doneBytes, logEnd - from);
@@ -136,7 +136,7 @@ export class LogFetch {
     }
   }
 
-  /** Pieces after a damaged one are not written. They are still fetched, so that one attempt reports all the damage. */
+  /** Log objects after a damaged one are not written. They are still fetched, so that one attempt reports all the damage. */
   async #write(start: number, bytes: Uint8Array): Promise<void> {
     if (this.#damage !== undefined && start > this.#damage.start) return;
     const file = this.#fileAt(start);
@@ -183,10 +183,10 @@ export class LogFetch {
     this.#work.note({ fetched });
   }
 
-  #noteDamage(piece: Piece, damage: BucketDamage): void {
-    if (this.#damaged.has(piece)) return;
-    this.#damaged.add(piece);
-    const { start, end } = piece;
+  #noteDamage(logObject: LogObject, damage: BucketDamage): void {
+    if (this.#damaged.has(logObject)) return;
+    this.#damaged.add(logObject);
+    const { start, end } = logObject;
     const known = this.#damage ?? { count: 0, start, end };
     this.#damage = { count: known.count + 1, start: Math.min(known.start, start), end: Math.max(known.end, end) };
     if (known.count < MAX_NAMED) this.#deps.logger.error(damage.message);
@@ -204,15 +204,20 @@ export class LogFetch {
   }
 }
 
-/** Divides the part [from, to) of these pieces into ranges of at most `bytes` stored bytes. */
-async function* rangesOf(pieces: AsyncIterable<Piece>, from: number, to: number, bytes: number): AsyncGenerator<Range> {
-  for await (const piece of pieces) {
-    const pieceEnd = Math.min(piece.end, to);
-    const lastStored = Math.min(piece.start + piece.stored, to);
-    for (let start = Math.max(piece.start, from), end = start; start < pieceEnd; start = end) {
-      const storedEnd = Math.min(lastStored, start - ((start - piece.start) % bytes) + bytes);
-      end = storedEnd < lastStored ? storedEnd : pieceEnd;
-      yield { piece, start, storedEnd, end };
+/** Divides the part [from, to) of these log objects into ranges of at most `bytes` stored bytes. */
+async function* rangesOf(
+  logObjects: AsyncIterable<LogObject>,
+  from: number,
+  to: number,
+  bytes: number,
+): AsyncGenerator<Range> {
+  for await (const logObject of logObjects) {
+    const logObjectEnd = Math.min(logObject.end, to);
+    const lastStored = Math.min(logObject.start + logObject.stored, to);
+    for (let start = Math.max(logObject.start, from), end = start; start < logObjectEnd; start = end) {
+      const storedEnd = Math.min(lastStored, start - ((start - logObject.start) % bytes) + bytes);
+      end = storedEnd < lastStored ? storedEnd : logObjectEnd;
+      yield { logObject, start, storedEnd, end };
     }
   }
 }

@@ -12,9 +12,9 @@ import {
   type BucketDamage,
   BucketLog,
   earlierManifests,
+  type LogObject,
   type Manifest,
   openSealed,
-  type Piece,
   SEALED,
   USERS,
   unlessDamaged,
@@ -114,7 +114,7 @@ async function planWhole(
   const endAtTime = spec.untilMs === undefined ? undefined : await log.endAt(untilMs);
   const newest = log.manifest;
   const from = startOf(newest, spec, logger);
-  const last = await lastPieceOf(log, spec);
+  const last = await lastLogObjectOf(log, spec);
   const end = Math.min(endAtTime ?? newest.end, last?.end ?? newest.end);
   if (end < from || (end === from && end < newest.end)) {
     throw new GantryError('CONFIG_VALUE', `the log in ${bucket.url} has no message from before that point`);
@@ -143,9 +143,9 @@ function startOf(newest: Manifest, { logStart }: RestoreSpec, logger: Logger): n
   return Math.max(whole, logStart ?? 0);
 }
 
-/** Returns the piece that ends at `logEnd`, or undefined if the log is wanted to its end. */
-async function lastPieceOf(log: BucketLog, { logEnd }: RestoreSpec): Promise<Piece | undefined> {
+/** Returns the log object that ends at `logEnd`, or undefined if the log is wanted to its end. */
+async function lastLogObjectOf(log: BucketLog, { logEnd }: RestoreSpec): Promise<LogObject | undefined> {
   if (logEnd === undefined || logEnd >= log.manifest.end) return undefined;
-  for await (const piece of log.pieces(logEnd - 1, logEnd)) if (piece.end === logEnd) return piece;
+  for await (const logObject of log.logObjects(logEnd - 1, logEnd)) if (logObject.end === logEnd) return logObject;
   throw new GantryError('CONFIG_VALUE', `no piece of the log in ${log.bucket.url} ends at ${logEnd}`);
 }

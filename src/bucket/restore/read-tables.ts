@@ -23,13 +23,13 @@ export async function readTables(bucket: Bucket, of: Manifest, newest: Manifest,
   }
   if (of === newest) return tables;
   // A broker ignores the epochs that begin past the end of its log, so the newest list of epochs is safe to use.
-  const epochs = await readIfSound(bucket, newest, EPOCHS);
+  const epochs = await readIfIntact(bucket, newest, EPOCHS);
   if (epochs !== undefined) tables.set(EPOCHS, epochs);
-  applyDeletions(tables, endsOf(await readIfSound(bucket, newest, DELETED)), logEnd);
+  applyDeletions(tables, endsOf(await readIfIntact(bucket, newest, DELETED)), logEnd);
   return tables;
 }
 
-async function readIfSound(bucket: Bucket, manifest: Manifest, name: string): Promise<Uint8Array | undefined> {
+async function readIfIntact(bucket: Bucket, manifest: Manifest, name: string): Promise<Uint8Array | undefined> {
   const table = manifest.tables.find((one) => one.name === name);
   return table && (await unlessDamaged(readTable(bucket, table)));
 }

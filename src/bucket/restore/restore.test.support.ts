@@ -70,7 +70,7 @@ export class Origin {
         }));
       },
       settings: Object.fromEntries(Object.entries(SMALL).map(([key, value]) => [key, String(value)])),
-      sizes: { pieceBytes: 4096, smallBytes: 1, smallPieces: 1000, pageEntries: 4 },
+      sizes: { logObjectBytes: 4096, smallBytes: 1, smallLogObjects: 1000, pageEntries: 4 },
     });
     uploader.start();
     return uploader;

@@ -178,7 +178,7 @@ test('a record that was corrupt before its upload is named and replaced, and the
   const origin = await Origin.start(t);
   await origin.send(100);
   await origin.upload();
-  // The piece's own checksums are made anew, so only the record's CRC shows the damage.
+  // The log object's own checksums are made again, so only the record's CRC shows the damage.
   const key = origin.keys('log/')[6]!;
   const object = origin.bucket.objects.get(key)!;
   object[300]! ^= 1;

@@ -225,7 +225,7 @@ export class DirectoryBucket implements Bucket {
     });
   }
 
-  /** A directory that has vanished was most likely unmounted. It must neither look empty nor be made anew. */
+  /** A directory that has vanished was most likely unmounted. It must neither look empty nor be made again. */
   async #requireRoot(): Promise<void> {
     const wasSeen = this.#rootWasSeen;
     if ((await this.#files.stat(this.#root)) !== undefined) this.#rootWasSeen = true;

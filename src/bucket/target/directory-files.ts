@@ -40,7 +40,7 @@ export interface DirectoryFiles {
 
 /**
  * A read or write through the page cache holds a thread, and with it a core, until the system has copied its bytes. So
- * a piece is moved in parts of this size.
+ * a log object is moved in parts of this size.
  */
 const PART_BYTES = 1024 * 1024;
 /** The buffers of scans that have ended. The references are weak, so that an idle broker gives the memory back. */

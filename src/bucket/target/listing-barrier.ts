@@ -75,7 +75,7 @@ export class ListingBarrier {
     return await this.#list(prefix, options);
   }
 
-  /** The pages begin with `key` and have `limit` objects, so that one request covers the pieces of a whole round. */
+  /** The pages begin with `key` and have `limit` objects, so that one request covers the log objects of a whole round. */
   async #awaitListed(key: string, limit: number): Promise<void> {
     const { clock } = this.#deps;
     const justBefore = `${key.slice(0, -1)}${String.fromCharCode(key.charCodeAt(key.length - 1) - 1)}~`;

@@ -3,19 +3,19 @@
 
 import { GantryError } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
-import { cutPiece } from '../backup/index.ts';
+import { truncateLogObject } from '../backup/index.ts';
 import {
   BucketDamage,
   BucketLog,
   type Entry,
-  isPiece,
+  isLogObject,
   LogIndex,
+  type LogObject,
+  logObjectKey,
   type Manifest,
   manifestKey,
   manifestNames,
   objectBytes,
-  type Piece,
-  pieceKey,
   readCompactedList,
   readCompactedQueue,
   readManifest,
@@ -25,7 +25,7 @@ import { type Bucket, folderOf, listAll } from '../target/index.ts';
 import { ColdObjects } from './cold-objects.ts';
 
 export interface VerifyOptions {
-  /** Only compares the pieces and sections with a listing, and reads no manifest but the newest. */
+  /** Only compares the log objects and sections with a listing, and reads no manifest but the newest. */
   readonly quick?: boolean | undefined;
   /** Called with the number of bytes of the log and the cold tier that are checked so far, and the total. */
   readonly progress?: ((done: number, total: number) => void) | undefined;
@@ -42,6 +42,7 @@ export interface BucketReport {
   /** This manifest was the newest intact one. */
   readonly manifest: Manifest;
   readonly manifests: number;
+  /** Counts the log objects. The field keeps its released name. */
   readonly pieces: number;
   /** The number of the cold tier's sections, and their size. They hold its index and the repacked topics. */
   readonly sections: number;
@@ -70,7 +71,7 @@ class Verification {
   readonly #index: LogIndex;
   readonly #problems: BucketProblem[] = [];
   #problemCount = 0;
-  #pieces = 0;
+  #logObjects = 0;
   #manifests = 1;
   #checkedBytes = 0;
   #sectionBytes = 0;
@@ -92,7 +93,7 @@ class Verification {
     for (const table of manifest.tables) await this.#attempt(() => readTable(this.#bucket, table));
     const cold = await ColdObjects.list(this.#bucket, manifest.storeId, (damage) => this.#note(damage));
     this.#sectionBytes = cold.sections.reduce((sum, { size = 0 }) => sum + size, 0);
-    await inParallel(this.#wholeLog(), quick ? 1 : READS_AT_ONCE, (piece) => this.#checkPiece(piece));
+    await inParallel(this.#wholeLog(), quick ? 1 : READS_AT_ONCE, (logObject) => this.#checkLogObject(logObject));
     await inParallel(cold.sections.values(), READS_AT_ONCE, async ({ key, size }) => {
       if (!quick || size === undefined) await cold.check(key);
       this.#advance(size ?? 0);
@@ -102,13 +103,13 @@ class Verification {
       const names = manifestNames(this.#bucket, manifestKey(manifest));
       await inParallel(names, READS_AT_ONCE, ({ key }) => this.#checkOlderManifest(key));
     }
-    const counts = { manifests: this.#manifests, pieces: this.#pieces, problemCount: this.#problemCount };
+    const counts = { manifests: this.#manifests, pieces: this.#logObjects, problemCount: this.#problemCount };
     const ofColdTier = { sections: cold.sections.length, sectionBytes: this.#sectionBytes };
     return { manifest, ...counts, ...ofColdTier, problems: this.#problems };
   }
 
-  /** Yields all pieces that can be found, and notes each range that has no piece and is not a known gap. */
-  async *#wholeLog(): AsyncGenerator<Piece> {
+  /** Yields all log objects that can be found, and notes each range that has no log object and is not a known gap. */
+  async *#wholeLog(): AsyncGenerator<LogObject> {
     const { start, end, gaps, log } = this.#manifest;
     let at = start;
     const reach = (offset: number): void => {
@@ -119,37 +120,44 @@ class Verification {
     for await (const entry of this.#leaves(log)) {
       reach(entry.start);
       at = entry.end;
-      if (isPiece(entry)) yield entry;
+      if (isLogObject(entry)) yield entry;
     }
     reach(end);
   }
 
-  /** Yields the pieces, and the pages that can't be read. */
+  /** Yields the log objects, and the pages that can't be read. */
   async *#leaves(entries: readonly Entry[]): AsyncGenerator<Entry> {
     for (const entry of entries) {
       if (entry.end <= this.#manifest.start) continue;
-      const inner = isPiece(entry) ? undefined : await this.#attempt(() => this.#index.entriesOf(entry), entry);
+      const inner = isLogObject(entry) ? undefined : await this.#attempt(() => this.#index.entriesOf(entry), entry);
       if (inner === undefined) yield entry;
       else yield* this.#leaves(inner);
     }
   }
 
-  async #checkPiece(piece: Piece): Promise<void> {
+  async #checkLogObject(logObject: LogObject): Promise<void> {
     const { fileSize } = this.#manifest;
-    const key = pieceKey(piece, fileSize);
-    this.#pieces++;
-    // A piece that the listing lacks may have been merged since. Reading its range shows whether it is really lost.
-    if (!this.#options.quick || (await this.#listedSize(key)) !== objectBytes(piece.stored)) {
-      const bytes = await this.#attempt(() => this.#log.read(piece.start, piece.start + piece.stored), piece);
-      const fileEnd = piece.start - (piece.start % fileSize) + fileSize;
+    const key = logObjectKey(logObject, fileSize);
+    this.#logObjects++;
+    // A log object that the listing lacks may have been merged since. Reading its range shows whether it is really lost.
+    if (!this.#options.quick || (await this.#listedSize(key)) !== objectBytes(logObject.stored)) {
+      const bytes = await this.#attempt(
+        () => this.#log.read(logObject.start, logObject.start + logObject.stored),
+        logObject,
+      );
+      const fileEnd = logObject.start - (logObject.start % fileSize) + fileSize;
       const cut =
-        bytes && cutPiece({ bytes, start: piece.start, fileEnd, limit: piece.start + piece.stored }, Verify.BODY_CRC);
+        bytes &&
+        truncateLogObject(
+          { bytes, start: logObject.start, fileEnd, limit: logObject.start + logObject.stored },
+          Verify.BODY_CRC,
+        );
       if (typeof cut === 'object' && cut.damage !== undefined) {
         const reason = `holds a record that was corrupt before its upload, ${cut.damage}`;
         this.#note(new BucketDamage(this.#bucket.url, key, reason));
       }
     }
-    this.#advance(piece.end - piece.start);
+    this.#advance(logObject.end - logObject.start);
   }
 
   #advance(bytes: number): void {
@@ -199,7 +207,7 @@ class Verification {
     } catch (error) {
       if (error instanceof GantryError && error.code === 'REMOVED') return undefined;
       if (!(error instanceof BucketDamage)) throw error;
-      if (entry !== undefined && !isPiece(entry)) await this.#log.refresh();
+      if (entry !== undefined && !isLogObject(entry)) await this.#log.refresh();
       if (entry === undefined) this.#note(error);
       else if (entry.end > this.#log.manifest.start) this.#note(error, [entry.start, entry.end]);
       return undefined;

@@ -1,12 +1,12 @@
 // Counts what all connections of a load do, and knows which part of the run is measured.
 
 import { attempt, Histogram } from '../../common/index.ts';
-import { cpuMicros } from './process-figures.ts';
+import { cpuMicros } from './process-statistics.ts';
 
 /** With this many steps, a bucket of a histogram is 1.1 % wide. */
 const LATENCY_STEPS = 64;
 
-export interface LoadFigures {
+export interface LoadStatistics {
   /** The number of messages in the measured part. */
   messages: number;
   /**
@@ -64,7 +64,7 @@ export class LoadRun {
     this.#clientCpuMicros = user + system;
   }
 
-  figures(): LoadFigures {
+  figures(): LoadStatistics {
     return {
       messages: this.#messages,
       accepted: this.accepted,

@@ -37,7 +37,7 @@ export interface BenchReport {
    * started the broker.
    */
   cpuMicros: { generator: number | undefined; broker: number | undefined };
-  /** These say why the figures may not mean what they seem to. */
+  /** These say why the statistics may not mean what they seem to. */
   warnings: string[];
 }
 

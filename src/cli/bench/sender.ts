@@ -114,7 +114,7 @@ export class Sender implements FrameHandler {
   readonly #freeSlots: number[];
   /**
    * This ring has room for the requests of one window. Each place holds a copy of the template, in which only the holes
-   * are filled anew, so no body is copied for a send. Reusing the oldest place is safe. A request is made only when the
+   * are filled again, so no body is copied for a send. Reusing the oldest place is safe. A request is made only when the
    * window has a free slot, so the requests that the socket has not written yet can't fill the ring, and they occupy
    * its newest places.
    */

@@ -126,7 +126,7 @@ export async function applyPlan<Change extends Start>(
   await changeEach(cluster, [...at.keys()], done, (address) => apply(cluster, at.get(address)!));
 }
 
-export function figure<Row>(
+export function numberColumn<Row>(
   title: string,
   value: (row: Row) => number | undefined,
   unit: (value: number | undefined) => string = countText,

@@ -12,7 +12,7 @@ import {
 import { ResponseCode } from '../../remoting/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { printEachMessage } from '../messages.ts';
-import { type Cluster, clusterCommand, figure, onCluster, printRows } from './cluster-command.ts';
+import { type Cluster, clusterCommand, numberColumn, onCluster, printRows } from './cluster-command.ts';
 import { clientCommand, command, type Ends, wholeNumber } from './frame.ts';
 import { addMove } from './one-message.ts';
 import { topicSizes, topicsAt } from './topics.ts';
@@ -61,8 +61,8 @@ async function list(cluster: Cluster): Promise<void> {
   }
   printRows(cluster, rows, 'No dead letters.', [
     { title: 'GROUP', text: (row) => row.group },
-    figure('DEAD LETTERS', (row) => row.messages),
-    figure('NOT REPLAYED', (row) => row.waiting),
+    numberColumn('DEAD LETTERS', (row) => row.messages),
+    numberColumn('NOT REPLAYED', (row) => row.waiting),
     { title: 'NEWEST', text: (row) => timeText(row.lastMs) },
   ]);
 }

@@ -8,9 +8,9 @@ import {
   type Cluster,
   changeEach,
   clusterCommand,
-  figure,
   grouped,
   loadOperations,
+  numberColumn,
   onCluster,
   printRows,
   trueOrFalse,
@@ -126,8 +126,8 @@ async function list(cluster: Cluster, { all }: { all?: boolean }): Promise<void>
   ).map(([first]) => first);
   printRows(cluster, rows, 'No groups yet.', [
     { title: 'GROUP', text: (row) => row.group },
-    figure('CLIENTS', (row) => row.clients),
-    figure('RETRIES', (row) => row.retryMaxTimes),
+    numberColumn('CLIENTS', (row) => row.clients),
+    numberColumn('RETRIES', (row) => row.retryMaxTimes),
     { title: 'STATE', text: (row) => (row.consumeEnable ? 'enabled' : 'suspended') },
   ]);
 }

@@ -13,7 +13,7 @@ import {
 } from '../../protocol/index.ts';
 import { CommandFailure, Progress, print, printJson, safeText, table } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
-import { type Cluster, clusterCommand, figure, loadOperations, onCluster } from './cluster-command.ts';
+import { type Cluster, clusterCommand, loadOperations, numberColumn, onCluster } from './cluster-command.ts';
 import { command, wholeNumber, yesOption } from './frame.ts';
 
 type Selecting = Pick<WithAnyState<JobSelection>, 'error' | 'kind' | 'state' | 'topic'> &
@@ -174,7 +174,7 @@ async function listJobs(
       { title: 'ID', text: (job) => job.msgId ?? '-' },
       { title: 'KEY', text: (job) => job.key ?? '-' },
       { title: 'STATE', text: (job) => job.state },
-      figure('ATTEMPT', (job) => job.attempt),
+      numberColumn('ATTEMPT', (job) => job.attempt),
       { title: isDead ? 'DEAD SINCE' : 'DUE', text: (job) => timeText(job.dueMs) },
       { title: 'LAST ERROR', text: (job) => job.lastError ?? '-' },
     ])}`,
@@ -188,7 +188,7 @@ function printErrors({ dead, errors, waiting }: JobCounts): void {
   const rows = others > 0 ? [...errors, { error: '(other errors)', count: others }] : errors;
   print(
     `\n${table(rows, [
-      figure(dead === undefined ? 'WAITING' : 'DEAD', (row) => row.count),
+      numberColumn(dead === undefined ? 'WAITING' : 'DEAD', (row) => row.count),
       { title: 'LAST ERROR', text: (row) => row.error ?? '(none reported)' },
     ])}`,
   );

@@ -5,14 +5,14 @@ import { isRetryTopic } from '../../protocol/index.ts';
 import type { Column } from '../../server/terminal/index.ts';
 import { CommandFailure, failureLine } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
-import { type Cluster, clusterCommand, figure, grouped, onCluster, printRows } from './cluster-command.ts';
+import { type Cluster, clusterCommand, grouped, numberColumn, onCluster, printRows } from './cluster-command.ts';
 
 export interface LagRow {
   readonly group: string;
   readonly topic: string;
   /** It is set for jobs of `topic` that have moved to this retry topic. `queueId` is then one of its queues. */
   readonly retryTopic?: string;
-  /** The figures may lack jobs that run or wait for a retry. */
+  /** The statistics may lack jobs that run or wait for a retry. */
   readonly isUnknown?: boolean;
   readonly broker?: string;
   readonly queueId?: number;
@@ -94,7 +94,7 @@ function inPrintedOrder(a: LagRow, b: LagRow): number {
   return Number(a.retryTopic !== undefined) - Number(b.retryTopic !== undefined) || b.lag - a.lag;
 }
 
-/** Chooses one broker of each name, and says on stderr for which names the figures are out of date or missing. */
+/** Chooses one broker of each name, and says on stderr for which names the statistics are out of date or missing. */
 async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: string; address: string }>> {
   const { servingBrokers, withoutMaster } = await import('../../client/index.ts');
   const { PROMPT_MS } = await import('../../monitoring/survey/index.ts');
@@ -162,21 +162,21 @@ function total(rows: [LagRow, ...LagRow[]]): LagRow {
 
 export function lagColumns(byQueue: boolean, rows: readonly LagRow[] = []): Column<LagRow>[] {
   const quota: Column<LagRow> = { title: 'LIMITED BY QUOTA', text: (row) => row.quota ?? '' };
-  const queue = figure<LagRow>('QUEUE', (row) => row.queueId);
+  const queue = numberColumn<LagRow>('QUEUE', (row) => row.queueId);
   const place: Column<LagRow>[] = [
     { title: 'BROKER', text: (row) => row.broker ?? '' },
     { ...queue, text: (row) => (row.retryTopic === undefined ? '' : 'retry-') + queue.text(row) },
   ];
-  const lag = figure<LagRow>('LAG', (row) => row.lag);
+  const lag = numberColumn<LagRow>('LAG', (row) => row.lag);
   return [
     { title: 'GROUP', text: (row) => row.group },
     { title: 'TOPIC', text: (row) => row.topic },
     ...(byQueue ? place : []),
     { ...lag, text: (row) => (row.isUnknown ? 'unknown' : lag.text(row)) },
-    figure('IN FLIGHT', (row) => row.inFlight),
-    figure('RETRYING', (row) => row.retrying),
+    numberColumn('IN FLIGHT', (row) => row.inFlight),
+    numberColumn('RETRYING', (row) => row.retrying),
     {
-      ...figure('AGE', oldestMs, durationText),
+      ...numberColumn('AGE', oldestMs, durationText),
       style: ({ lagMs = 0 }) => (lagMs >= LATE_MS ? 'yellow' : undefined),
     },
     ...(rows.some((row) => row.quota !== undefined) ? [quota] : []),

@@ -9,8 +9,8 @@ import {
   type Cluster,
   changeEach,
   clusterCommand,
-  figure,
   loadOperations,
+  numberColumn,
   onBroker,
   onCluster,
   printRows,
@@ -113,12 +113,12 @@ async function list(cluster: Cluster, only: string | undefined, options: Control
   const rows = (await setsOf(cluster, only, options)).flatMap((set) => set.rows);
   printRows(cluster, rows, 'The controller knows none of these brokers.', [
     { title: 'BROKER', text: (row) => row.brokerName },
-    figure('ID', (row) => row.brokerId),
+    numberColumn('ID', (row) => row.brokerId),
     { title: 'ADDRESS', text: (row) => row.address },
     { title: 'ROLE', text: (row) => (row.isMaster ? 'master' : 'slave') },
     { title: 'IN SYNC', text: (row) => (row.eligible ? 'no, but eligible' : yesOrNo(row.inSync)) },
     { title: 'ALIVE', text: (row) => yesOrNo(row.alive) },
-    figure('EPOCH', (row) => row.masterEpoch),
+    numberColumn('EPOCH', (row) => row.masterEpoch),
   ]);
 }
 
@@ -194,8 +194,8 @@ async function progress(cluster: Cluster): Promise<void> {
   printAnswers(cluster, found, 'No slave is connected.', [
     { title: 'MASTER', text: (row) => row.master },
     { title: 'SLAVE', text: (row) => row.slave },
-    figure('COPIED TO', (row) => row.slaveAckOffset),
-    figure('BYTES BEHIND', (row) => row.behindBytes),
+    numberColumn('COPIED TO', (row) => row.slaveAckOffset),
+    numberColumn('BYTES BEHIND', (row) => row.behindBytes),
     { title: 'IN SYNC', text: (row) => yesOrNo(row.inSync) },
   ]);
 }
@@ -213,9 +213,9 @@ async function epochs(cluster: Cluster): Promise<void> {
   });
   printAnswers(cluster, found, 'No epochs yet.', [
     { title: 'BROKER', text: (row) => row.address },
-    figure('EPOCH', (row) => row.epoch),
-    figure('FROM', (row) => row.startOffset),
-    figure('TO', (row) => row.endOffset),
+    numberColumn('EPOCH', (row) => row.epoch),
+    numberColumn('FROM', (row) => row.startOffset),
+    numberColumn('TO', (row) => row.endOffset),
   ]);
 }
 

@@ -6,8 +6,8 @@ import { quietLogger, warn } from '../client-side.ts';
 import {
   type Cluster,
   clusterCommand,
-  figure,
   loadOperations,
+  numberColumn,
   onCluster,
   pointInTime,
   trueOrFalse,
@@ -144,10 +144,10 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   print(
     table(moves, [
       { title: 'BROKER', text: (move) => move.brokerName },
-      figure('QUEUE', (move) => move.queueId),
-      figure('FROM', (move) => move.from),
-      figure('TO', (move) => move.to),
-      figure('LAG AFTER', (move) => move.lagAfter),
+      numberColumn('QUEUE', (move) => move.queueId),
+      numberColumn('FROM', (move) => move.from),
+      numberColumn('TO', (move) => move.to),
+      numberColumn('LAG AFTER', (move) => move.lagAfter),
     ]),
   );
   const time = (options.to ?? 0) > 0 ? ` to ${timeText(options.to)}` : '';

@@ -25,7 +25,7 @@ import {
 } from '../../server/terminal/index.ts';
 import { stdoutClosed } from '../client-side.ts';
 import type { Reported } from '../cluster.ts';
-import { type Cluster, clusterCommand, figure, grouped, onCluster, wholeSeconds } from './cluster-command.ts';
+import { type Cluster, clusterCommand, grouped, numberColumn, onCluster, wholeSeconds } from './cluster-command.ts';
 import { type Ends, wholeNumber } from './frame.ts';
 import { lagColumns, lagRows } from './lag.ts';
 
@@ -142,13 +142,13 @@ function troublesOf({ address, report, error = 'not a Gantry broker' }: Reported
 function ratesTable(brokers: readonly BrokerSnapshot[]): string {
   return table(brokers, [
     BROKER,
-    figure('IN', ({ rates }) => rates?.messagesIn, rateText),
-    figure('OUT', ({ rates }) => rates?.messagesOut, rateText),
-    figure('REFUSED', ({ rates }) => rates?.refused, rateText),
-    figure('WRITTEN/S', ({ rates }) => rates?.logBytes, bytesText),
-    figure('SYNC TIME', ({ rates }) => (rates?.syncs ? rates.syncMs / rates.syncs : undefined), durationText),
-    figure('DISK', ({ disk }) => disk?.used, percentText),
-    figure('CONNECTIONS', ({ network }) => network.connections),
+    numberColumn('IN', ({ rates }) => rates?.messagesIn, rateText),
+    numberColumn('OUT', ({ rates }) => rates?.messagesOut, rateText),
+    numberColumn('REFUSED', ({ rates }) => rates?.refused, rateText),
+    numberColumn('WRITTEN/S', ({ rates }) => rates?.logBytes, bytesText),
+    numberColumn('SYNC TIME', ({ rates }) => (rates?.syncs ? rates.syncMs / rates.syncs : undefined), durationText),
+    numberColumn('DISK', ({ disk }) => disk?.used, percentText),
+    numberColumn('CONNECTIONS', ({ network }) => network.connections),
   ]);
 }
 
@@ -170,8 +170,8 @@ function busiestTables(reports: readonly BrokerReport[]): string[] {
     const first = rows.sort((a, b) => b.rateIn + b.rateOut - a.rateIn - a.rateOut).slice(0, MAX_BUSIEST);
     const columns: Column<(typeof rows)[number]>[] = [
       { title, text: ({ name }) => name },
-      figure('IN', ({ rateIn }) => rateIn, unit),
-      figure('OUT', ({ rateOut }) => rateOut, unit),
+      numberColumn('IN', ({ rateIn }) => rateIn, unit),
+      numberColumn('OUT', ({ rateOut }) => rateOut, unit),
     ];
     return first.length === 0 ? [] : [table(first, columns)];
   };
@@ -189,19 +189,19 @@ function quotasTable(brokers: readonly BrokerSnapshot[]): string[] {
   const columns: Column<(typeof rows)[number]>[] = [
     { title: 'LIMITED BY QUOTA', text: ({ text }) => text },
     { title: 'BROKER', text: ({ broker }) => broker },
-    figure('DELAYED', ({ delayed }) => delayed),
-    figure('REFUSED', ({ refused }) => refused),
+    numberColumn('DELAYED', ({ delayed }) => delayed),
+    numberColumn('REFUSED', ({ refused }) => refused),
   ];
   return rows.length === 0 ? [] : [table(rows.slice(0, MAX_LIMITED), columns)];
 }
 
 function watermarksTable(brokers: readonly BrokerSnapshot[]): string {
   const followers = (['flushed', 'confirmed', 'dispatched', 'indexed'] as const).map((mark) =>
-    figure<BrokerSnapshot>(
+    numberColumn<BrokerSnapshot>(
       mark.toUpperCase(),
       ({ log }) => log.watermarks.wrote - log.watermarks[mark],
       (bytes = 0) => (bytes > 0 ? `-${bytesText(bytes)}` : 'all'),
     ),
   );
-  return table(brokers, [BROKER, figure('WROTE', ({ log }) => log.watermarks.wrote), ...followers]);
+  return table(brokers, [BROKER, numberColumn('WROTE', ({ log }) => log.watermarks.wrote), ...followers]);
 }

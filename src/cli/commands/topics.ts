@@ -16,9 +16,9 @@ import {
   applyPlan,
   type Cluster,
   clusterCommand,
-  figure,
   grouped,
   loadOperations,
+  numberColumn,
   onCluster,
   printChanges,
   printRows,
@@ -137,8 +137,8 @@ async function list(cluster: Cluster, { all }: { all?: boolean }): Promise<void>
   });
   printRows(cluster, rows, 'No topics yet. "gantry topics create NAME" makes one.', [
     { title: 'TOPIC', text: (row) => row.topic },
-    figure('QUEUES', (row) => row.queues),
-    figure('MESSAGES', (row) => row.messages),
+    numberColumn('QUEUES', (row) => row.queues),
+    numberColumn('MESSAGES', (row) => row.messages),
     { title: 'LAST MESSAGE', text: (row) => timeText(row.lastMs) },
   ]);
 }
@@ -154,9 +154,9 @@ async function show(cluster: Cluster, topic: string): Promise<void> {
   const keepColumn = { title: 'KEEP', text: (row: { keep: string | undefined }) => row.keep ?? 'default' };
   printRows(cluster, rows, '', [
     { title: 'BROKER', text: (row) => row.brokerName },
-    figure('QUEUE', (row) => row.queueId),
-    figure('FIRST', (row) => row.minOffset),
-    figure('END', (row) => row.maxOffset),
+    numberColumn('QUEUE', (row) => row.queueId),
+    numberColumn('FIRST', (row) => row.minOffset),
+    numberColumn('END', (row) => row.maxOffset),
     { title: 'LAST MESSAGE', text: (row) => timeText(row.lastMs) },
     ...(rows.some(({ keep }) => keep !== undefined) ? [keepColumn] : []),
   ]);
@@ -171,9 +171,9 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
   }));
   printRows(cluster, rows, 'No queues.', [
     { title: 'BROKER', text: (row) => row.brokerName },
-    figure('READ QUEUES', (row) => row.readQueueNums),
-    figure('WRITE QUEUES', (row) => row.writeQueueNums),
-    figure('PERM', (row) => row.perm),
+    numberColumn('READ QUEUES', (row) => row.readQueueNums),
+    numberColumn('WRITE QUEUES', (row) => row.writeQueueNums),
+    numberColumn('PERM', (row) => row.perm),
     { title: 'ADDRESSES', text: (row) => Object.values(row.brokerAddrs ?? {}).join(' ') },
   ]);
 }
@@ -206,9 +206,9 @@ function keepTime(text: string): string {
 async function setStatic(cluster: Cluster, topic: string, spec: StaticTopicSpec): Promise<void> {
   const { setStaticTopic } = await import('../static-topic.ts');
   printRows(cluster, await setStaticTopic(cluster, topic, spec), '', [
-    figure('QUEUE', (row) => row.queueId),
+    numberColumn('QUEUE', (row) => row.queueId),
     { title: 'BROKER', text: (row) => row.brokerName },
-    figure('FROM OFFSET', (row) => row.firstOffset),
+    numberColumn('FROM OFFSET', (row) => row.firstOffset),
   ]);
 }
 

@@ -4,7 +4,7 @@ import { TRACE_TOPIC } from '../../protocol/index.ts';
 import { type Column, facts, failureLine, print, printJson, table } from '../../server/terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
 import { fateFacts } from '../messages.ts';
-import { type Cluster, figure, onCluster } from './cluster-command.ts';
+import { type Cluster, numberColumn, onCluster } from './cluster-command.ts';
 import { clientCommand, helpText } from './frame.ts';
 
 /** Says at which position a kind of trace record has each of the fields that are printed. */
@@ -41,7 +41,7 @@ const COLUMNS: ReadonlyArray<Column<ClientEvent>> = [
   { title: 'EVENT', text: (row) => row.event },
   { title: 'GROUP', text: (row) => row.group ?? '-' },
   { title: 'RESULT', text: (row) => row.result ?? '-' },
-  figure('MS', (row) => row.costMs),
+  numberColumn('MS', (row) => row.costMs),
 ];
 
 export function addTrace(program: Command): void {

@@ -289,7 +289,7 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Returns how far a group is behind in each queue, for one topic or for all that it has consumed. `lag` is the figure
+   * Returns how far a group is behind in each queue, for one topic or for all that it has consumed. `lag` is the number
    * of `gantry lag`, which includes the jobs that run or wait for a retry.
    * @throws as `topicQueues`
    */

@@ -17,14 +17,14 @@ import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 import { TIMEOUT_MS } from '../operations/admin-requests.ts';
 import { applyReplay, planReplay, replayForPops } from '../operations/replay.ts';
-import { SendKernel } from '../producer/send-kernel.ts';
+import { SendProtocol } from '../producer/send-protocol.ts';
 
 export class ReplaySender {
   /** Whether a copy has gone to the group's ordinary retry topic. */
   hasUsedRetryTopic = false;
   readonly #client: ClientInstance;
   readonly #group: string;
-  readonly #kernel: SendKernel;
+  readonly #protocol: SendProtocol;
   /** The key is the name of a broker, and a topic. */
   readonly #targets = new Map<string, Promise<ReplayTarget>>();
   /** The queues of dead letters for which a warning has named the place to go back to. */
@@ -33,7 +33,7 @@ export class ReplaySender {
   constructor(client: ClientInstance, group: string) {
     this.#client = client;
     this.#group = group;
-    this.#kernel = new SendKernel(client, { group: INNER_PRODUCER_GROUP });
+    this.#protocol = new SendProtocol(client, { group: INNER_PRODUCER_GROUP });
   }
 
   /** @throws GantryError if the copy is not stored safely, or would reach other groups and `topic` is not given */
@@ -76,7 +76,7 @@ export class ReplaySender {
   }
 
   async #sendTo(message: ReceivedMessage, topic: string): Promise<SendResult> {
-    const result = await applyReplay(message, topic, (copy, selector) => this.#kernel.send(copy, selector));
+    const result = await applyReplay(message, topic, (copy, selector) => this.#protocol.send(copy, selector));
     expectDurable(result);
     this.hasUsedRetryTopic ||= topic === retryTopic(this.#group);
     return result;

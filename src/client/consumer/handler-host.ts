@@ -24,7 +24,7 @@ const ENDLESS_RECONSUME_TIMES = 0x7fff_ffff;
 /** A handler whose signal the close has aborted gets this long to return. */
 const ABORT_WAIT_MS = 1000;
 
-export interface HandlerManner {
+export interface HandlerMode {
   readonly inOrder: boolean;
   /** Returns the messages that block the queues of an ordered consumer that pulls. */
   readonly heads?: () => Iterable<ReceivedMessage>;
@@ -40,11 +40,11 @@ export class HandlerHost {
     client: ClientInstance,
     options: Omit<PushConsumerOptions, 'handler'>,
     events: Events,
-    manner: HandlerManner,
+    mode: HandlerMode,
   ) {
     const { clock, logger, failStop, warn } = client;
     const { group, retryDelayMs } = options;
-    const { inOrder, heads = () => [] } = manner;
+    const { inOrder, heads = () => [] } = mode;
     const times = options.maxReconsumeTimes ?? -1;
     const defaultTimes = inOrder ? ENDLESS_RECONSUME_TIMES : DEFAULT_MAX_RECONSUME_TIMES;
     const maxReconsumeTimes = times < 0 ? defaultTimes : times;

@@ -8,7 +8,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import type { GroupConsumer } from '../connection/group-consumer.ts';
 import type { ConsumeFromWhere, ConsumerData, MessageModel } from '../connection/heartbeat.ts';
 import type { OwnProblem, ReadinessNeeds } from '../connection/readiness.ts';
-import { PopKernel } from '../fetch/pop-kernel.ts';
+import { PopProtocol } from '../fetch/pop-protocol.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { type MessageSelector, parseSubscription, type SubscriptionData } from '../message/subscription.ts';
 import { checkTopic } from '../message/validators.ts';
@@ -21,7 +21,7 @@ export abstract class Member implements GroupConsumer {
   readonly group: string;
   protected readonly client: ClientInstance;
   protected readonly subscriptions: Subscriptions;
-  protected readonly kernel: PopKernel;
+  protected readonly protocol: PopProtocol;
   /** Sleeps that end when the consumer is closed. */
   protected readonly waiter: Waiter;
   /** The wall-clock time of the start. */
@@ -33,7 +33,7 @@ export abstract class Member implements GroupConsumer {
   constructor(client: ClientInstance, group: string) {
     this.client = client;
     this.group = group;
-    this.kernel = new PopKernel(client, group);
+    this.protocol = new PopProtocol(client, group);
     this.subscriptions = new Subscriptions(client.clock, (subject, text) =>
       client.repeated.once(`${group} ${subject}`, `${group}: ${text}`),
     );
@@ -209,7 +209,7 @@ export abstract class Member implements GroupConsumer {
 
   /** Tells the brokers, once, that this member has left its group. */
   protected leave(): Promise<void> {
-    this.#left ??= this.kernel.leaveGroup();
+    this.#left ??= this.protocol.leaveGroup();
     return this.#left;
   }
 

@@ -9,7 +9,7 @@ import { MAX_POP_MESSAGES, PropertyName } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import { type Lease, Leases, type LossCause, START_WITHIN_MS } from '../fetch/leases.ts';
-import type { GroupPolicy, PopKernel, PopOrder, PopResult } from '../fetch/pop-kernel.ts';
+import type { GroupPolicy, PopOrder, PopProtocol, PopResult } from '../fetch/pop-protocol.ts';
 import type { PopDemand } from '../fetch/pop-sources.ts';
 import { type PopSource, PopSources } from '../fetch/pop-sources.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -51,7 +51,7 @@ export interface PopServiceOptions extends PopLimits, ListenerOptions {
   /** False for a listener, which may fail by returning a status. */
   failsWithErrors: boolean;
   popInvisibleTime: number;
-  kernel: PopKernel;
+  protocol: PopProtocol;
   initMode: 0 | 1;
   order: PopOrder | undefined;
   /** Is called with each answer, before its messages are handled. */

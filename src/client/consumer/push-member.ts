@@ -83,7 +83,7 @@ export class PushMember extends QueueMember {
         listener,
         initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
         waiter: this.waiter,
-        kernel: this.kernel,
+        protocol: this.protocol,
         popInvisibleTime: options.popInvisibleTime ?? 60_000,
         failsWithErrors: false,
         order: undefined,

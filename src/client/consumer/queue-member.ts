@@ -7,7 +7,7 @@ import type { Events, RebalancedEvent } from '../connection/events.ts';
 import type { ConsumeFromWhere, MessageModel } from '../connection/heartbeat.ts';
 import type { OwnProblem } from '../connection/readiness.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
-import { type PullLimits, PullLoop, type PullLoopOwner, type PullManner } from '../fetch/pull-loop.ts';
+import { type PullLimits, PullLoop, type PullLoopOwner, type PullMode } from '../fetch/pull-loop.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { BrokerOffsetStore } from '../offsets/broker-offset-store.ts';
 import { initialOffset } from '../offsets/initial-offset.ts';
@@ -60,7 +60,7 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   /** The topics that a broadcasting member reads for the first time, until their first rebalance has ended. */
   readonly #newTopics = new Set<string>();
 
-  constructor(client: ClientInstance, options: QueueMemberOptions, manner: PullManner, events: Events) {
+  constructor(client: ClientInstance, options: QueueMemberOptions, mode: PullMode, events: Events) {
     super(client, options.group);
     this.#events = events;
     const { clock, logger, failStop, settings, clientId } = client;
@@ -78,7 +78,7 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
         : undefined;
     this.store = this.localOffsets ?? new BrokerOffsetStore(client, this.group);
     this.rebalancer = new Rebalancer(client, this);
-    this.#pullLoop = new PullLoop(client, this, this.waiter, { ...options, ...manner });
+    this.#pullLoop = new PullLoop(client, this, this.waiter, { ...options, ...mode });
   }
 
   abstract queueRemoved(taken: ProcessQueue): Promise<boolean>;
@@ -116,7 +116,7 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
     const offset = await (isLate
       ? initialOffset(client, store, queue, 'CONSUME_FROM_TIMESTAMP', sinceMs)
       : initialOffset(client, store, queue, from, this.#timestamp));
-    // The offset of a queue is saved even if no message comes, so that a restart doesn't choose it anew.
+    // The offset of a queue is saved even if no message comes, so that a restart doesn't choose it again.
     store.update(queue, offset, false);
     return offset;
   }

@@ -10,7 +10,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import { type EncodedMessage, propertyText } from '../message/message-encoder.ts';
 import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { queueText } from '../message/queues.ts';
-import { SendKernel } from '../producer/send-kernel.ts';
+import { SendProtocol } from '../producer/send-protocol.ts';
 import type { RetryPlan } from './retry-plan.ts';
 
 const TIMEOUT_MS = 5000;
@@ -31,13 +31,13 @@ export class SendBack {
   readonly #client: ClientInstance;
   readonly #group: string;
   readonly #maxReconsumeTimes: number;
-  readonly #kernel: SendKernel;
+  readonly #protocol: SendProtocol;
 
   constructor(client: ClientInstance, group: string, maxReconsumeTimes: number) {
     this.#client = client;
     this.#group = group;
     this.#maxReconsumeTimes = maxReconsumeTimes;
-    this.#kernel = new SendKernel(client, { group: INNER_PRODUCER_GROUP });
+    this.#protocol = new SendProtocol(client, { group: INNER_PRODUCER_GROUP });
   }
 
   /**
@@ -92,7 +92,7 @@ export class SendBack {
   /**
    * Sends a copy to the retry topic. The broker makes it a dead letter if it has no tries left. Ordered consumers
    * always call this method instead of `sendBack`. Unlike in RocketMQ, the copy obeys the delay level too.
-   * @throws as SendKernel.send, and if the copy is not durable
+   * @throws as SendProtocol.send, and if the copy is not durable
    */
   async sendCopy(message: ReceivedMessage, wantedLevel: number, plan: RetryPlan): Promise<void> {
     const delayLevel = levelOf(plan, wantedLevel);
@@ -106,7 +106,7 @@ export class SendBack {
     properties.set(PropertyName.RETRY_TOPIC, message.topic);
     properties.set(PropertyName.DELAY, String(delayLevel > 0 ? delayLevel : 3 + message.reconsumeTimes));
     setLastError(properties, plan.lastError);
-    const result = await this.#kernel.send({
+    const result = await this.#protocol.send({
       ...copyOf(message, retryTopic(this.#group), properties),
       reconsumeTimes: message.reconsumeTimes + 1,
       maxReconsumeTimes: delayLevel < 0 ? 0 : this.#maxReconsumeTimes,

@@ -48,7 +48,7 @@ export class SimpleMember extends PopMember {
     this.#telemetry = new Telemetry(client, options, this.group);
     this.#calls = new ReceiveCalls(client, {
       group: this.group,
-      kernel: this.kernel,
+      protocol: this.protocol,
       waiter: this.waiter,
       initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
       subscription: (topic) => this.subscriptions.get(topic),
@@ -60,7 +60,7 @@ export class SimpleMember extends PopMember {
   }
 
   useOrderOfGroup(): void {
-    this.kernel.usesOrderOfGroup = true;
+    this.protocol.usesOrderOfGroup = true;
   }
 
   async receive(options: ReceiveOptions, isLeased = false): Promise<ReceivedMessage[]> {
@@ -131,13 +131,13 @@ export class SimpleMember extends PopMember {
   }
 
   async ack(message: ReceivedMessage): Promise<void> {
-    await this.#settle(message, (own) => this.#telemetry.ack([own], () => this.kernel.ack(own)));
+    await this.#settle(message, (own) => this.#telemetry.ack([own], () => this.protocol.ack(own)));
     this.#acknowledged(message);
   }
 
   async ackAll(messages: readonly ReceivedMessage[]): Promise<void> {
     const ackAll = (all: readonly ReceivedMessage[]): Promise<void> =>
-      this.#telemetry.ack(all, () => this.kernel.ackAll(all));
+      this.#telemetry.ack(all, () => this.protocol.ackAll(all));
     const leased = messages.find((message) => this.#loopAt(message) !== undefined);
     if (leased !== undefined) {
       await this.#settle(leased, (own) => ackAll(messages.map((one) => (one === leased ? own : one))));
@@ -160,7 +160,7 @@ export class SimpleMember extends PopMember {
 
   changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
     if (this.#fifo) this.#loopAt(message)?.postponed();
-    return this.#settle(message, (own) => this.kernel.changeInvisibleTime(own, invisibleDurationMs));
+    return this.#settle(message, (own) => this.protocol.changeInvisibleTime(own, invisibleDurationMs));
   }
 
   protected override assignSources(): void {

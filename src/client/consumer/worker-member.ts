@@ -6,7 +6,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Events } from '../connection/events.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
 import type { OwnProblem } from '../connection/readiness.ts';
-import type { GroupPolicy } from '../fetch/pop-kernel.ts';
+import type { GroupPolicy } from '../fetch/pop-protocol.ts';
 import type { PopSources } from '../fetch/pop-sources.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { ConcurrentContext, type MessageListener } from './consume-service.ts';
@@ -44,7 +44,7 @@ export class WorkerMember extends PopMember {
       initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
       consumeTimeoutMs: Math.ceil((options.consumeTimeoutMinutes ?? Number.POSITIVE_INFINITY) * MINUTE_MS),
       waiter: this.waiter,
-      kernel: this.kernel,
+      protocol: this.protocol,
       subscription: (topic) => this.subscriptions.get(topic),
       giveUp: (message, lastError) => this.#host.sendBack.giveUp(message, lastError),
     });

@@ -10,7 +10,7 @@ import { isNobodyServing, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
-import { PopKernel } from './pop-kernel.ts';
+import { PopProtocol } from './pop-protocol.ts';
 
 /** A popped message that has not reached a handler after this time is given back, for a member that has room. */
 export const START_WITHIN_MS = 2000;
@@ -39,7 +39,7 @@ export class Leases {
   readonly #group: string;
   readonly #durationMs: number;
   readonly #lost: LossListener;
-  readonly #kernel: PopKernel;
+  readonly #protocol: PopProtocol;
   readonly #held = new Set<Lease>();
   /** Acknowledgements leave together at the end of the loop turn, in one request to each broker. */
   readonly #done = new Map<string, Lease[]>();
@@ -56,7 +56,7 @@ export class Leases {
     this.#group = group;
     this.#durationMs = durationMs;
     this.#lost = lost;
-    this.#kernel = new PopKernel(client, group);
+    this.#protocol = new PopProtocol(client, group);
     this.#pauses = new Waiter(client.clock);
   }
 
@@ -91,14 +91,14 @@ export class Leases {
   /** Reports a failed attempt. The broker delivers the message again after `delayMs`. */
   retry(lease: Lease, delayMs: number, lastError: string | undefined): void {
     this.#settle(lease, 'failed, and its retry could not be scheduled', (timeoutMs) =>
-      this.#kernel.retryLater(lease.message, delayMs, lastError, timeoutMs),
+      this.#protocol.retryLater(lease.message, delayMs, lastError, timeoutMs),
     );
   }
 
   /** Returns a message to the group. That does not count as an attempt. */
   giveBack(lease: Lease, afterMs?: number): void {
     this.#settle(lease, 'could not be given back', (timeoutMs) =>
-      this.#kernel.giveBack(lease.message, timeoutMs, afterMs),
+      this.#protocol.giveBack(lease.message, timeoutMs, afterMs),
     );
   }
 
@@ -192,7 +192,7 @@ export class Leases {
     try {
       const isLost = await this.repeat(lease, (timeoutMs) => {
         sentAt = clock.monotonic();
-        return this.#kernel.renew(lease.message, this.#durationMs, timeoutMs);
+        return this.#protocol.renew(lease.message, this.#durationMs, timeoutMs);
       });
       if (isLost ?? sentAt > lease.expiresAt) {
         // A renewal is due with two thirds of the lease left. The broker began to count somewhat earlier than we did.
@@ -244,7 +244,7 @@ export class Leases {
         );
       }
       this.#track(
-        this.repeat(leases.at(-1)!, (timeoutMs) => this.#kernel.ackAll(messages, timeoutMs)),
+        this.repeat(leases.at(-1)!, (timeoutMs) => this.#protocol.ackAll(messages, timeoutMs)),
         `${messages.length} messages could not be acknowledged and come again`,
       );
     }

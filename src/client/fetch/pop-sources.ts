@@ -12,8 +12,8 @@ import { isMasterAway, isResponse, isTemporary } from '../connection/client-erro
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
-import type { PopRequest } from './pop-kernel.ts';
-import { type PopKernel, type PopOrder, type PopResult, popText } from './pop-kernel.ts';
+import type { PopRequest } from './pop-protocol.ts';
+import { type PopOrder, type PopProtocol, type PopResult, popText } from './pop-protocol.ts';
 
 /** A broker may hold a pop for this long. RocketMQ calls this BROKER_SUSPEND_MAX_TIME_MILLIS. */
 const POLL_MS = 15_000;
@@ -72,7 +72,7 @@ export interface PopDemand extends Pick<PopRequest, 'inOrder' | 'invisibleMs' | 
 
 export interface PopSourcesOptions {
   readonly group: string;
-  readonly kernel: PopKernel;
+  readonly protocol: PopProtocol;
   readonly initMode: 0 | 1;
   readonly order: PopOrder | undefined;
   readonly waiter: Waiter;
@@ -193,7 +193,7 @@ export class PopSources {
 
   /** The first notice ends the long polls, and the later ones tell `doctor` why nobody asks. */
   #sendNotices(isFirst = true): void {
-    const { initMode, kernel } = this.#options;
+    const { initMode, protocol } = this.#options;
     const notice = {
       initMode,
       maxMessages: 0,
@@ -205,7 +205,7 @@ export class PopSources {
     for (const { pops, queue, takesNotices } of this.#sources) {
       const subscription = this.#options.subscription(queue.topic);
       if (!takesNotices || subscription === undefined || (isFirst && pops === 0)) continue;
-      kernel.pop({ ...notice, queue, subscription }).catch(() => {});
+      protocol.pop({ ...notice, queue, subscription }).catch(() => {});
     }
     this.#noticeTimer = this.#client.clock.after(NOTICE_MS, () => this.#sendNotices(false));
   }
@@ -272,7 +272,7 @@ export class PopSources {
     const request = { ...demand, queue, subscription, maxMessages, pollMs, initMode, order };
     let isAnswered = false;
     try {
-      const result = await this.#options.kernel.pop(request);
+      const result = await this.#options.protocol.pop(request);
       isAnswered = true;
       source.refusal = undefined;
       source.takesNotices ||= result.groupPolicy !== undefined;

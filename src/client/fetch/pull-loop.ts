@@ -12,7 +12,7 @@ import { type MessageQueue, queueText } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
 import { maxOffset } from '../offsets/initial-offset.ts';
 import type { ProcessQueue } from './process-queue.ts';
-import { PullKernel, type PullResult } from './pull-kernel.ts';
+import { PullProtocol, type PullResult } from './pull-protocol.ts';
 
 /** These limits say how far a consumer pulls ahead of what it has consumed. */
 export interface PullLimits {
@@ -37,7 +37,7 @@ export const PULL_RULES: Rules<PullLimits> = {
   consumeConcurrentlyMaxSpan: is.whole(1),
 };
 
-export interface PullManner {
+export interface PullMode {
   /** If true, each pull carries the subscription. */
   withSubscription: boolean;
   /** The time in ms that a broker may hold a pull until a message comes. */
@@ -88,17 +88,17 @@ export class PullLoop {
   readonly #owner: PullLoopOwner;
   readonly #originalTopic: (stored: StoredMessage) => string | undefined;
   readonly #limits: Required<PullLimits>;
-  readonly #manner: PullManner;
+  readonly #mode: PullMode;
   readonly #waiter: Waiter;
-  readonly #kernel: PullKernel;
+  readonly #protocol: PullProtocol;
 
-  constructor(client: ClientInstance, owner: PullLoopOwner, waiter: Waiter, options: PullLimits & PullManner) {
+  constructor(client: ClientInstance, owner: PullLoopOwner, waiter: Waiter, options: PullLimits & PullMode) {
     this.#client = client;
     this.#owner = owner;
     this.#originalTopic = (stored) => originalTopic(stored, owner.group);
     this.#waiter = waiter;
-    this.#manner = options;
-    this.#kernel = new PullKernel(client);
+    this.#mode = options;
+    this.#protocol = new PullProtocol(client);
     this.#limits = {
       pullBatchSize: options.pullBatchSize ?? 32,
       pullThresholdForQueue: options.pullThresholdForQueue ?? 1000,
@@ -184,16 +184,16 @@ export class PullLoop {
     if (subscription === undefined) {
       return Promise.reject(new GantryError('CLIENT_STATE', `${queue.topic} is not subscribed to any more`));
     }
-    return this.#kernel.pull({
+    return this.#protocol.pull({
       group: this.#owner.group,
       queue,
       offset: taken.nextOffset,
       subscription,
-      withSubscription: this.#manner.withSubscription,
+      withSubscription: this.#mode.withSubscription,
       commitOffset: isProbe ? undefined : this.#owner.commitOffset(taken),
       maxMessages: isProbe ? 1 : this.#limits.pullBatchSize,
       maxBytes: MAX_BYTES,
-      suspendMs: isProbe ? 0 : this.#manner.suspendMs,
+      suspendMs: isProbe ? 0 : this.#mode.suspendMs,
       timeoutMs: TIMEOUT_MS,
       originalTopic: this.#originalTopic,
     });

@@ -13,7 +13,7 @@ import { BrokerError } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
-import type { PopResult } from './pop-kernel.ts';
+import type { PopResult } from './pop-protocol.ts';
 import type { PopDemand, PopSource, PopSourcesOptions } from './pop-sources.ts';
 import { PopSources } from './pop-sources.ts';
 import { SourceWatches } from './source-watches.ts';
@@ -35,7 +35,7 @@ interface Call {
   resolve(messages: ReceivedMessage[] | Promise<ReceivedMessage[]>): void;
 }
 
-type Options = Pick<PopSourcesOptions, 'group' | 'initMode' | 'kernel' | 'subscription' | 'waiter'>;
+type Options = Pick<PopSourcesOptions, 'group' | 'initMode' | 'protocol' | 'subscription' | 'waiter'>;
 
 export class ReceiveCalls {
   readonly sources: PopSources;
@@ -92,7 +92,7 @@ export class ReceiveCalls {
 
   /** Makes messages visible that the program never got. If that fails, they come back after their invisible time. */
   giveBack(messages: readonly ReceivedMessage[]): void {
-    for (const message of messages) this.#returns.add(this.#options.kernel.giveBack(message).catch(() => {}));
+    for (const message of messages) this.#returns.add(this.#options.protocol.giveBack(message).catch(() => {}));
   }
 
   stop(): void {
@@ -154,8 +154,8 @@ export class ReceiveCalls {
 
   #popped(source: PopSource, { messages, unwanted }: PopResult, { invisibleMs }: PopDemand): void {
     const { logger } = this.#client;
-    const { group, kernel } = this.#options;
-    kernel.ackAll(unwanted).catch((error) => {
+    const { group, protocol } = this.#options;
+    protocol.ackAll(unwanted).catch((error) => {
       logger.warn(`${group}: ${unwanted.length} unwanted messages come again: ${errorText(error)}`);
     });
     if (messages.length === 0) return;
@@ -172,7 +172,7 @@ export class ReceiveCalls {
     const end = messages.findIndex(({ receiptHandle }) => handles.add(receiptHandle).size > request.maxMessages);
     if (end >= 0) this.giveBack(messages.splice(end));
     if (invisibleMs !== request.invisibleMs) {
-      await Promise.all(messages.map((one) => this.#options.kernel.changeInvisibleTime(one, request.invisibleMs)));
+      await Promise.all(messages.map((one) => this.#options.protocol.changeInvisibleTime(one, request.invisibleMs)));
     }
     return messages;
   }

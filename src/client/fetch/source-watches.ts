@@ -18,7 +18,7 @@ const MIN_INTERVAL_MS = 50;
 /** An idle source is still popped as often as by long polls, since brokers know a group's members by their pops. */
 const MAX_WATCH_MS = 15_000;
 
-interface Options extends Pick<PopSourcesOptions, 'kernel' | 'subscription' | 'waiter'> {
+interface Options extends Pick<PopSourcesOptions, 'protocol' | 'subscription' | 'waiter'> {
   hasOpenCall(): boolean;
 }
 
@@ -62,7 +62,7 @@ export class SourceWatches {
   }
 
   async #staysEmpty(source: PopSource, inOrder: boolean, minMs: number): Promise<boolean> {
-    const { kernel, waiter } = this.#options;
+    const { protocol, waiter } = this.#options;
     const { queue } = source;
     const earlyMs = (this.#notBefore.get(source) ?? 0) - this.#clock.monotonic();
     if (earlyMs > 0) await waiter.sleep(earlyMs);
@@ -70,7 +70,7 @@ export class SourceWatches {
     if (source.dropped || subscription === undefined) return false;
     this.#notBefore.set(source, this.#clock.monotonic() + MIN_INTERVAL_MS);
     const pollMs = Math.max(NOTIFICATION_MS, minMs);
-    const outcome = await kernel.notification({ queue, subscription, inOrder, pollMs }).catch(() => 'refused');
+    const outcome = await protocol.notification({ queue, subscription, inOrder, pollMs }).catch(() => 'refused');
     if (outcome === 'refused' && !source.dropped) await waiter.sleep(Math.max(POLL_INTERVAL_MS, minMs));
     return outcome === 'empty';
   }

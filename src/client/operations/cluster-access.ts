@@ -22,7 +22,7 @@ export function viewOf(client: ClientInstance, requests: AdminRequests): Cluster
     clock,
     nameServers: () => client.nameServers.known(),
     routeFields: { [ZONE_NAME]: settings.zone, [ZONE_MODE]: settings.zoneMode || undefined },
-    invokeAnew(...request) {
+    invokeAgain(...request) {
       const remoting = new RemotingClient(settings);
       return remoting.invoke(...request).finally(() => remoting.close());
     },

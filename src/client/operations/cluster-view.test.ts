@@ -31,7 +31,7 @@ function answerOf({ groups = {}, lost, settings }: Server, code: number): Remoti
   return { code: isUnknown ? ResponseCode.TOPIC_NOT_EXIST : 0, body, ext: {} } as unknown as RemotingResponse;
 }
 
-/** A new connection reaches the server `anew`. */
+/** A new connection reaches the server `again`. */
 function viewOf(given: string[], servers: Record<string, Server>, anew = '') {
   const clock = new FakeClock();
   const invoke: Invoke = async (address, code) => {
@@ -40,9 +40,9 @@ function viewOf(given: string[], servers: Record<string, Server>, anew = '') {
     if (server.delayMs) await pause(clock, server.delayMs);
     return answerOf(server, code);
   };
-  const invokeAnew: Invoke = (_address, ...request) => invoke(anew, ...request);
+  const invokeAgain: Invoke = (_address, ...request) => invoke(anew, ...request);
   const requests = new AdminRequests(invoke);
-  const view = new ClusterView({ requests, clock, nameServers: () => given, invokeAnew });
+  const view = new ClusterView({ requests, clock, nameServers: () => given, invokeAgain });
   const timed = async <T>(work: Promise<T>): Promise<T> => {
     let isOver = false;
     void Promise.allSettled([work]).then(() => {

@@ -13,7 +13,7 @@ export interface ViewDependencies {
   /** The name servers that the user has given. */
   nameServers(): readonly string[] | Promise<readonly string[]>;
   /** Sends a request over a new connection, which a load balancer may give to another server. */
-  readonly invokeAnew?: Invoke;
+  readonly invokeAgain?: Invoke;
   /** These are added to each request for a topic's route. */
   readonly routeFields?: ExtFields;
 }
@@ -180,11 +180,11 @@ export class ClusterView {
   }
 
   async #someBrokers(given: readonly string[]): Promise<readonly RoutedBroker[]> {
-    const { invokeAnew } = this.#deps;
+    const { invokeAgain } = this.#deps;
     let { brokers } = await this.routes();
-    if (invokeAnew === undefined || given.length > 1) return brokers;
+    if (invokeAgain === undefined || given.length > 1) return brokers;
     for (let tries = 0; brokers.length === 0 && tries < MAX_RECONNECTS; tries++) {
-      ({ brokers } = await routesAt(new AdminRequests(invokeAnew, ANSWER_MS), given[0]!));
+      ({ brokers } = await routesAt(new AdminRequests(invokeAgain, ANSWER_MS), given[0]!));
     }
     return brokers;
   }

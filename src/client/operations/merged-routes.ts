@@ -40,8 +40,8 @@ export async function mergeTopicRoutes(
   routes: readonly TopicRoute[],
 ): Promise<TopicRoute | undefined> {
   if (routes.length <= 1) return routes[0];
-  const claims = routes.flatMap(({ brokerDatas }) => brokersIn({ brokers: brokerDatas }));
-  const { brokers } = clusterInfoOf(await mergeBrokers(deps, claims, []));
+  const entries = routes.flatMap(({ brokerDatas }) => brokersIn({ brokers: brokerDatas }));
+  const { brokers } = clusterInfoOf(await mergeBrokers(deps, entries, []));
   const queues = byFrequency(
     routes.flatMap(({ queueDatas }) => queueDatas),
     (one) => JSON.stringify(one),
@@ -64,21 +64,21 @@ async function mergeBrokers(
   all: readonly RoutedBroker[],
   gone: readonly BrokerPlace[],
 ): Promise<RoutedBroker[]> {
-  const claims = byFrequency(all, (one) => `${idKey(one)} ${one.address}`);
-  const isDisputed = (claim: RoutedBroker): boolean =>
-    gone.some((place) => placeKey(place) === placeKey(claim)) ||
-    claims.some((other) => other !== claim && (idKey(other) === idKey(claim) || other.address === claim.address));
-  const verdicts = await Promise.all(claims.map((claim) => !isDisputed(claim) || holds(deps, claim)));
-  const ranked = [true, undefined].flatMap((verdict) => claims.filter((_, at) => verdicts[at] === verdict));
+  const entries = byFrequency(all, (one) => `${idKey(one)} ${one.address}`);
+  const isDisputed = (entry: RoutedBroker): boolean =>
+    gone.some((place) => placeKey(place) === placeKey(entry)) ||
+    entries.some((other) => other !== entry && (idKey(other) === idKey(entry) || other.address === entry.address));
+  const verdicts = await Promise.all(entries.map((entry) => !isDisputed(entry) || holds(deps, entry)));
+  const ranked = [true, undefined].flatMap((verdict) => entries.filter((_, at) => verdicts[at] === verdict));
   return brokersIn(clusterInfoOf(firstOfEach(firstOfEach(ranked, placeKey), idKey)));
 }
 
 /** Tells whether the broker has that name and role. It is undefined if the broker is slow, or does not tell this user. */
-function holds({ clock, requests }: Dependencies, claim: RoutedBroker): Promise<boolean | undefined> {
-  const verdict = requests.settings(claim.address).then(
+function holds({ clock, requests }: Dependencies, entry: RoutedBroker): Promise<boolean | undefined> {
+  const verdict = requests.settings(entry.address).then(
     (settings) =>
-      settings.get('brokerName') === claim.brokerName &&
-      isSlaveRole(settings.get('brokerRole')) === (claim.brokerId !== MASTER_ID),
+      settings.get('brokerName') === entry.brokerName &&
+      isSlaveRole(settings.get('brokerRole')) === (entry.brokerId !== MASTER_ID),
     (error: unknown) => (error instanceof GantryError && error.code === 'REMOTING_CONNECT' ? false : undefined),
   );
   return within(clock, PROBE_MS, verdict, undefined);

@@ -15,7 +15,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import { type EncodedMessage, encodeChecked } from '../message/message-encoder.ts';
 import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
-import { SendKernel } from './send-kernel.ts';
+import { SendProtocol } from './send-protocol.ts';
 
 /** These options turn on RocketMQ's message trace, which records who has sent and consumed each message. */
 export interface TraceOptions {
@@ -70,7 +70,7 @@ export class MessageTrace {
   readonly #client: ClientInstance;
   readonly #group: string;
   readonly #topic: string;
-  readonly #kernel: SendKernel;
+  readonly #protocol: SendProtocol;
   #notes: Note[] = [];
   #timer: Timer | undefined;
   readonly #sending = new Underway();
@@ -80,7 +80,7 @@ export class MessageTrace {
     this.#group = group;
     this.#topic = topic;
     const traceGroup = `_INNER_TRACE_PRODUCER-${group}-${kind}-1`;
-    this.#kernel = new SendKernel(client, { group: traceGroup, sendTimeoutMs: SEND_TIMEOUT_MS });
+    this.#protocol = new SendProtocol(client, { group: traceGroup, sendTimeoutMs: SEND_TIMEOUT_MS });
   }
 
   /** Returns a trace if the options ask for one. */
@@ -219,7 +219,7 @@ export class MessageTrace {
     const send = async (): Promise<void> => {
       try {
         const encoded = await encodeChecked(message, this.#client.nextMessageId(), LIMITS);
-        await this.#kernel.send(encoded);
+        await this.#protocol.send(encoded);
       } catch (error) {
         const text = `the message trace of ${this.#group} failed: ${errorText(error)}`;
         this.#client.repeated.warn(`trace ${this.#group}`, text);

@@ -1,4 +1,4 @@
-// This is the public side of the producer; send-kernel.ts chooses queues and retries. RocketMQ calls this
+// This is the public side of the producer; send-protocol.ts chooses queues and retries. RocketMQ calls this
 // DefaultMQProducer.
 
 import {
@@ -31,7 +31,7 @@ import { checkGroup, checkTopic, QUEUE, queueOfTopic, TRUTHY } from '../message/
 import { MessageTrace, TRACE_RULES, type TraceOptions } from './message-trace.ts';
 import { warnOfMistakes } from './mistakes.ts';
 import { parseRecallHandle } from './recall-handle.ts';
-import { type QueueSelector, SendKernel } from './send-kernel.ts';
+import { type QueueSelector, SendProtocol } from './send-protocol.ts';
 
 /** The settings of a Producer. */
 export interface ProducerOptions extends ClosableOptions, TraceOptions {
@@ -174,7 +174,7 @@ export class Producer extends Closable<'transactionFailed'> {
   readonly group: string;
   /** @internal */
   protected readonly trace: MessageTrace | undefined;
-  readonly #kernel: SendKernel;
+  readonly #protocol: SendProtocol;
   readonly #telemetry: Telemetry;
   readonly #limits: EncodeLimits;
   readonly #queueOfKey: typeof selectByShardingKey;
@@ -193,7 +193,7 @@ export class Producer extends Closable<'transactionFailed'> {
     super(options, {}, ['transactionFailed']);
     this.group = options.group;
     this.trace = MessageTrace.of(this.client, this.group, 'PRODUCE', options);
-    this.#kernel = new SendKernel(this.client, options, this.trace, options.sendTimeoutMs !== undefined);
+    this.#protocol = new SendProtocol(this.client, options, this.trace, options.sendTimeoutMs !== undefined);
     this.#telemetry = new Telemetry(this.client, options);
     this.#timeoutMs = options.sendTimeoutMs ?? 3000;
     this.#topics = options.topics ?? [];
@@ -260,7 +260,7 @@ export class Producer extends Closable<'transactionFailed'> {
     const sending = this.checkSending(message, options, ONEWAY_RULES);
     await this.#telemetry.send([sending.message], false, async () => {
       const encoded = await encodeChecked(sending.message, this.client.nextMessageId(), this.#limits);
-      await abortable(sending.options.signal, this.#kernel.sendOneway(encoded, sending.selector));
+      await abortable(sending.options.signal, this.#protocol.sendOneway(encoded, sending.selector));
       return undefined;
     });
   }
@@ -286,7 +286,7 @@ export class Producer extends Closable<'transactionFailed'> {
     const isMixed = keys.length > 1 && queue === undefined;
     const key = isMixed ? await abortable(signal, this.#keyOfBatch(encoded.topic, keys)) : keys[0];
     const selector = this.#fixed(queue, encoded.topic) ?? this.#selectorByKey(key);
-    const result = await abortable(signal, this.#kernel.send(encoded, selector, timeoutMs, signal));
+    const result = await abortable(signal, this.#protocol.send(encoded, selector, timeoutMs, signal));
     return { ...result, msgIds: encoded.msgId.split(','), offsetMsgIds: result.offsetMsgId.split(',') };
   }
 
@@ -372,7 +372,7 @@ export class Producer extends Closable<'transactionFailed'> {
   async publishQueues(topic: string): Promise<readonly MessageQueue[]> {
     this.#checkRunning();
     checkTopic(topic);
-    return this.#kernel.queues(topic);
+    return this.#protocol.queues(topic);
   }
 
   /** @internal */
@@ -431,7 +431,7 @@ export class Producer extends Closable<'transactionFailed'> {
     return {
       topics: this.#topics,
       brokersOf: async (topic) =>
-        (await this.#kernel.queues(topic)).map((queue) => this.client.routes.masterAddress(queue)),
+        (await this.#protocol.queues(topic)).map((queue) => this.client.routes.masterAddress(queue)),
     };
   }
 
@@ -467,7 +467,7 @@ export class Producer extends Closable<'transactionFailed'> {
   async #send({ message, options, selector }: Sending, system: SystemFields | undefined): Promise<SendResult> {
     const { signal, timeoutMs } = options;
     const encoded = await encodeChecked(message, this.client.nextMessageId(), this.#limits, system);
-    return await abortable(signal, this.#kernel.send(encoded, selector, timeoutMs, signal));
+    return await abortable(signal, this.#protocol.send(encoded, selector, timeoutMs, signal));
   }
 
   #checkSendOptions(given: SendOptions, rules: Partial<Rules<SendOptions>>): SendOptions {
@@ -488,7 +488,7 @@ export class Producer extends Closable<'transactionFailed'> {
   /** Any broker of the cluster may deliver the reply, so all of them must know this client first. */
   async #prepareRequests(topic: string): Promise<void> {
     const { routes } = this.client;
-    await this.#kernel.queues(topic);
+    await this.#protocol.queues(topic);
     const clusters = new Set(routes.get(topic)?.brokerDatas.map((broker) => broker.cluster));
     await Promise.all(Array.from(clusters, (cluster) => routes.refresh(replyTopic(cluster))));
     await this.client.heartbeatAll();
@@ -498,7 +498,7 @@ export class Producer extends Closable<'transactionFailed'> {
   /** While the broker that holds the message is away, another broker of the topic may act for it. */
   async #recallAddress(queue: MessageQueue): Promise<string> {
     const { routes, random } = this.client;
-    await this.#kernel.queues(queue.topic);
+    await this.#protocol.queues(queue.topic);
     return routes.masterAddress(queue) ?? routes.someBroker(queue.topic, random) ?? this.client.masterAddress(queue);
   }
 

@@ -5,19 +5,19 @@
 import type { Clock } from '../../common/index.ts';
 import { type ExtFields, ResponseCode } from '../../remoting/index.ts';
 import { Candidates } from './candidates.ts';
-import { losesTo, Rivals } from './claims.ts';
 import { afterYield, electable, withEligible } from './eligible.ts';
+import { losesTo, Rivals } from './id-ownership.ts';
 import { Liveness } from './liveness.ts';
 import { lacksMasterLog, withMasterLog } from './old-log.ts';
 import type {
   AlterSyncStateSetRequest,
   ApplyBrokerIdRequest,
   BrokerHeartbeat,
-  Claim,
   CleanBrokerDataRequest,
   ElectMasterBody,
   ElectMasterRequest,
   GetNextBrokerIdRequest,
+  IdRequest,
   RegisterBrokerRequest,
   SyncStateSet,
 } from './protocol.ts';
@@ -148,18 +148,21 @@ export class ControllerCore {
   }
 
   /** Returns a refusal if the id under which this process has registered has passed to another since. */
-  refuseDisplaced(brokerName: string, claim: Claim): Decision | undefined {
+  refuseDisplaced(brokerName: string, idRequest: IdRequest): Decision | undefined {
     if (this.#isBehind(brokerName)) return undefined;
-    const registered = this.#addressOf(brokerName, claim.brokerId) ?? claim.brokerAddress;
-    if (registered === claim.brokerAddress) return this.#refuseRival(brokerName, claim);
-    return refusal('CONTROLLER_BROKER_ID_INVALID', `id ${claim.brokerId} of ${brokerName} has passed to ${registered}`);
+    const registered = this.#addressOf(brokerName, idRequest.brokerId) ?? idRequest.brokerAddress;
+    if (registered === idRequest.brokerAddress) return this.#refuseRival(brokerName, idRequest);
+    return refusal(
+      'CONTROLLER_BROKER_ID_INVALID',
+      `id ${idRequest.brokerId} of ${brokerName} has passed to ${registered}`,
+    );
   }
 
-  #refuseRival(brokerName: string, claim: Claim): Decision | undefined {
-    const { brokerId } = claim;
-    const holder = this.liveness.holder(brokerName, brokerId, claim.brokerAddress);
-    if (holder === undefined || !losesTo(holder, claim, this.#addressOf(brokerName, brokerId))) return undefined;
-    this.#rivals.add(brokerName, claim, holder.brokerAddr);
+  #refuseRival(brokerName: string, idRequest: IdRequest): Decision | undefined {
+    const { brokerId } = idRequest;
+    const holder = this.liveness.holder(brokerName, brokerId, idRequest.brokerAddress);
+    if (holder === undefined || !losesTo(holder, idRequest, this.#addressOf(brokerName, brokerId))) return undefined;
+    this.#rivals.add(brokerName, idRequest, holder.brokerAddr);
     const remark = `id ${brokerId} of ${brokerName} belongs to the broker at ${holder.brokerAddr}, whose heartbeats have not ended`;
     return refusal('CONTROLLER_BROKER_ID_INVALID', remark);
   }

@@ -24,7 +24,7 @@ import {
   RequestCode,
 } from '../../remoting/index.ts';
 import { Controller } from './controller.ts';
-import type { ControllerEvents } from './figures.ts';
+import type { ControllerEvents } from './statistics.ts';
 
 /** Requests of the test never time out: their clock stands still. */
 const still = { clock: new FakeClock(), logger: silentLogger };
@@ -62,8 +62,8 @@ export class FakeBroker extends Caller {
     });
     this.address = `127.0.0.1:${await this.server.listen('127.0.0.1', 0)}`;
     this.id = Number((await this.ask(controller, 'CONTROLLER_GET_NEXT_BROKER_ID')).ext['nextBrokerId']);
-    const claim = { appliedBrokerId: this.id, registerCheckCode: `${this.address};1` };
-    assert.equal((await this.ask(controller, 'CONTROLLER_APPLY_BROKER_ID', claim)).code, 0);
+    const idRequest = { appliedBrokerId: this.id, registerCheckCode: `${this.address};1` };
+    assert.equal((await this.ask(controller, 'CONTROLLER_APPLY_BROKER_ID', idRequest)).code, 0);
     await this.register(controller);
     await this.heartbeat(controller);
     await this.ask(controller, 'CONTROLLER_ELECT_MASTER', { brokerId: this.id });

@@ -211,8 +211,8 @@ test('a controller whose disk was full decides again when there is room, and its
   const [first] = await world.brokers(controller, [1, 2]);
   world.fs.fillAfter(0);
   // The last block of the log still has room for a few decisions.
-  const claim = (id: number) => ({ appliedBrokerId: id, registerCheckCode: `host${id};1` });
-  for (let id = 4; (await world.ask(controller, 'CONTROLLER_APPLY_BROKER_ID', claim(id))).code === 0; ) id++;
+  const idRequest = (id: number) => ({ appliedBrokerId: id, registerCheckCode: `host${id};1` });
+  for (let id = 4; (await world.ask(controller, 'CONTROLLER_APPLY_BROKER_ID', idRequest(id))).code === 0; ) id++;
   assert.match(world.logger.texts().join(), /decides nothing until there is room/);
   await first.exit();
   world.clock.advance(5000);

@@ -40,7 +40,6 @@ import { listConfig, updateConfig } from './config-requests.ts';
 import { ControllerCore, type Decision } from './controller-core.ts';
 import { DecisionQueue } from './decision-queue.ts';
 import { electable } from './eligible.ts';
-import type { ControllerEvents, ControllerFigures, ElectionResult } from './figures.ts';
 import { ELECTION_TICKS, GroupMember } from './group-member.ts';
 import { folderOf, type GroupPlan, planGroup } from './group-plan.ts';
 import { importJavaLog } from './java-log.ts';
@@ -50,6 +49,7 @@ import { RaftFile, readRaftFile } from './raft-file.ts';
 import { CONTROLLER_RAFT_MESSAGE, decodeRaftMessage } from './raft-wire.ts';
 import { electionHeaderOf, type ReplicaSet, syncStateSetOf } from './replica-set.ts';
 import { type Decide, LEADER_REQUESTS, readHeartbeat } from './requests.ts';
+import type { ControllerEvents, ControllerStatistics, ElectionResult } from './statistics.ts';
 
 export interface ControllerOptions {
   /** These come from `readNamesrvSettings`, because a controller has the same file as a name server. */
@@ -203,7 +203,7 @@ export class Controller {
     return this.#plan.selfId;
   }
 
-  get figures(): ControllerFigures {
+  get statistics(): ControllerStatistics {
     const { deps, storePath } = this.#options;
     const folder = folderOf(storePath, this.#plan);
     const sizes = deps.fs.list(folder).map((name) => deps.fs.stat(`${folder}/${name}`)?.size ?? 0);

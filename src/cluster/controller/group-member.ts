@@ -20,9 +20,9 @@ import {
   type Write,
 } from '../raft/index.ts';
 import type { ControllerCore } from './controller-core.ts';
-import type { ControllerEvents, ControllerFigures } from './figures.ts';
 import type { RaftFile } from './raft-file.ts';
 import type { Change } from './replica-set.ts';
+import type { ControllerEvents, ControllerStatistics } from './statistics.ts';
 
 export interface GroupMemberOptions {
   readonly id: string;
@@ -86,7 +86,7 @@ export class GroupMember {
     return this.#isOut ? undefined : this.#node.election.leader;
   }
 
-  get role(): ControllerFigures['role'] {
+  get role(): ControllerStatistics['role'] {
     return this.#isOut ? 'ended' : this.#node.election.role;
   }
 

@@ -2,6 +2,6 @@
 
 export { Controller } from './controller.ts';
 export { ControllerCore } from './controller-core.ts';
-export type * from './figures.ts';
 export { folderOf, planGroup } from './group-plan.ts';
 export type * from './protocol.ts';
+export type * from './statistics.ts';

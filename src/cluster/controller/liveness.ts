@@ -1,7 +1,7 @@
 // Knows which brokers are alive, by their heartbeats. Every controller keeps this for itself, in memory.
 
 import { type Clock, innerMap } from '../../common/index.ts';
-import { losesTo } from './claims.ts';
+import { losesTo } from './id-ownership.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
 
 /**

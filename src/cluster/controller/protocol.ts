@@ -23,13 +23,13 @@ export type ApplyBrokerIdRequest = GetNextBrokerIdRequest & { appliedBrokerId: n
  * The header of CONTROLLER_REGISTER_BROKER, which is sent once after each start. The answer has a MasterHeader
  * and a SyncStateSet.
  */
-export type RegisterBrokerRequest = GetNextBrokerIdRequest & Claim;
+export type RegisterBrokerRequest = GetNextBrokerIdRequest & IdRequest;
 
 /**
  * Names the process that asks under an id. A Gantry broker also adds these fields when it asks for its role, and gets
  * CONTROLLER_BROKER_ID_INVALID if another process has that id.
  */
-export type Claim = {
+export type IdRequest = {
   brokerId: number;
   brokerAddress: string;
   /** A random number that a Gantry broker draws at each start. */

@@ -42,7 +42,7 @@ export class RaftFile {
   /** Where the last whole line ends. A write that has failed may have left bytes behind it. */
   #end = 0;
 
-  /** Writes the file anew. This drops a torn line, and syncs what a killed process had only written. */
+  /** Writes the file again. This drops a torn line, and syncs what a killed process had only written. */
   constructor(fs: FileSystem, folder: string, saved: Saved) {
     this.#fs = fs;
     this.#folder = folder;

@@ -5,7 +5,7 @@ import { GantryError, parseJson } from '../../common/index.ts';
 import { type HeaderView, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { ControllerCore, Decision } from './controller-core.ts';
 import { HEARTBEAT_TIMEOUT_MS } from './liveness.ts';
-import type { BrokerHeartbeat, Claim, SyncStateSet } from './protocol.ts';
+import type { BrokerHeartbeat, IdRequest, SyncStateSet } from './protocol.ts';
 import { MAX_REPLICAS } from './replica-set.ts';
 
 export type Decide = (core: ControllerCore) => Decision;
@@ -26,7 +26,7 @@ export const LEADER_REQUESTS: Readonly<Record<number, (request: Request) => Deci
     return (core) => core.applyBrokerId(asked);
   },
   [RequestCode.CONTROLLER_REGISTER_BROKER]: (request) => {
-    const asked = { ...namesOf(request.header), ...checkpointPosition(request) };
+    const asked = { ...namesOf(request.header), ...idRequestOf(request) };
     return (core) => core.registerBroker(asked);
   },
   [RequestCode.CONTROLLER_ELECT_MASTER]: (request) => {
@@ -100,7 +100,7 @@ export function readHeartbeat(header: HeaderView): BrokerHeartbeat {
   };
 }
 
-function checkpointPosition({ header, channel }: Request): Claim {
+function idRequestOf({ header, channel }: Request): IdRequest {
   return {
     brokerId: header.long('brokerId'),
     brokerAddress: textOf(header, 'brokerAddress'),
@@ -113,8 +113,8 @@ function checkpointPosition({ header, channel }: Request): Claim {
 function fromOwner(request: Request, decide: Decide): Decide {
   if (request.header.get('gantryRunId') === undefined) return decide;
   const brokerName = textOf(request.header, 'brokerName');
-  const claim = checkpointPosition(request);
-  return (core) => core.refuseDisplaced(brokerName, claim) ?? decide(core);
+  const idRequest = idRequestOf(request);
+  return (core) => core.refuseDisplaced(brokerName, idRequest) ?? decide(core);
 }
 
 function numberOf(header: HeaderView, name: string): number | undefined {

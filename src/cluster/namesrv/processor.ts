@@ -23,11 +23,11 @@ import {
   toJsonBytes,
 } from '../../remoting/index.ts';
 import type { MinBrokerChange } from './broker-group.ts';
-import { type Claimant, Claims, nameOf } from './claims.ts';
 import type { KvConfig } from './kv-config.ts';
 import { LostBrokers } from './lost-brokers.ts';
 import { MissingTopics } from './missing-topics.ts';
 import type { NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
+import { type Candidate, nameOf, Ownership } from './ownership.ts';
 import { PASSED_ON, type ProductRoutes } from './product-routes.ts';
 import { RegisterBodies, readDataVersion, readQueueDatas } from './register-body.ts';
 import { sameDataVersion } from './route-data.ts';
@@ -60,7 +60,7 @@ export class NamesrvProcessor {
   readonly #routes: RouteInfo;
   readonly #config: NamesrvConfig;
   readonly #bodies = new RegisterBodies();
-  readonly #claims: Claims;
+  readonly #ownership: Ownership;
   readonly #lost = new LostBrokers();
   /** The brokers that have unregistered. */
   readonly #stopped = new LostBrokers();
@@ -78,7 +78,7 @@ export class NamesrvProcessor {
     this.#config = deps.settings.config;
     this.#missing = new MissingTopics(deps.clock);
     this.#startedAt = deps.clock.monotonic();
-    this.#claims = new Claims({
+    this.#ownership = new Ownership({
       clock: deps.clock,
       isRouted: (who) => this.#routes.isRouted(who),
       evict: (channel, reason) => {
@@ -128,7 +128,7 @@ export class NamesrvProcessor {
 
   /** Removes brokers that no longer send heartbeats, and closes their connections. */
   scanNotActiveBrokers(): void {
-    this.#claims.expire();
+    this.#ownership.expire();
     for (const gone of this.#routes.scanNotActiveBrokers(this.#deps.clock.monotonic())) {
       this.#brokerGone(gone, `nothing came from it for ${gone.timeoutMs} ms`);
       this.#channels.get(gone.channelId)?.close('the broker that registered over it went silent');
@@ -191,7 +191,7 @@ export class NamesrvProcessor {
       gantryLostBrokers: this.#lost.list(now),
       gantryStoppedBrokers: this.#stopped.list(now),
       gantryMissingTopics: this.#missing.list((topic) => this.#routes.pickupTopicRoute(topic) !== undefined),
-      gantryConflicts: this.#claims.conflicts(),
+      gantryConflicts: this.#ownership.conflicts(),
     });
   }
 
@@ -221,13 +221,13 @@ export class NamesrvProcessor {
     if (this.#isOvertaken(request, who.brokerAddr)) {
       return request.respond(ResponseCode.SYSTEM_ERROR, 'this broker has since registered over a newer connection');
     }
-    const claimant = claimantOf(request, registration);
+    const candidate = candidateOf(request, registration);
     let responder: Responding = request;
     let isDecided = false;
-    this.#claims.admit(claimant, (refusal) => {
+    this.#ownership.admit(candidate, (refusal) => {
       isDecided = true;
       if (refusal !== undefined) return responder.respond(ResponseCode.SYSTEM_ERROR, refusal, { gantryRefused: true });
-      this.#takeRegistration(responder, { ...registration, isDeposed: this.#claims.isDeposed(claimant) });
+      this.#takeRegistration(responder, { ...registration, isReplaced: this.#ownership.isReplaced(candidate) });
     });
     if (!isDecided) responder = request.defer();
   }
@@ -267,12 +267,12 @@ export class NamesrvProcessor {
   async #noteArrival(who: BrokerIdentity): Promise<void> {
     const wasGone = [this.#lost, this.#stopped].map((gone) => gone.arrived(who.brokerName, who.brokerAddr));
     if (wasGone.includes(true)) return;
-    if (await this.#claims.evictSilent(who)) this.#lost.arrived(who.brokerName, who.brokerAddr);
+    if (await this.#ownership.evictSilent(who)) this.#lost.arrived(who.brokerName, who.brokerAddr);
   }
 
   #unregisterBroker(request: Request): void {
     const who = identity(request);
-    if (!this.#claims.release(who, request.channel)) return succeed(request);
+    if (!this.#ownership.release(who, request.channel)) return succeed(request);
     const change = this.#routes.unregisterBroker(who);
     const { clusterName: cluster, brokerName, brokerAddr: address } = who;
     this.#stopped.add(
@@ -281,7 +281,7 @@ export class NamesrvProcessor {
     );
     this.#deps.logger.info(`${nameOf(who)} unregistered`);
     if (change !== undefined) this.#notify(change);
-    this.#claims.notifyHolder(who);
+    this.#ownership.notifyHolder(who);
     succeed(request);
   }
 
@@ -429,7 +429,7 @@ export class NamesrvProcessor {
       this.#channels.delete(channel.id);
       this.#runs.delete(channel.id);
       this.#bodies.forget(channel.id);
-      this.#claims.channelClosed(channel);
+      this.#ownership.channelClosed(channel);
       if (this.#stopping) return;
       for (const gone of this.#routes.channelClosed(channel.id)) this.#brokerGone(gone, 'its connection ended');
     });
@@ -462,7 +462,7 @@ function identity(request: Request): BrokerIdentity {
   };
 }
 
-function claimantOf(request: Request, { tables, term }: Registration): Claimant {
+function candidateOf(request: Request, { tables, term }: Registration): Candidate {
   const { channel, header } = request;
   const optional = (name: string) => (header.get(name) === undefined ? undefined : header.long(name));
   return {

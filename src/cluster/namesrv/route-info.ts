@@ -56,7 +56,7 @@ export interface Registration extends BrokerIdentity {
    */
   term?: number | undefined;
   /** Whether this master is known to have a successor, which may have gone since. */
-  isDeposed?: boolean;
+  isReplaced?: boolean;
   tables: RegisteredTables;
   /** The Channel.id of the connection. When it ends, the broker is removed. */
   channelId: number;
@@ -131,7 +131,7 @@ export class RouteInfo {
     const heldBy = known?.addrs.get(r.brokerId);
     // Unlike RocketMQ, we make these two checks before the tables change, so a refused broker leaves no entry without
     // addresses.
-    if (r.isDeposed || (heldBy !== undefined && heldBy !== r.brokerAddr && this.#isOlder(r, heldBy))) {
+    if (r.isReplaced || (heldBy !== undefined && heldBy !== r.brokerAddr && this.#isOlder(r, heldBy))) {
       if (known !== undefined) dropOtherIds(known, r.brokerAddr, r.brokerId);
       this.#live.delete(key);
       return { ...result, outcome: 'ignored' };

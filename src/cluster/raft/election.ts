@@ -78,7 +78,7 @@ export class Election {
     return this.#host.spreadTicks?.() ?? this.#host.electionTicks();
   }
 
-  /** Thesis §9.6: a pre-vote changes nobody's term, so a member that was cut off does not depose a leader. */
+  /** Thesis §9.6: a pre-vote changes nobody's term, so a member that was cut off does not replace a leader. */
   campaign(pre: boolean): void {
     const host = this.#host;
     if (!host.mayLead()) {

@@ -74,7 +74,7 @@ export interface Session {
   acl: boolean;
   user?: Maybe<string>;
   /**
-   * Absent while the visitor may read nothing. If the dashboard's process has no broker, it names the cluster and its
+   * Absent while the user may read nothing. If the dashboard's process has no broker, it names the cluster and its
    * name servers.
    */
   broker?: Maybe<{ name: string; cluster: string; address: string }>;
@@ -234,7 +234,7 @@ export interface GroupRow {
   lag: number;
   /** The failed messages that wait for their next attempt. Those of a group that pulls are not part of `lag`. */
   retrying: number;
-  /** Whether the figures may lack jobs that run or wait for a retry. */
+  /** Whether the statistics may lack jobs that run or wait for a retry. */
   uncounted?: Maybe<boolean>;
   /** The age of the oldest message that is not finished. Absent if there is none, or if it is unknown. */
   ageMs?: Maybe<number>;

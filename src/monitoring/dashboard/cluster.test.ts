@@ -221,7 +221,7 @@ test('under ACL each broker decides what the visitor gets of it', async (t) => {
   await assert.rejects(api.get('body', { broker: 'broker-b', topic: 'secret', queue: 0, offset: 0 }), /403/);
   await assert.rejects(api.post('send', { topic, body: 'x' }), /403.*Pub on Topic:orders/);
 
-  // The broker's own request needs a signature, and applies rules about addresses to the visitor's, too.
+  // The broker's own request needs a signature, and applies rules about addresses to the user's, too.
   const ask = async (secretKey: string, visitorIp: string, body = JSON.stringify({ name: topic })) => {
     const client = new RemotingClient({
       clock: systemClock,

@@ -51,7 +51,7 @@ export class ControllerMetrics implements ControllerEvents {
   }
 
   #families(controller: Controller): Family[] {
-    const { living, role, storeBytes } = controller.figures;
+    const { living, role, storeBytes } = controller.statistics;
     const brokers = living.map(
       ({ cluster, brokerName, count }) => [{ cluster, broker_set: brokerName }, count] as const,
     );

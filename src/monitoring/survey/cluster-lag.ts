@@ -47,7 +47,7 @@ export async function clusterLag(
   return Promise.all(known.map((broker) => withUntouchedTopics(requests, broker, wanted, nowMs)));
 }
 
-/** Merges the figures of each group over all brokers. The figures of individual queues are left out. */
+/** Merges the statistics of each group over all brokers. The statistics of individual queues are left out. */
 export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>): GroupSnapshot[] {
   const groups = brokers.flatMap((broker) => broker.groups);
   return byKey(groups, ({ group }) => group).map((parts) => {

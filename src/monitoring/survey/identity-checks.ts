@@ -41,7 +41,7 @@ function conflictFinding({ first, isRefused, kind, second }: Conflict): Finding 
     return kind === 'brokerName' ? `${brokerAddr} of the cluster ${clusterName}` : brokerAddr;
   };
   const isMaster = first.brokerId === MASTER_ID;
-  const claimed = {
+  const contested = {
     address: `the address ${first.brokerAddr}`,
     brokerName: `the brokerName ${first.brokerName}`,
     brokerId: isMaster ? `to be the master of ${first.brokerName}` : `the id ${first.brokerId} of ${first.brokerName}`,
@@ -53,7 +53,7 @@ function conflictFinding({ first, isRefused, kind, second }: Conflict): Finding 
     id: 'identity-taken',
     severity: isMaster && !isRefused ? 'error' : 'warning',
     figures: { first: first.brokerAddr, second: second.brokerAddr },
-    text: `Both ${nameOf(first)} and ${nameOf(second)} claim ${claimed}. ${outcome}`,
+    text: `Both ${nameOf(first)} and ${nameOf(second)} claim ${contested}. ${outcome}`,
     advice: ADVICE[kind],
   };
 }

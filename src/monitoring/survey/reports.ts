@@ -5,7 +5,7 @@ import type { AdminRequests } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { parseJson } from '../../remoting/index.ts';
 
-/** A broker's report, or why there is none. A Java broker answers with its table of figures. */
+/** A broker's report, or why there is none. A Java broker answers with its table of statistics. */
 export interface Reported {
   readonly address: string;
   readonly report?: BrokerReport;

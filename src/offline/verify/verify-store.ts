@@ -84,8 +84,8 @@ async function compareAll(
     walked = await walk(real, root, log, check, options);
   }
   const derived = check.end(walked.end);
-  const isSound = saved.isReadable && derived.faults.every(({ of }) => of !== 'queue');
-  const second = isSound ? checkSecondKind(saved, log.start, marks.isClean) : { faults: [], notes: [] };
+  const isIntact = saved.isReadable && derived.faults.every(({ of }) => of !== 'queue');
+  const second = isIntact ? checkSecondKind(saved, log.start, marks.isClean) : { faults: [], notes: [] };
   const faults = [
     ...[...problems].map(([path, reason]) => faultOfPath(root, allFolders(log.folders), path, reason)),
     ...log.faults,

@@ -9,7 +9,7 @@ interface Table {
   cases: Array<{ expression: string; verdicts?: string; error?: string }>;
 }
 
-/** What RocketMQ 5.5's own filter says: test/interop writes it anew with `filter-table` and compares. */
+/** What RocketMQ 5.5's own filter says: test/interop writes it again with `filter-table` and compares. */
 const table = JSON.parse(readFileSync('test/fixtures/filter/java-verdicts.json', 'utf8')) as Table;
 
 function bytesOf(properties: Record<string, string>): Uint8Array {

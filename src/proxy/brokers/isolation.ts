@@ -112,7 +112,7 @@ export class Isolation {
     if (this.#isStopped) return undefined;
     const answers = lists.filter((list) => typeof list === 'object');
     const listed = answers.flatMap(({ value }) => value);
-    // A cached route may name a deposed master on this machine, so it counts only if no name server answers.
+    // A cached route may name a former master on this machine, so it counts only if no name server answers.
     const masters = answers.length > 0 ? [...new Set(listed.map(({ address }) => address))] : reach.knownMasters();
     const probes = await Promise.all(masters.map((address) => this.#ask(reach.probe(address), limitMs)));
     if (probes.some((probe) => typeof probe === 'object')) return undefined;

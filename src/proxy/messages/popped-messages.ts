@@ -56,7 +56,7 @@ export function poppedMessages(
     const popped = withOwnHandle(message, popTime) ?? (handles && { message, handles, queueOffset });
     if (popped === undefined) continue;
     // A dead letter still has the delivery count of the group that gave up on it. For its new reader, the count begins
-    // anew.
+    // again.
     if (message.reconsumeTimes > 0 && isDeadLetterTopic(topic) && !isRetried(popped)) message.reconsumeTimes = 0;
     if (counts.size > 0) countDeliveries(message, counts);
     messages.push(popped);

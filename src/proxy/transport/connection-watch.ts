@@ -78,7 +78,7 @@ export class ConnectionWatch implements AnswerHolder {
   #scarceBytes(): number {
     const { unfinished, unsent } = this.#options.budget;
     const { unsentBytes, windows } = this.#connection;
-    return (unsent.isOverLimit ? unsentBytes : 0) + (unfinished.isOverLimit ? windows.unclaimed : 0);
+    return (unsent.isOverLimit ? unsentBytes : 0) + (unfinished.isOverLimit ? windows.unreserved : 0);
   }
 
   /**

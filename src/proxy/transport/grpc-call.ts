@@ -1,6 +1,6 @@
 // This is one gRPC call. Its handler takes the client's messages with `readWith`, and answers with `write` and `end`.
 
-import type { Claim } from '../../remoting/index.ts';
+import type { Reservation } from '../../remoting/index.ts';
 import { escapeStatusText, GrpcStatus, StreamFault, timeoutMs } from '../protocol/grpc-status.ts';
 import { HEAD_BYTES } from '../protocol/wire-writer.ts';
 import type { Headers } from './header-decoder.ts';
@@ -72,10 +72,10 @@ export class GrpcCall {
    * one.
    */
   received = 0;
-  /** The claim on the memory budget for its last long message. */
-  claim: Claim | undefined;
-  /** The number of bytes that are set aside for its unfinished message without a granted claim. */
-  unclaimed = 0;
+  /** The reservation in the memory budget for its last long message. */
+  reservation: Reservation | undefined;
+  /** The number of bytes that are set aside for its unfinished message without a granted reservation. */
+  unreserved = 0;
   hasHeaders = false;
   inputEnded = false;
   /** True once the proxy is stopping, so that the call should not begin to wait. */
@@ -201,7 +201,7 @@ export class GrpcCall {
     this.#reader ??= new MessageReader(this.messageLimit, this.headers['grpc-encoding']);
     try {
       this.#reader.read(bytes, (message) => {
-        this.claim?.arrived();
+        this.reservation?.arrived();
         if (this.#open) this.#input?.message?.(this, message, 0, message.length);
       });
     } catch (error) {

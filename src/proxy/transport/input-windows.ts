@@ -1,9 +1,9 @@
 // Decides how much the client may send on each call of a connection, and so how much memory its requests take.
 //
-// A call may always send CALL_WINDOW bytes. For a longer message it needs a claim on the memory budget, and its window
-// opens to the whole message once the claim is granted. While that call waits, the other calls of the connection go on.
+// A call may always send CALL_WINDOW bytes. For a longer message it needs a reservation in the memory budget, and its window
+// opens to the whole message once the reservation is granted. While that call waits, the other calls of the connection go on.
 
-import type { Claim, MemoryBudget } from '../../remoting/index.ts';
+import type { MemoryBudget, Reservation } from '../../remoting/index.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
 import type { GrpcCall } from './grpc-call.ts';
 import type { Http2Output } from './http2-output.ts';
@@ -12,13 +12,13 @@ import { CALL_WINDOW, CONNECTION_WINDOW, MAX_WINDOW } from './http2-protocol.ts'
 export class InputWindows {
   /** The number of bytes of message data that have arrived so far. */
   received = 0;
-  /** The number of bytes that are set aside for unfinished messages without a granted claim. */
-  unclaimed = 0;
+  /** The number of bytes that are set aside for unfinished messages without a granted reservation. */
+  unreserved = 0;
   readonly #budget: MemoryBudget;
   readonly #output: Http2Output;
   readonly #complain: (reason: string) => void;
-  /** The claims of the messages that are arriving. */
-  readonly #claims = new Set<Claim>();
+  /** The reservations of the messages that are arriving. */
+  readonly #reservations = new Set<Reservation>();
   /** The value of `received` at the last update of the connection's window. */
   #announced = 0;
   #hasProgress = false;
@@ -42,11 +42,11 @@ export class InputWindows {
    */
   update(call: GrpcCall): void {
     const { expected } = call;
-    if (call.claim?.claimant !== undefined) this.#hasProgress = true;
-    else if (expected > CALL_WINDOW) this.#claim(call);
-    const isGranted = call.claim?.isGranted === true && call.claim.claimant !== undefined;
-    const grows = this.#setUnclaimed(call, isGranted ? 0 : Math.min(expected, CALL_WINDOW)) > 0;
-    if (grows && this.unclaimed > this.#budget.unfinished.share(Number.POSITIVE_INFINITY)) {
+    if (call.reservation?.claimant !== undefined) this.#hasProgress = true;
+    else if (expected > CALL_WINDOW) this.#reservation(call);
+    const isGranted = call.reservation?.isGranted === true && call.reservation.claimant !== undefined;
+    const grows = this.#setUnreserved(call, isGranted ? 0 : Math.min(expected, CALL_WINDOW)) > 0;
+    if (grows && this.unreserved > this.#budget.unfinished.share(Number.POSITIVE_INFINITY)) {
       this.#refuse(call, 'it began too many long messages at once, while memory was short');
       return;
     }
@@ -65,37 +65,37 @@ export class InputWindows {
   noteProgress(): void {
     if (!this.#hasProgress) return;
     this.#hasProgress = false;
-    for (const claim of this.#claims) claim.progress();
+    for (const reservation of this.#reservations) reservation.progress();
   }
 
   /** Frees all that the call holds. */
   release(call: GrpcCall): void {
-    this.#setUnclaimed(call, 0);
-    this.#releaseClaim(call);
+    this.#setUnreserved(call, 0);
+    this.#releaseReservation(call);
   }
 
-  #claim(call: GrpcCall): void {
-    this.#releaseClaim(call);
-    call.claim = this.#budget.claim(call.expected, {
+  #reservation(call: GrpcCall): void {
+    this.#releaseReservation(call);
+    call.reservation = this.#budget.claim(call.expected, {
       granted: () => this.update(call),
       evicted: (reason) => this.#refuse(call, reason),
     });
-    this.#claims.add(call.claim);
+    this.#reservations.add(call.reservation);
   }
 
-  #releaseClaim(call: GrpcCall): void {
-    const { claim } = call;
-    if (claim === undefined) return;
-    call.claim = undefined;
-    this.#claims.delete(claim);
-    claim.release();
+  #releaseReservation(call: GrpcCall): void {
+    const { reservation } = call;
+    if (reservation === undefined) return;
+    call.reservation = undefined;
+    this.#reservations.delete(reservation);
+    reservation.release();
   }
 
-  /** Sets the unclaimed bytes of a call, and returns by how much they have grown. */
-  #setUnclaimed(call: GrpcCall, bytes: number): number {
-    const more = bytes - call.unclaimed;
-    call.unclaimed = bytes;
-    this.unclaimed += more;
+  /** Sets the unreserved bytes of a call, and returns by how much they have grown. */
+  #setUnreserved(call: GrpcCall, bytes: number): number {
+    const more = bytes - call.unreserved;
+    call.unreserved = bytes;
+    this.unreserved += more;
     this.#budget.unfinished.bytes += more;
     return more;
   }

@@ -9,7 +9,7 @@ import { type RemotingServer, type Request, RequestCode, ResponseCode } from '..
 import { type EnvironmentVariables, warnOfNoNameServer } from '../server-settings.ts';
 import { brokerIdOf } from '../start-replication.ts';
 import { expandHome } from '../terminal/index.ts';
-import { type Claims, checkBroker, checkMemory, memberSettings } from './member-settings.ts';
+import { checkBroker, checkMemory, memberSettings, type Owners } from './member-settings.ts';
 import type { MemberSpec } from './messages.ts';
 import type { Supervisor } from './supervisor.ts';
 
@@ -41,7 +41,7 @@ export class BrokerContainer {
   readonly #deps: ContainerDependencies;
   /** The settings of each broker, by the name with which removeBroker asks for it: CLUSTER:NAME:ID. */
   readonly #brokers = new Map<string, Settings>();
-  #claims: Claims;
+  #owners: Owners;
   /** Requests are carried out one after the other. This promise resolves when the last one has ended. */
   #turn: Promise<void> = Promise.resolve();
   #waiting = 0;
@@ -50,13 +50,13 @@ export class BrokerContainer {
   constructor(settings: Settings, deps: ContainerDependencies) {
     this.#settings = settings;
     this.#deps = deps;
-    this.#claims = new Map([[`port ${settings.number('listenPort')}`, 'the container']]);
+    this.#owners = new Map([[`port ${settings.number('listenPort')}`, 'the container']]);
   }
 
   /** Starts the brokers of these files: all of them, or none. @throws GantryError */
   async add(paths: readonly string[]): Promise<void> {
     checkMemory(this.#brokers.size + paths.length);
-    const claims = new Map(this.#claims);
+    const owners = new Map(this.#owners);
     const added = new Map<string, Settings>();
     const specs: MemberSpec[] = [];
     for (const path of paths) {
@@ -67,14 +67,14 @@ export class BrokerContainer {
       if (other !== undefined) {
         throw new GantryError('CONFIG_VALUE', `${path}: the container has ${name} already, from ${other.file?.path}`);
       }
-      await checkBroker(name, settings, claims, `listenPort in ${path}`);
+      await checkBroker(name, settings, owners, `listenPort in ${path}`);
       added.set(name, settings);
       specs.push({ name, ...member });
     }
     for (const [name, { warnings }] of added) for (const text of warnings) this.#deps.logger.warn(`${name}: ${text}`);
     if (this.#isStopping) throw new GantryError('CLIENT_STATE', 'the container is stopping');
     await this.#deps.supervisor.start(specs);
-    this.#claims = claims;
+    this.#owners = owners;
     for (const [name, settings] of added) this.#brokers.set(name, settings);
   }
 
@@ -85,7 +85,7 @@ export class BrokerContainer {
       const responseCode = ResponseCode.BROKER_NOT_EXIST;
       throw new GantryError('CONFIG_VALUE', `the container has no broker ${name}; it has ${known}`, { responseCode });
     }
-    this.#claims = new Map([...this.#claims].filter(([, owner]) => owner !== name));
+    this.#owners = new Map([...this.#owners].filter(([, owner]) => owner !== name));
     await this.#deps.supervisor.remove(name);
   }
 

@@ -116,10 +116,10 @@ export function inherit(first: string, folder: string): void {
   if (names.length === 0) return;
   // The files are copied into a temporary folder, which is then renamed. If the start is interrupted here, the broker's
   // folder does not exist yet, and the next start copies them again.
-  const draft = `${folder}.new`;
-  removeTreeSync(draft);
-  for (const name of names) copyDurably(`${first}/config/${name}`, `${draft}/config/${name}`);
-  nodeFileSystem.rename(draft, folder);
+  const temporary = `${folder}.new`;
+  removeTreeSync(temporary);
+  for (const name of names) copyDurably(`${first}/config/${name}`, `${temporary}/config/${name}`);
+  nodeFileSystem.rename(temporary, folder);
 }
 
 function copyDurably(from: string, to: string): void {

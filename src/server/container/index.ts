@@ -10,7 +10,7 @@ export {
   writeLayout,
 } from './layout.ts';
 export { metricsOfMembers } from './member-metrics.ts';
-export { type Claims, checkBroker, checkMemory, memberSettings } from './member-settings.ts';
+export { checkBroker, checkMemory, memberSettings, type Owners } from './member-settings.ts';
 export type { MemberSpec } from './messages.ts';
 export { planReplicas, startReplicas } from './replicas.ts';
 export { Supervisor } from './supervisor.ts';

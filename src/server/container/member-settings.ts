@@ -43,35 +43,35 @@ export function checkMemory(members: number, limit: number = hardMemoryLimit()):
 }
 
 /** Maps each thing that only one server can have, such as "port 10911", to the name of the server that has it. */
-export type Claims = Map<string, string>;
+export type Owners = Map<string, string>;
 
 /**
- * Makes the checks of a start for one broker, and adds its ports and its store to `claims`. It changes nothing else.
+ * Makes the checks of a start for one broker, and adds its ports and its store to `owners`. It changes nothing else.
  * `option` says how the operator chooses another port.
  * @throws GantryError PORT_TAKEN, STORE_LOCKED, STORE_UNWRITABLE, CONFIG_VALUE
  */
 export async function checkBroker(
   name: string,
   settings: Settings,
-  claims: Claims,
+  owners: Owners,
   option: string,
 ): Promise<BrokerPlan> {
   const host = listenHost(settings);
   const ports = { listenPort: settings.number('listenPort'), haListenPort: haPortOption(settings).haPort ?? 0 };
-  const claim = (thing: string, advice: string): void => {
-    const other = claims.get(thing);
+  const own = (thing: string, advice: string): void => {
+    const other = owners.get(thing);
     if (other !== undefined) {
       throw new GantryError('CONFIG_VALUE', `${name} and ${other} would both use ${thing}; ${advice}`);
     }
-    claims.set(thing, name);
+    owners.set(thing, name);
   };
   for (const [key, port] of Object.entries(ports)) {
     if (port === 0) continue;
-    claim(`port ${port}`, `choose another port with ${option}`);
+    own(`port ${port}`, `choose another port with ${option}`);
     await checkPort({ host, port, from: `${key} of ${name}`, option });
   }
   const plan = await planBroker(settings, host, {});
-  claim(`the store ${plan.store}`, 'give each its own storePathRootDir');
+  own(`the store ${plan.store}`, 'give each its own storePathRootDir');
   if (existsSync(`${plan.store}/lock`)) lockStore(plan.store).release(true);
   return plan;
 }

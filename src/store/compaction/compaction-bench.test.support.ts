@@ -48,7 +48,7 @@ export class CompactionBench {
     this.#run++;
   }
 
-  /** The disk as this process sees it; calls fail once `anew` has started the next process. */
+  /** The disk as this process sees it; calls fail once `again` has started the next process. */
   #disk(): FileSystem {
     const run = this.#run;
     return new Proxy(this.fs as FileSystem, {

@@ -169,8 +169,8 @@ export class CompactionRun {
           note(bytes, record);
         },
         damaged: async (unit, reason) => {
-          const mended = await repairRecord(this.#log, segment, unit, reason);
-          if (mended !== undefined) note(mended.bytes, mended.record);
+          const repaired = await repairRecord(this.#log, segment, unit, reason);
+          if (repaired !== undefined) note(repaired.bytes, repaired.record);
         },
         goesOn: () => {
           progress.pause();
@@ -218,8 +218,8 @@ export class CompactionRun {
           take(bytes, start, record, unit.queueOffset);
         },
         damaged: async (unit, reason) => {
-          const mended = await repairRecord(this.#log, segment, unit, reason, true);
-          if (mended !== undefined) take(mended.bytes, 0, mended.record, unit.queueOffset);
+          const repaired = await repairRecord(this.#log, segment, unit, reason, true);
+          if (repaired !== undefined) take(repaired.bytes, 0, repaired.record, unit.queueOffset);
         },
         goesOn: () => {
           progress.pause();

@@ -340,14 +340,14 @@ test('a stop that cannot sync the compaction log counts as a crash, and the chec
   await b.store.compaction!.flush();
   await new Promise<void>((resolve) => b.store.flushDerived(() => resolve()));
   await pipeline();
-  const claimed = readWhole(b.fs, `${ROOT}/checkpoint`)!.slice(8, 16);
+  const stated = readWhole(b.fs, `${ROOT}/checkpoint`)!.slice(8, 16);
   b.clock.advance(5000);
   b.fs.fail({ operation: 'write', path: '/compaction', times: Number.POSITIVE_INFINITY });
   await b.put('k', 'v');
   await new Promise<void>((resolve) => b.store.flushDerived(() => resolve()));
   await pipeline();
   await b.settle(b.store.close());
-  assert.deepEqual(readWhole(b.fs, `${ROOT}/checkpoint`)!.slice(8, 16), claimed, 'logicsMsgTimestamp');
+  assert.deepEqual(readWhole(b.fs, `${ROOT}/checkpoint`)!.slice(8, 16), stated, 'logicsMsgTimestamp');
   assert.notEqual(b.fs.stat(`${ROOT}/abort`), undefined);
 });
 

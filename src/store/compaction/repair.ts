@@ -13,7 +13,7 @@ import type { FilePair } from './segment-list.ts';
 import { readUnit, recordBytesAt, scanUnits, unitsBelow } from './truncate-log.ts';
 
 /** A repaired record. */
-export interface Mended {
+export interface Repaired {
   readonly bytes: Uint8Array;
   readonly record: RecordView;
 }
@@ -50,7 +50,7 @@ export async function repairRecord(
   unit: CompactionUnit,
   reason: string,
   aside = false,
-): Promise<Mended | undefined> {
+): Promise<Repaired | undefined> {
   const { position, size, queueOffset } = unit;
   const { logger } = log.parts;
   const original = size > 0 && queueOffset >= 0 ? await originalOf(log, queueOffset) : undefined;
@@ -96,7 +96,7 @@ export function repairUnits(log: CompactionLog, segment: FilePair): number {
   const { logger } = log.parts;
   const record = new RecordView();
   const key = new KeyLook();
-  let mended = 0;
+  let repaired = 0;
   // Records follow each other without gaps. `before` is the position of the last valid unit's record, -1 if there is
   // none.
   for (let next = 0, at = 0, before = -1; ; ) {
@@ -118,13 +118,13 @@ export function repairUnits(log: CompactionLog, segment: FilePair): number {
     if (bytes === undefined || index >= segment.unitsWritten) break;
     segment.queue.handle().writeSync(key.unitOf(bytes, record), 0, UNIT_BYTES, index * UNIT_BYTES);
     segment.dirty = true;
-    mended++;
+    repaired++;
     at += bytes.length;
     next = index + 1;
     before = -1;
     logger.warn(`${segment.queue.path}: byte ${index * UNIT_BYTES}: the unit was invalid; restored from its record`);
   }
-  return mended;
+  return repaired;
 }
 
 /** Saves the bytes of a damaged record. */

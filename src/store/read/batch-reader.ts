@@ -62,15 +62,15 @@ export class BatchReader {
       const unit = yield* this.#unitAt(index);
       const { physicalOffset, size, base, count } = unit;
       // The caller has this record's messages already.
-      if (unit.isSound && base + count <= offset) continue;
+      if (unit.isIntact && base + count <= offset) continue;
       // A unit that does not begin where the last one ended follows a gap, or is damaged. The queue offset in its
       // record shows which is the case.
       const isInOrder = base === next || (!begun && base < offset);
-      let isDamaged = !unit.isSound;
+      let isDamaged = !unit.isIntact;
       if (!isDamaged && physicalOffset >= logMinimum && (!isInOrder || size > largest)) {
         isDamaged = !(yield* isRecordAt(log, physicalOffset, size, isInOrder ? undefined : base));
       }
-      if (isDamaged && !(unit.isSound && isInOrder)) {
+      if (isDamaged && !(unit.isIntact && isInOrder)) {
         notes.unit(queue, next, physicalOffset);
         status = result.count === 0 ? GetMessageStatus.MESSAGE_WAS_REMOVING : status;
         continue;
@@ -116,10 +116,10 @@ export class BatchReader {
    */
   *#endOfUnit(index: number, start: number, end: number): Steps<number> {
     if (index + 1 >= this.#queue.endUnit) return Math.min(end, this.#queue.maxOffset);
-    const { isSound, base, physicalOffset, size } = yield* this.#unitAt(index + 1);
+    const { isIntact, base, physicalOffset, size } = yield* this.#unitAt(index + 1);
     // A base at or below `start` is ignored. A stale copy of an earlier unit agrees with its record too, but would send
     // the consumer back.
-    if (!isSound || base <= start || base >= end) return end;
+    if (!isIntact || base <= start || base >= end) return end;
     return (yield* isRecordAt(this.#options.log, physicalOffset, size, base)) ? base : end;
   }
 
@@ -131,8 +131,8 @@ export class BatchReader {
     const { firstUnit, endUnit, minOffset: before, maxOffset: after } = this.#queue;
     const baseAt = (index: number): Steps<number> => this.#baseAt(index);
     const index = (yield* firstReaching(baseAt, firstUnit + 1, endUnit, offset + 1, { before, after })) - 1;
-    const { isSound, base, count } = yield* this.#unitAt(index);
-    const hasOffset = isSound && base <= offset && offset < base + count;
+    const { isIntact, base, count } = yield* this.#unitAt(index);
+    const hasOffset = isIntact && base <= offset && offset < base + count;
     if (hasOffset && (index + 1 === endUnit || (yield* baseAt(index + 1)) === base + count)) return index;
     return Math.max(firstUnit, (yield* this.#vote((unit) => unit.base <= offset)) - DOUBTED_UNITS);
   }
@@ -151,7 +151,7 @@ export class BatchReader {
       const votes: Array<boolean | undefined> = [];
       for (const index of [middle, middle - 1, middle + 1]) {
         const unit = index < firstUnit || index >= endUnit ? undefined : yield* this.#unitAt(index);
-        votes.push(unit?.isSound ? isBefore(unit) : undefined);
+        votes.push(unit?.isIntact ? isBefore(unit) : undefined);
       }
       if (isBeforeByVote(...votes)) low = middle + 1;
       else high = middle;
@@ -166,7 +166,7 @@ export class BatchReader {
     const end = Math.min(this.#queue.endUnit, first + 2 * DOUBTED_UNITS);
     for (let index = first; index < end; index++) {
       const unit = yield* this.#unitAt(index);
-      if (unit.isSound && unit.base <= offset && offset < unit.base + unit.count) return unit[field];
+      if (unit.isIntact && unit.base <= offset && offset < unit.base + unit.count) return unit[field];
     }
     return -1;
   }

@@ -123,7 +123,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   }
 
   /**
-   * A truncation may remove the record that ended a transaction, which is then open again. So all rows are made anew.
+   * A truncation may remove the record that ended a transaction, which is then open again. So all rows are made again.
    * The follower must be paused.
    */
   async cut(offset: number): Promise<void> {

@@ -180,7 +180,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     checkpoint.lastTimerLogFlushPos = end;
     // Without a unit, Java resumes at the lower of the two saved offsets. It must not skip the waiting messages.
     if (newestPos < 0 && !isWhole) checkpoint.masterTimerQueueOffset = queueOffset;
-    checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
+    checkpointWaits = !(await saveRepaired(wheel, checkpoint, logger));
   }
   const moves = movesOf(log, postponed, readMs);
   const files = { wheel, log, checkpoint, earlier };
@@ -222,7 +222,7 @@ function repairWheel(
 }
 
 /** Saves the repairs. Returns false if the disk is full, which doesn't prevent startup. @throws GantryError IO. */
-async function saveMended(wheel: TimerWheel, checkpoint: TimerCheckpoint, logger: Logger): Promise<boolean> {
+async function saveRepaired(wheel: TimerWheel, checkpoint: TimerCheckpoint, logger: Logger): Promise<boolean> {
   const pages = wheel.takeDirty();
   try {
     await wheel.flush(pages);
@@ -283,7 +283,7 @@ function findEnd(log: TimerLog, relied: number, logEnd: number) {
 
 /**
  * Removes the units at or beyond `end` from their slots. Returns false if wheel and log don't match, so that the wheel
- * must be built anew.
+ * must be built again.
  */
 function shortenSlots(wheel: TimerWheel, log: TimerLog, end: number, readMs: number): boolean {
   const slot = new TimerSlot();

@@ -27,7 +27,7 @@ const PAGES = WHEEL_BYTES / PAGE_BYTES;
 const READ_PAGES = 256;
 const KEPT_SNAPSHOTS = 2;
 
-/** A slot, filled anew by `read`. */
+/** A slot, filled again by `read`. */
 export class TimerSlot {
   firstPos = -1;
   lastPos = -1;

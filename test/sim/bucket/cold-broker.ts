@@ -2,7 +2,7 @@
 // connected as in src/broker/cluster/replication/backup/broker-backup.ts.
 
 import { Uploader, type UploadSizes } from '../../../src/bucket/backup/index.ts';
-import { AdaptedBucket, type Bucket, ColdTier, intercept, writerOfClaim } from '../../../src/bucket/index.ts';
+import { AdaptedBucket, type Bucket, ColdTier, intercept, writerOfMarker } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import type { DrawnProvider } from '../../../src/bucket/target/provider.test.support.ts';
 import {
@@ -58,7 +58,7 @@ export class ColdBroker {
   term: number | undefined;
   isAlive = true;
   /** The ids under which it has claimed the backup. */
-  readonly claims: Set<string | undefined> = new Set();
+  readonly markers: Set<string | undefined> = new Set();
   /** Its requests wait until this time. */
   pausedUntil = 0;
   /** Called once, when the cold tier next changes the bucket. The request is under way by then. */
@@ -185,7 +185,7 @@ export class ColdBroker {
     return {
       ...intercept(bucket, (request) => request()),
       put: async (key, body, options) => {
-        if (writerOfClaim(key) !== undefined) this.claims.add(writerOfClaim(key));
+        if (writerOfMarker(key) !== undefined) this.markers.add(writerOfMarker(key));
         this.#world.onPut(this, key, Buffer.concat(body instanceof Uint8Array ? [body] : body));
         return await bucket.put(key, body, options);
       },

@@ -27,7 +27,7 @@ class Group {
     trace: (line) => void this.said.push(line),
     random: new SeededRandom(1),
     fs: new MemoryFileSystem({ clock: this.clock }),
-    sizes: { pieceBytes: 500, smallBytes: 1, smallPieces: 4, pageEntries: 64 },
+    sizes: { logObjectBytes: 500, smallBytes: 1, smallLogObjects: 4, pageEntries: 64 },
   };
   #disks = 0;
 

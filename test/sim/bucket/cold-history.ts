@@ -68,7 +68,12 @@ class ColdHistory {
     this.#world = {
       ...{ clock, random, objects, trace, fs: new MemoryFileSystem({ clock, random }) },
       provider: drawProvider(clock, random),
-      sizes: { pieceBytes: smallBytes + random.int(1500), smallBytes, smallPieces: 4, pageEntries: 3 + random.int(6) },
+      sizes: {
+        logObjectBytes: smallBytes + random.int(1500),
+        smallBytes,
+        smallLogObjects: 4,
+        pageEntries: 3 + random.int(6),
+      },
       onPut: ({ name, disk }, key, body) => {
         trace?.(`  ${name}: put ${key}`);
         objects.noteSent(key, body, disk.frames);
@@ -127,7 +132,7 @@ class ColdHistory {
     // only messages which an unclean election had dropped already.
     const { disk: leading } = this.#master;
     const { newestWriter } = this.#objects;
-    if (this.#processes.some(({ disk, claims }) => disk !== leading && claims.has(newestWriter))) {
+    if (this.#processes.some(({ disk, markers }) => disk !== leading && markers.has(newestWriter))) {
       this.#loseUnsaved(leading, (frame) => this.#dropped.has(frame));
     }
     if (this.#broken !== undefined) throw this.#broken;
@@ -428,8 +433,8 @@ class ColdHistory {
   /** Removes objects that can be repaired: pieces that the master has on disk, and sections of the log. */
   async #loseObjects(): Promise<void> {
     const { cold, disk } = this.#master;
-    const pieces = this.#objects.under('log/').filter((key) => endOfKey(key)! > disk.minimum);
-    for (const key of [...pieces, ...this.#objects.under('cold/log/')]) {
+    const logObjects = this.#objects.under('log/').filter((key) => endOfKey(key)! > disk.minimum);
+    for (const key of [...logObjects, ...this.#objects.under('cold/log/')]) {
       if (this.#random.int(6) > 0) continue;
       this.#world.trace?.(`${key} is lost`);
       this.#objects.delete(key);

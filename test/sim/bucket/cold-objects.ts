@@ -66,10 +66,10 @@ export class Objects extends Map<string, Uint8Array> {
 
   /** Checks that nothing is left of the log below `start`, except for the repacked sections of `kept` topics. */
   checkSpace(start: number, end: number, kept: readonly string[]): void {
-    const pieces = [...this.under('log/'), ...this.under('index/')].filter((key) => endOfKey(key)! <= start);
+    const logObjects = [...this.under('log/'), ...this.under('index/')].filter((key) => endOfKey(key)! <= start);
     const packs = this.under('cold/topics/').filter((key) => !kept.some((topic) => key.startsWith(packFolder(topic))));
     const sections = this.under('cold/log/').slice(0, -Math.floor((end - start) / COLD_FILE_BYTES) || undefined);
-    const left = [...pieces, ...packs, ...sections, ...this.under(CATALOGS).slice(0, -2)];
+    const left = [...logObjects, ...packs, ...sections, ...this.under(CATALOGS).slice(0, -2)];
     assert.ok(left.length === 0, `objects are left over: ${left.join(' ')}`);
   }
 

@@ -115,7 +115,7 @@ test('a bucket that is away for an hour is named, is asked seldom, and gets ever
 });
 
 test('a manifest stays short however many pieces there are, and any range takes few GETs', async () => {
-  const q = new Quiet({ pieceBytes: 200, smallBytes: 1, smallPieces: 32, pageEntries: 8 });
+  const q = new Quiet({ logObjectBytes: 200, smallBytes: 1, smallLogObjects: 32, pageEntries: 8 });
   for (let n = 0; n < 700; n++) q.send();
   await q.uploader.uploadNow();
   assert.equal(q.keys('log/').length, 700);
@@ -144,7 +144,7 @@ test('after a day only the full manifests stay, and all that stay have their tab
 });
 
 test('a range is checked block by block, and verify names what is missing, cut or altered', async () => {
-  const q = new Quiet({ pieceBytes: 200_000, smallBytes: 1, smallPieces: 32, pageEntries: 64 });
+  const q = new Quiet({ logObjectBytes: 200_000, smallBytes: 1, smallLogObjects: 32, pageEntries: 64 });
   for (let n = 0; n < 16; n++) q.send(45_000);
   await q.uploader.uploadNow();
   const log = (await BucketLog.open(q.bucket))!;

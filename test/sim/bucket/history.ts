@@ -84,9 +84,9 @@ class History {
     this.#hasEntries = random.int(4) === 0;
     const smallBytes = 200 + random.int(600);
     this.#sizes = {
-      pieceBytes: smallBytes + random.int(800),
+      logObjectBytes: smallBytes + random.int(800),
       smallBytes,
-      smallPieces: 2 + random.int(4),
+      smallLogObjects: 2 + random.int(4),
       pageEntries: 2 + random.int(3),
     };
     this.#master = this.#start(this.#newReplica(), 1);

@@ -4,8 +4,8 @@
 import type { Mutation } from '../mutation-list.ts';
 
 const WRITER = 'bucket/backup/writer.js';
-const LOG = 'bucket/backup/log-draft.js';
-const TABLES = 'bucket/backup/table-draft.js';
+const LOG = 'bucket/backup/pending-log.js';
+const TABLES = 'bucket/backup/pending-tables.js';
 const TAKE_OVER = 'bucket/backup/take-over.js';
 const SWEEPER = 'bucket/backup/sweeper.js';
 const TIER = 'bucket/cold-tier.js';
@@ -62,7 +62,7 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault(
     'logs of equal length count as equal',
     'bucket/backup/compare-logs.js',
-    'crc32(bytes) !== piece.lastCrc',
+    'crc32(bytes) !== logObject.lastCrc',
     'false',
   ),
   fault('keep the progress of the other history', TAKE_OVER, 'manifest.progressAt > end', 'false'),

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import type { ClientInstance } from '../../../src/client/connection/client-instance.ts';
 import { Leases } from '../../../src/client/fetch/leases.ts';
-import { PopKernel } from '../../../src/client/fetch/pop-kernel.ts';
+import { PopProtocol } from '../../../src/client/fetch/pop-protocol.ts';
 import type { ReceivedMessage } from '../../../src/client/index.ts';
 import { CollectingLogger, GantryError, pause, systemClock } from '../../../src/common/index.ts';
 import { test } from './simulated-process.ts';
@@ -28,7 +28,7 @@ function holder(t: TestContext) {
   const note = (what: string): void =>
     void events.push(`${what} ${Math.round((systemClock.monotonic() - start) / 10) / 100}`);
   for (const name of ['renew', 'ackAll', 'retryLater', 'giveBack'] as const) {
-    t.mock.method(PopKernel.prototype, name, () => {
+    t.mock.method(PopProtocol.prototype, name, () => {
       note(name);
       return broker.answer();
     });
@@ -124,8 +124,8 @@ test('after the stop nothing is renewed, and a request has one last try', async 
 test("a message that is too far from its pop's start for a batch is acknowledged alone", async (t) => {
   const far = { ...MESSAGE, receiptHandle: '0 1 9000 0 0 b 0 65536' } as ReceivedMessage;
   const near = { ...MESSAGE, receiptHandle: '0 1 9000 0 0 b 0 0' } as ReceivedMessage;
-  const ack = t.mock.method(PopKernel.prototype, 'ack', async () => {});
-  await new PopKernel({} as ClientInstance, 'G').ackAll([far, near]);
+  const ack = t.mock.method(PopProtocol.prototype, 'ack', async () => {});
+  await new PopProtocol({} as ClientInstance, 'G').ackAll([far, near]);
   assert.deepEqual(
     ack.mock.calls.map((call) => call.arguments[0]),
     [far, near],

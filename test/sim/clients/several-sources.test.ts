@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { PopKernel, type PopRequest } from '../../../src/client/fetch/pop-kernel.ts';
+import { PopProtocol, type PopRequest } from '../../../src/client/fetch/pop-protocol.ts';
 import { GantryError, pause, systemClock, within } from '../../../src/common/index.ts';
 import { type ReceivedMessage, SimpleConsumer } from '../../../src/entry/client.ts';
 import { withClients } from '../../../src/testing/with-clients.test.support.ts';
@@ -22,7 +22,7 @@ async function setUp(t: TestContext) {
     assert.deepEqual(await consumer.receive({ awaitDurationMs: 0 }), []);
     return consumer;
   };
-  return { broker, member, givenBack: t.mock.method(PopKernel.prototype, 'giveBack').mock };
+  return { broker, member, givenBack: t.mock.method(PopProtocol.prototype, 'giveBack').mock };
 }
 
 for (const fifo of [false, true]) {
@@ -78,8 +78,8 @@ test('a slow broker is not taken for a silent one', async (t) => {
 test('sources that have stayed silent hold up no other again', async (t) => {
   const { broker, member } = await setUp(t);
   const consumer = await member();
-  const { pop } = PopKernel.prototype;
-  t.mock.method(PopKernel.prototype, 'pop', async function (this: PopKernel, request: PopRequest) {
+  const { pop } = PopProtocol.prototype;
+  t.mock.method(PopProtocol.prototype, 'pop', async function (this: PopProtocol, request: PopRequest) {
     if (request.queue.topic === 'A') return await pop.call(this, request);
     await pause(systemClock, 3000);
     throw new GantryError('REMOTING_CONNECT', 'no answer');
@@ -94,7 +94,7 @@ test('sources that have stayed silent hold up no other again', async (t) => {
 test('the idle topics of a stalled broker are not waited for one after the other', async (t) => {
   const { broker, member } = await setUp(t);
   const consumer = await member();
-  const { mock } = t.mock.method(PopKernel.prototype, 'pop');
+  const { mock } = t.mock.method(PopProtocol.prototype, 'pop');
   broker.faults.slow = 5000;
   const received = consumer.receive({ awaitDurationMs: 0 });
   await pause(systemClock, 600);
@@ -105,7 +105,7 @@ test('the idle topics of a stalled broker are not waited for one after the other
 
 test('announcements of messages that no pop finds cause no busy loop', async (t) => {
   const consumer = await (await setUp(t)).member();
-  const { mock } = t.mock.method(PopKernel.prototype, 'notification', async () => 'found' as const);
+  const { mock } = t.mock.method(PopProtocol.prototype, 'notification', async () => 'found' as const);
   assert.deepEqual(await consumer.receive({ awaitDurationMs: 1000 }), []);
   assert.ok(mock.callCount() > 3 && mock.callCount() < 70, `${mock.callCount()} notifications`);
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { Leases } from '../../../src/client/fetch/leases.ts';
-import { PopKernel } from '../../../src/client/fetch/pop-kernel.ts';
+import { PopProtocol } from '../../../src/client/fetch/pop-protocol.ts';
 import { pause, systemClock } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import {
@@ -360,7 +360,7 @@ test('without an order, jobs of one key run side by side', async (t) => {
 
 test('a job that succeeds just after its retry has arrived does not run again', async (t) => {
   const w = await jobs(t);
-  t.mock.method(PopKernel.prototype, 'renew', async () => true);
+  t.mock.method(PopProtocol.prototype, 'renew', async () => true);
   const { mock } = t.mock.method(Leases.prototype, 'hold');
   await w.add('long');
   await w.worker({ popInvisibleTime: 5000 });

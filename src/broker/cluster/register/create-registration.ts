@@ -1,11 +1,11 @@
 // Connects the registration to the broker's settings, tables and list of name servers. Settings that may change while
-// the broker runs are passed as getters, so each request reads them anew.
+// the broker runs are passed as getters, so each request reads them again.
 
 import type { NameServerList } from '../../../remoting/discovery/index.ts';
 import { addressText, type RemotingClient } from '../../../remoting/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { NameServerRegistration } from './name-server-registration.ts';
-import { Tenure } from './tenure.ts';
+import { Seniority } from './seniority.ts';
 
 export function createRegistration(
   context: BrokerContext,
@@ -38,7 +38,7 @@ export function createRegistration(
           return config.enableSlaveActingMaster ? config.brokerNotActiveTimeoutMillis : undefined;
         },
         zone,
-        tenure: new Tenure(peerClock, context.random, electors),
+        seniority: new Seniority(peerClock, context.random, electors),
       },
       topics,
       mappings,

@@ -33,7 +33,7 @@ import {
 } from '../../../remoting/index.ts';
 import { refused } from '../../base/name-servers.ts';
 import { PART_TOPICS, type RegistrationBodies, type RegistrationBody, type WholeFormat } from './registration-body.ts';
-import type { Tenure } from './tenure.ts';
+import type { Seniority } from './seniority.ts';
 
 /** How the broker identifies itself. */
 export interface BrokerIdentity {
@@ -47,7 +47,7 @@ export interface BrokerIdentity {
   /** With enableSlaveActingMaster, name servers drop the broker after this many ms without a heartbeat. */
   readonly heartbeatTimeoutMillis?: number | undefined;
   readonly zone?: string | undefined;
-  readonly tenure?: Tenure;
+  readonly seniority?: Seniority;
 }
 
 export interface PeerOptions extends BaseDependencies {
@@ -442,7 +442,7 @@ export class NameServerPeer {
   }
 
   async #register(channel: Channel, body: RegistrationBody): Promise<RemotingResponse> {
-    const { haServerAddr, heartbeatTimeoutMillis, tenure, zone } = this.#options.identity;
+    const { haServerAddr, heartbeatTimeoutMillis, seniority, zone } = this.#options.identity;
     const timeoutMs = heartbeatTimeoutMillis ?? this.#options.leaseMs();
     const gantryTerm = this.#options.term();
     const ext: ExtFields = {
@@ -451,13 +451,13 @@ export class NameServerPeer {
       compressed: body.compressed,
       enableActingMaster: heartbeatTimeoutMillis !== undefined,
       haServerAddr,
-      ...tenure?.fields(this.address),
+      ...seniority?.fields(this.address),
       ...(gantryTerm === undefined ? {} : { gantryTerm }),
       ...(timeoutMs === undefined ? {} : { heartbeatTimeoutMillis: timeoutMs }),
       ...(zone === undefined ? {} : { [ZONE_NAME]: zone }),
     };
     const response = await channel.invoke(RequestCode.REGISTER_BROKER, ext, body.bytes, this.#options.requestTimeoutMs);
-    tenure?.answered(this.address, response);
+    seniority?.answered(this.address, response);
     this.#version = response.code === ResponseCode.SUCCESS ? body.dataVersion : undefined;
     if (response.code === ResponseCode.SUCCESS && channel === this.#channel) this.#releaseReplaced();
     return response;

@@ -38,8 +38,8 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
   consumer: Holder;
   /** The number of message bytes for which the requesting proxy has room, or -1 if the request names no limit. */
   readonly #roomBytes: number;
-  /** Memory that `claimRoom` has reserved in advance, and that is not yet assigned to messages. */
-  #claimedBytes = 0;
+  /** Memory that `reserveLackingRoom` has reserved in advance, and that is not yet assigned to messages. */
+  #reservedBytes = 0;
 
   abstract readonly group: string;
   abstract readonly askedTopic: string;
@@ -134,9 +134,9 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
    */
   reserveRoom(bytes: number, usedBytes: number): boolean {
     const fits = usedBytes === 0 ? !this.exceedsRoom(bytes) : usedBytes + bytes <= this.maxAnswerBytes;
-    const claimed = this.#claimedBytes;
-    if (fits && (bytes <= claimed || this.takeMemory(bytes - claimed))) {
-      this.#claimedBytes = Math.max(0, claimed - bytes);
+    const reserved = this.#reservedBytes;
+    if (fits && (bytes <= reserved || this.takeMemory(bytes - reserved))) {
+      this.#reservedBytes = Math.max(0, reserved - bytes);
       return true;
     }
     this.lackedBytes = bytes;
@@ -147,8 +147,8 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
    * Reserves the memory that this request has waited for. That memory is set aside for the request only until `resume`
    * returns. So a request that awaits something before `reserveRoom` must call this first.
    */
-  claimRoom(): void {
-    this.#claimedBytes = this.lackedBytes > 0 && this.takeMemory(this.lackedBytes) ? this.lackedBytes : 0;
+  reserveLackingRoom(): void {
+    this.#reservedBytes = this.lackedBytes > 0 && this.takeMemory(this.lackedBytes) ? this.lackedBytes : 0;
     this.lackedBytes = 0;
   }
 

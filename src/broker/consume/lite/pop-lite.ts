@@ -156,7 +156,7 @@ export class PopLiteProcessor {
     const { clientId, group } = pop.wants;
     const maxMessages = pop.allowedMessages;
     const taken: Taken[] = [];
-    pop.claimRoom();
+    pop.reserveLackingRoom();
     pop.isComplete = false;
     if (maxMessages <= 0) return taken;
     const done = new Set<string>();

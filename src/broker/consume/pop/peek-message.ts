@@ -112,7 +112,7 @@ async function look(context: Context, peek: Peek): Promise<void> {
   let count = 0;
   let batched = 0;
   let bytes = 0;
-  peek.claimRoom();
+  peek.reserveLackingRoom();
   for (const { topic, queueId } of queues) {
     const wanted = peek.allowedMessages - count;
     const room = Math.min(MAX_BYTES, peek.maxAnswerBytes) - bytes;

@@ -119,7 +119,7 @@ function getConsumeStats(context: Context, request: Request): void {
   });
 }
 
-/** Returns the figure of `gantry lag`, with the topic's retries, or undefined while they are not all counted. */
+/** Returns the number of `gantry lag`, with the topic's retries, or undefined while they are not all counted. */
 async function lagOf(
   context: Context,
   group: string,

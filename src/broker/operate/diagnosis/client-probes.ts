@@ -83,15 +83,15 @@ function reportIn(info: JsonObject, queue: Record<string, string | number>): Que
     return Object.entries(queue).every(([name, value]) => String(fields[name] ?? 0) === String(value));
   });
   if (found === undefined) return undefined;
-  const figure = (of: unknown, name: string): number => Number(objectOf(of)[name]) || 0;
+  const numberIn = (of: unknown, name: string): number => Number(objectOf(of)[name]) || 0;
   const [, own] = found;
   const status = objectOf(info['statusTable'])[queue['topic']!];
-  const nowMs = Math.max(figure(own, 'lastPullTimestamp'), figure(own, 'lastLockTimestamp'));
+  const nowMs = Math.max(numberIn(own, 'lastPullTimestamp'), numberIn(own, 'lastLockTimestamp'));
   return {
-    held: figure(own, 'cachedMsgCount') + figure(own, 'transactionMsgCount'),
+    held: numberIn(own, 'cachedMsgCount') + numberIn(own, 'transactionMsgCount'),
     isOrderly: String(objectOf(info['properties'])['PROP_CONSUMEORDERLY']) === 'true',
-    isCalling: nowMs - figure(own, 'lastConsumeTimestamp') <= MAX_PAUSE_MS,
+    isCalling: nowMs - numberIn(own, 'lastConsumeTimestamp') <= MAX_PAUSE_MS,
     isPaused: objectOf(own)['gantryPaused'] === true,
-    hasFailed: figure(status, 'consumeFailedTPS') > 0 || figure(status, 'consumeFailedMsgs') > 0,
+    hasFailed: numberIn(status, 'consumeFailedTPS') > 0 || numberIn(status, 'consumeFailedMsgs') > 0,
   };
 }

@@ -1,4 +1,4 @@
-// Counts a group's dead letters. The figures come from their queue, so they hold after a restart or a failover too.
+// Counts a group's dead letters. The statistics come from their queue, so they hold after a restart or a failover too.
 
 import { dlqTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';

@@ -368,7 +368,7 @@ export interface GroupSnapshot extends Lag {
   readonly handlerMs?: number;
   /** True if the broker has not counted all waiting retries yet, so that `retrying` may be too low. */
   readonly hasUncountedRetries?: boolean;
-  /** True if the lag is unknown: its figures may lack popped messages that run or wait for a retry. @internal */
+  /** True if the lag is unknown: its statistics may lack popped messages that run or wait for a retry. @internal */
   readonly hasUncountedJobs?: boolean;
   /** The topics to which the group has a durable subscription, whether or not a consumer is connected. */
   readonly topics: readonly TopicLag[];

@@ -1,4 +1,4 @@
-// Samples the broker once a second, for the figures that a single snapshot can't give: how fast totals grow, and for
+// Samples the broker once a second, for the statistics that a single snapshot can't give: how fast totals grow, and for
 // how long a watermark has been lagging.
 
 import type { HARuntimeInfo } from '../../../cluster/replication/ha/index.ts';

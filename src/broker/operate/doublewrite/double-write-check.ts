@@ -115,15 +115,15 @@ export class DoubleWriteCheck {
     comparison.comparedUnits += units;
     if (difference === undefined) return;
     this.#stopping.signal.throwIfAborted();
-    const canMend = difference.wrongSide === store.doubleWrite!.follower;
+    const canRepair = difference.wrongSide === store.doubleWrite!.follower;
     const text = `${queueName(pair.default)}: ${difference.reason}`;
     this.#objection = `the last comparison found a difference (${text})`;
     if (comparison.differentQueues++ < MAX_NAMED) {
       comparison.differences.push(
-        `${text}, so ${canMend ? 'it is copied again' : 'stop the broker and run gantry store repair'}`,
+        `${text}, so ${canRepair ? 'it is copied again' : 'stop the broker and run gantry store repair'}`,
       );
     }
-    if (canMend) store.doubleWrite!.refill(topic, queueId);
+    if (canRepair) store.doubleWrite!.refill(topic, queueId);
   }
 
   #end(comparison: Comparison, checkStatus: number, checkResult: string): void {

@@ -159,7 +159,7 @@ function unlessUnreadable(error: unknown): undefined {
   return undefined;
 }
 
-/** A timer that is switched off keeps no figures, but knows what it would lose with the whole log. */
+/** A timer that is switched off keeps no statistics, but knows what it would lose with the whole log. */
 async function ofIdleTimer({ store, timer }: RemainsSource): Promise<Remainder> {
   // The timer caches a count by its start, which must therefore differ from that of the file that retention asks about.
   const log = { start: store.watermarks.minimum - 1, end: store.watermarks.wrote, forced: false };

@@ -52,7 +52,7 @@ const UNIT_MODE = 10;
 const MAX_RECONSUME_TIMES = 11;
 const BATCH = 12;
 
-/** These fields are read anew for each send. If any other field varies within a layout, nothing is cached for it. */
+/** These fields are read again for each send. If any other field varies within a layout, nothing is cached for it. */
 const OFTEN_DIFFERENT = [PRODUCER_GROUP, TOPIC, DEFAULT_TOPIC, QUEUE_ID, BORN_TIMESTAMP, PROPERTIES];
 
 /**

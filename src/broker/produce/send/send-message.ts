@@ -237,7 +237,7 @@ export class SendMessageProcessor {
     if (topic.isRetry) return;
     producers.noteRequester(clientId, request.channel);
     if (caller === undefined) return;
-    producers.replies.claim(clientId, request.channel, caller);
+    producers.replies.register(clientId, request.channel, caller);
     producers.replies.noteRequest(table.get(CORRELATION_ID), caller, topic.name);
   }
 

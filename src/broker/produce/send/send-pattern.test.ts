@@ -30,7 +30,7 @@ test('sends that are like earlier ones are stored and answered as if each were t
     broker.context.topics.load();
     brokers.push(broker);
   }
-  // This one reads each header anew.
+  // This one reads each header again.
   brokers[1]!.layouts = undefined;
   const senders = brokers.map((broker) => new Sender(broker));
   await Promise.all(senders.map((sender) => sender.send({ i: '' })));

@@ -128,9 +128,9 @@ export class SlotDelivery {
 
   #countFinishedPops(count: number): void {
     if (count === 0) return;
-    const { config, figures, metrics, stats } = this.#deps.state;
+    const { config, statistics, metrics, stats } = this.#deps.state;
     const topic = reviveTopic(config.brokerClusterName);
-    figures.finished += count;
+    statistics.finished += count;
     metrics.add(topic, -count);
     // The dropped records of fully acknowledged pops are reported as delivered, so that the metrics for the timer
     // wheel's input and output stay equal.
@@ -187,7 +187,7 @@ export class SlotDelivery {
     lateFrom: number,
   ): number {
     const { state, queue, delivery } = this.#deps;
-    const { metrics, figures, slots } = state;
+    const { metrics, statistics, slots } = state;
     if (missing !== undefined) {
       if (missing.isLater) {
         const place = `the message at ${due.offsets[i]} of the log`;
@@ -207,7 +207,7 @@ export class SlotDelivery {
     if (!roll && (deletes !== undefined || cancelled !== undefined)) {
       const keys = deleteKeys(topic, message.properties.get(UNIQ_KEY) ?? '');
       if (keys.some((key) => deletes?.has(key) || cancelled?.has(key))) {
-        figures.deleted++;
+        statistics.deleted++;
         metrics.add(topic, -1);
         return DROPPED;
       }
@@ -219,7 +219,7 @@ export class SlotDelivery {
     metrics.add(topic, -countOf(message));
     if (end === DROPPED) return DROPPED;
     if (roll) queue.noted();
-    else figures.lateness.add(Math.max(0, state.clock.now() - lateFrom));
+    else statistics.lateness.add(Math.max(0, state.clock.now() - lateFrom));
     return end;
   }
 

@@ -130,7 +130,7 @@ test('a long delay is stored again, and retention keeps a file only until then',
   store.retention.request();
   await recall(w, due, 'gone');
   await w.pass(2000);
-  assert.deepEqual([timer.figures.rolled, timer.metrics.count('T'), store.retention.counts.files], [2, 1, 1]);
+  assert.deepEqual([timer.statistics.rolled, timer.metrics.count('T'), store.retention.counts.files], [2, 1, 1]);
   await w.stop();
   w.fs.removeTree(DB);
   await w.start();
@@ -147,7 +147,7 @@ test('a delivered row is not stored again when the clock has been set back', asy
   w.clock.jump(-8 * HOUR_MS);
   await w.pass(3000);
   await w.pass(HOUR_MS + 120_000, 60_000);
-  assert.deepEqual([w.broker.context.timer.figures.rolled, await w.bodies()], [0, ['m']]);
+  assert.deepEqual([w.broker.context.timer.statistics.rolled, await w.bodies()], [0, ['m']]);
   await w.stop();
 });
 
@@ -223,7 +223,7 @@ test('a slave delivers no row, follows a cut of its log, and as master delivers 
   await role.become({ brokerRole: 'ASYNC_MASTER', brokerId: 0 });
   group.aheadMs += 2 * HOUR_MS;
   await group.until(() => clock.now() - timer.position!.readMs < 60_000);
-  assert.deepEqual([timer.figures.delivered, timer.figures.setAside], [1, 0]);
+  assert.deepEqual([timer.statistics.delivered, timer.statistics.setAside], [1, 0]);
   assert.ok(Buffer.from((await store.recordAt(wrote))!).includes('kept'));
 });
 

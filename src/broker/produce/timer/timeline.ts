@@ -160,7 +160,7 @@ export class Timeline {
     this.rows.timer.remove(dueMs, id, cancellation);
     slot.count--;
     slot.recalled = (slot.recalled ?? new Set()).add(id);
-    state.figures.deleted++;
+    state.statistics.deleted++;
     if (!isKnown && !state.follows) state.metrics.add(cancellation.realTopic.name, -1);
     return isAlone && dueMs - state.writeMs < state.slots.windowMs;
   }

@@ -114,9 +114,9 @@ export class TimerDelivery {
     switch (result.status) {
       case PutMessageStatus.PUT_OK:
         state.changed = true;
-        if (roll) state.figures.rolled++;
+        if (roll) state.statistics.rolled++;
         else {
-          state.figures.delivered++;
+          state.statistics.delivered++;
           state.stats.events?.timerDelivered(realTopic.name);
         }
         // After a downtime, a message that has just been stored again in the timer's topic may already be due. Delivery

@@ -67,7 +67,7 @@ test('a stop while the queue is read after a loss forgets none of those that go 
   w.fs.remove('/store/timerwheel');
   w.fs.remove('/store/config/timercheck');
   await w.start();
-  for (let i = 0; i < 8 && w.broker.context.timer.figures.enqueued < 100; i++) await w.turns(1);
+  for (let i = 0; i < 8 && w.broker.context.timer.statistics.enqueued < 100; i++) await w.turns(1);
   await w.stop();
   await w.start();
   await w.pass(60_000);
@@ -100,7 +100,7 @@ test('a client that writes its own timer properties gets nothing into topics tha
   await w.pass(5000);
   assert.deepEqual(await w.bodies(), ['good']);
   assert.deepEqual([...w.broker.context.store.queues()].map(({ topic }) => topic).sort(), ['T', TIMER_TOPIC].sort());
-  assert.equal(w.broker.context.timer.figures.setAside, topics.length);
+  assert.equal(w.broker.context.timer.statistics.setAside, topics.length);
   await w.stop();
 });
 

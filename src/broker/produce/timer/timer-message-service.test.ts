@@ -78,7 +78,7 @@ test('a delay beyond the window goes round, and arrives once', async () => {
   const [, message] = await w.drain();
   assert.equal(Buffer.from(message!.body).toString(), 'far');
   assert.equal(message!.properties.get('TIMER_ROLL_TIMES'), '2');
-  assert.equal(w.broker.context.timer.figures.rolled, 3);
+  assert.equal(w.broker.context.timer.statistics.rolled, 3);
   await w.stop();
 });
 
@@ -150,7 +150,7 @@ test('a timer message that makes no sense is set aside, named and counted; those
   await w.at(Number(due), 'good');
   await w.pass(4000);
   assert.deepEqual(await w.bodies(), ['good']);
-  assert.equal(w.broker.context.timer.figures.setAside, 4);
+  assert.equal(w.broker.context.timer.statistics.setAside, 4);
   assert.equal(w.broker.logger.texts('error').filter((line) => line.includes('set aside')).length, 4);
   await w.stop();
 });

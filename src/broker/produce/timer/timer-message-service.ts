@@ -42,13 +42,13 @@ import { RollCheck } from './roll-check.ts';
 import { RowRolling } from './row-rolling.ts';
 import { SlotDelivery, type SlotDependencies } from './slot-delivery.ts';
 import { TimerDelivery } from './timer-delivery.ts';
-import { TimerFigures } from './timer-figures.ts';
 import { TimerMetrics } from './timer-metrics.ts';
 import { slotOf, timerPrecision } from './timer-put.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { TimerRetention } from './timer-retention.ts';
 import { SAVED, TimerSaving } from './timer-saving.ts';
 import { type TimerDependencies, TimerState } from './timer-state.ts';
+import { TimerStatistics } from './timer-statistics.ts';
 import { type TopicChoice, undeliveredMessages } from './undelivered-messages.ts';
 import { type WaitingCount, waitingCounts } from './waiting-counts.ts';
 
@@ -89,7 +89,7 @@ export class TimerMessageService implements RetentionFloor {
   readonly name = 'timer messages';
   readonly metrics: TimerMetrics;
   readonly log: OwnLog;
-  readonly figures: TimerFigures = new TimerFigures();
+  readonly statistics: TimerStatistics = new TimerStatistics();
   readonly precisionMs: number;
   readonly #configDeps: ConfigDependencies;
   readonly #deps: TimerDependencies;
@@ -215,7 +215,7 @@ export class TimerMessageService implements RetentionFloor {
 
   /** Returns the timer statistics for the broker's runtime information, under RocketMQ's names. */
   runtime(): Record<string, string> {
-    const rates = this.figures.rates();
+    const rates = this.statistics.rates();
     if (this.#work === undefined) {
       return { timerReadBehind: '0', timerOffsetBehind: '0', timerCongestNum: '0', ...rates };
     }
@@ -228,7 +228,7 @@ export class TimerMessageService implements RetentionFloor {
         state.wheel.countFrom(state.readMs) + (state.timeline?.slots.countFrom(state.readMs) ?? 0),
       ),
       ...rates,
-      ...this.figures.own(),
+      ...this.statistics.own(),
       ...(state.timeline && { gantryTimerEngine: state.timeline.isChosen ? 'ROCKSDB_TIMELINE' : 'FILE_TIME_WHEEL' }),
     };
   }
@@ -285,7 +285,7 @@ export class TimerMessageService implements RetentionFloor {
     };
     const revision = new MetricsRevision(state);
     const saving = new TimerSaving(state, queue, recovered, () => {
-      this.figures.sample(clock.now());
+      this.statistics.sample(clock.now());
       revision.reviseIfDue();
     });
     this.#retention = new TimerRetention(saving, clock, state.warnings);
@@ -296,7 +296,7 @@ export class TimerMessageService implements RetentionFloor {
       revision,
       rolling: new RowRolling(state, delivery),
     };
-    this.figures.sample(clock.now());
+    this.statistics.sample(clock.now());
   }
 
   /**

@@ -265,7 +265,7 @@ for (const how of ['has not read them', 'has lost its files'] as const) {
     await w.pass(12_000);
     w.broker.context.store.retention.request();
     await w.pass(100_000, 250);
-    assert.deepEqual([w.broker.context.timer.figures.delivered, w.broker.logger.texts('error')], [2, []]);
+    assert.deepEqual([w.broker.context.timer.statistics.delivered, w.broker.logger.texts('error')], [2, []]);
     await w.stop();
   });
 }

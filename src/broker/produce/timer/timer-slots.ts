@@ -102,9 +102,9 @@ export class TimerSlots {
    * wakes for it.
    */
   count(topic: string, slotMs: number, count: number): void {
-    const { metrics, figures, precisionMs } = this.#state;
+    const { metrics, statistics, precisionMs } = this.#state;
     if (!this.#state.follows) metrics.add(topic, count);
-    figures.enqueued++;
+    statistics.enqueued++;
     this.#wakeBy(slotMs + precisionMs);
   }
 

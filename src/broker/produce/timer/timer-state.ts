@@ -25,9 +25,9 @@ import type { OwnLog } from '../../base/own-log.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
 import { Timeline } from './timeline.ts';
-import type { TimerFigures } from './timer-figures.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
 import { TimerSlots } from './timer-slots.ts';
+import type { TimerStatistics } from './timer-statistics.ts';
 
 export interface TimerDependencies extends PutDependencies {
   readonly stats: BrokerStats;
@@ -47,7 +47,7 @@ export class TimerState {
   readonly recordEvent: RecordEvent;
   readonly warnings: RateLimitedWarning;
   readonly metrics: TimerMetrics;
-  readonly figures: TimerFigures;
+  readonly statistics: TimerStatistics;
   readonly wheel: TimerWheel;
   readonly slots: TimerSlots;
   readonly log: TimerLog;
@@ -94,7 +94,7 @@ export class TimerState {
   constructor(
     { clock, logger, findings, failStop, recordEvent }: Reporters & { readonly clock: Clock },
     { config, stats, store, storeHost, topics }: TimerDependencies,
-    { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
+    { metrics, statistics, log }: { metrics: TimerMetrics; statistics: TimerStatistics; log: OwnLog },
     recovered: RecoveredTimer,
     queueMax: number,
     { isCut, wakeBy }: { isCut: boolean; wakeBy: (timeMs: number) => void },
@@ -111,7 +111,7 @@ export class TimerState {
     this.recordEvent = recordEvent;
     this.warnings = new RateLimitedWarning(clock, logger);
     this.metrics = metrics;
-    this.figures = figures;
+    this.statistics = statistics;
     this.sink = log;
     this.wheel = recovered.wheel;
     this.log = recovered.log;
@@ -227,7 +227,7 @@ export class TimerState {
 
   /** Logs and counts an invalid message that is left out. */
   setAside(message: Pick<StoredMessage, 'queueOffset' | 'physicalOffset' | 'messageId'>, reason: string): void {
-    this.figures.setAside++;
+    this.statistics.setAside++;
     const text = `timer message ${message.messageId} (number ${message.queueOffset}, offset ${message.physicalOffset} of the log) is set aside: ${reason}`;
     this.logger.error(text);
     recordDiscarded(this.recordEvent, text, { msgIds: [message.messageId] });

@@ -92,7 +92,7 @@ export class ProducerManager {
   register(group: string, client: ClientChannelInfo): void {
     const channels = innerMap(this.#groups, group);
     const known = channels.get(client.channel);
-    if (client.caller !== undefined) this.replies.claim(client.clientId, client.channel, client.caller);
+    if (client.caller !== undefined) this.replies.register(client.clientId, client.channel, client.caller);
     if (known !== undefined) {
       known.lastUpdateMs = client.lastUpdateMs;
       known.properties = client.properties;

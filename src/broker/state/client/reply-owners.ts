@@ -10,19 +10,20 @@ import type { Rights } from '../../base/rights.ts';
 const MAX_REQUESTS = 50_000;
 const MAX_ID_LENGTH = 128;
 /** A connection may claim this many client ids at a time. */
-const MAX_CLAIMS = 16;
+const MAX_CLIENT_IDS = 16;
 
 export class ReplyOwners {
   /** The connections that have claimed each client id, by a heartbeat or a request. The latest comes last. */
-  readonly #claims = new Map<string, Map<Channel, Caller>>();
+  readonly #owners = new Map<string, Map<Channel, Caller>>();
   readonly #idsOf = new WeakMap<Channel, string[]>();
   readonly #requests = new Map<string, { readonly username: string; readonly topic: string }>();
 
-  claim(clientId: string, channel: Channel, caller: Caller): void {
+  register(clientId: string, channel: Channel, caller: Caller): void {
     if (!channel.isOpen) return;
     const ids = this.#idsOf.get(channel) ?? this.#watch(channel);
-    if (!ids.includes(clientId) && ids.push(clientId) > MAX_CLAIMS) removeInner(this.#claims, ids.shift()!, channel);
-    innerMap(this.#claims, clientId).set(channel, caller);
+    if (!ids.includes(clientId) && ids.push(clientId) > MAX_CLIENT_IDS)
+      removeInner(this.#owners, ids.shift()!, channel);
+    innerMap(this.#owners, clientId).set(channel, caller);
   }
 
   /** The first request with a correlation id counts, since its consumers learn that id. */
@@ -37,25 +38,25 @@ export class ReplyOwners {
   /** Returns the connection, or why the reply must not leave. It is undefined if no user has claimed the client id. */
   find(rights: Rights, clientId: string, correlationId = ''): Channel | string | undefined {
     const request = this.#requests.get(correlationId);
-    const all = [...(this.#claims.get(clientId) ?? [])];
+    const all = [...(this.#owners.get(clientId) ?? [])];
     if (all.length === 0) return undefined;
-    const claims = all.filter(
+    const owners = all.filter(
       ([, caller]) =>
         caller.username === (request?.username ?? caller.username) && rights.mayPublish(caller, request?.topic),
     );
-    if (claims.length === 0) return 'its user has not sent the request, or has lost the right to';
+    if (owners.length === 0) return 'its user has not sent the request, or has lost the right to';
     // The request may have gone to another broker.
-    if (claims.some(([, { username }]) => username !== claims[0]![1].username)) {
+    if (owners.some(([, { username }]) => username !== owners[0]![1].username)) {
       return 'several users have that client id';
     }
-    return claims.at(-1)![0];
+    return owners.at(-1)![0];
   }
 
   #watch(channel: Channel): string[] {
     const ids: string[] = [];
     this.#idsOf.set(channel, ids);
     channel.onClose(() => {
-      for (const id of ids) removeInner(this.#claims, id, channel);
+      for (const id of ids) removeInner(this.#owners, id, channel);
     });
     return ids;
   }

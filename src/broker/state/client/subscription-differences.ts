@@ -115,7 +115,7 @@ export class SubscriptionDifferences {
     }
   }
 
-  /** Begins all grace periods anew at a change of role, since another master may see a difference end and begin. */
+  /** Begins all grace periods again at a change of role, since another master may see a difference end and begin. */
   renew(): void {
     for (const topics of this.#groups.values()) {
       for (const { group, topic } of topics.values()) this.restore(group, topic, 0, [], 0);

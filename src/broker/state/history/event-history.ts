@@ -1,6 +1,6 @@
 // Keeps the broker's history of events (config/gantryEvents.json, docs/reference/events.md).
 //
-// Events lie on five shelves, each with its own limit, so that a finding that comes and goes can't push out a loss or a
+// Events lie in five categories, each with its own limit, so that a finding that comes and goes can't push out a loss or a
 // change. The copies of a broker group merge their histories: a slave adds its master's events to its own, and each
 // copy drops old ones by itself. So a former master keeps what it could not hand on.
 
@@ -22,7 +22,7 @@ import { readTable } from '../../base/json-fields.ts';
 
 /** `open` has the losses that nobody has acknowledged, and the silences that last. */
 export const MAX_EVENTS = { open: 1000, outcomes: 500, changes: 1000, clients: 500, states: 500 } as const;
-type Shelf = keyof typeof MAX_EVENTS;
+type Category = keyof typeof MAX_EVENTS;
 
 const MAX_TEXT_CHARS = 600;
 const MAX_NAME_CHARS = 300;
@@ -33,8 +33,8 @@ export class EventHistory extends EntryTable {
   /** The messages lost since the start, by kind. */
   readonly lost: Map<LossKind, number> = new Map();
   readonly #address: string;
-  /** Each shelf is in the order of the last updates. */
-  readonly #shelves: Record<Shelf, Map<string, RecordedEvent>> = {
+  /** Each category is in the order of the last updates. */
+  readonly #categories: Record<Category, Map<string, RecordedEvent>> = {
     open: new Map(),
     outcomes: new Map(),
     changes: new Map(),
@@ -51,7 +51,7 @@ export class EventHistory extends EntryTable {
   }
 
   override get size(): number {
-    return Object.values(this.#shelves).reduce((sum, shelf) => sum + shelf.size, 0);
+    return Object.values(this.#categories).reduce((sum, category) => sum + category.size, 0);
   }
 
   override keys(): string[] {
@@ -69,21 +69,21 @@ export class EventHistory extends EntryTable {
   }
 
   all(): RecordedEvent[] {
-    return Object.values(this.#shelves).flatMap((shelf) => [...shelf.values()]);
+    return Object.values(this.#categories).flatMap((category) => [...category.values()]);
   }
 
   /** Returns the losses that nobody has acknowledged, and the silences that last. */
   open(): RecordedEvent[] {
-    return [...this.#shelves.open.values()];
+    return [...this.#categories.open.values()];
   }
 
-  /** Events before this time may have been dropped. It is undefined while no shelf is full. */
+  /** Events before this time may have been dropped. It is undefined while no category is full. */
   get completeSinceMs(): number | undefined {
     const full = (['outcomes', 'changes', 'clients', 'states'] as const).filter(
-      (name) => this.#shelves[name].size >= MAX_EVENTS[name],
+      (name) => this.#categories[name].size >= MAX_EVENTS[name],
     );
     if (full.length === 0) return undefined;
-    return Math.max(...full.map((name) => this.#shelves[name].values().next().value!.atMs));
+    return Math.max(...full.map((name) => this.#categories[name].values().next().value!.atMs));
   }
 
   isSilenced(group: string): boolean {
@@ -120,7 +120,7 @@ export class EventHistory extends EntryTable {
     if (silence !== undefined) return this.#addTo(silence, { ...silence, count: loss.count });
     const known = this.#openOf(loss);
     if (known !== undefined) return this.#addTo(known, loss);
-    if (this.#shelves.open.size < MAX_EVENTS.open) return this.#put(this.#create(loss));
+    if (this.#categories.open.size < MAX_EVENTS.open) return this.#put(this.#create(loss));
     const text = 'They are of more topics and groups than the history lists one by one.';
     const further = { kind: loss.kind, text, count: loss.count };
     const sum = this.#openOf(further);
@@ -175,12 +175,12 @@ export class EventHistory extends EntryTable {
   }
 
   #find(id: string): RecordedEvent | undefined {
-    const { open, outcomes, changes, clients, states } = this.#shelves;
+    const { open, outcomes, changes, clients, states } = this.#categories;
     return open.get(id) ?? outcomes.get(id) ?? changes.get(id) ?? clients.get(id) ?? states.get(id);
   }
 
   #openOf(subject: Subject): RecordedEvent | undefined {
-    return this.#shelves.open.get(this.#openIds.get(subjectOf(subject)) ?? '');
+    return this.#categories.open.get(this.#openIds.get(subjectOf(subject)) ?? '');
   }
 
   #put(event: RecordedEvent): void {
@@ -190,15 +190,15 @@ export class EventHistory extends EntryTable {
 
   #shelve(event: RecordedEvent): void {
     this.#drop(event);
-    const name = shelfOf(event);
-    const shelf = this.#shelves[name].set(event.id, event);
+    const name = categoryOf(event);
+    const category = this.#categories[name].set(event.id, event);
     if (name === 'open') this.#openIds.set(subjectOf(event), event.id);
-    // A master adds up what its shelf of open events can't hold. Only merged histories can have many more.
-    if (shelf.size > MAX_EVENTS[name] * (name === 'open' ? 2 : 1)) this.#drop(shelf.values().next().value!);
+    // A master adds up what its category of open events can't hold. Only merged histories can have many more.
+    if (category.size > MAX_EVENTS[name] * (name === 'open' ? 2 : 1)) this.#drop(category.values().next().value!);
   }
 
   #drop(event: RecordedEvent): void {
-    for (const shelf of Object.values(this.#shelves)) shelf.delete(event.id);
+    for (const category of Object.values(this.#categories)) category.delete(event.id);
     if (this.#openIds.get(subjectOf(event)) === event.id) this.#openIds.delete(subjectOf(event));
   }
 
@@ -219,7 +219,7 @@ function subjectOf({ group = '', kind, topic = '' }: Subject): string {
   return `${kind} ${topic} ${group}`;
 }
 
-function shelfOf(event: RecordedEvent): Shelf {
+function categoryOf(event: RecordedEvent): Category {
   const { closed, kind } = event;
   if (isLoss(event) || kind === 'silenced') return closed === undefined ? 'open' : 'outcomes';
   if (kind === 'change') return 'changes';

@@ -94,7 +94,7 @@ export class BroadcastOffsetManager {
     this.#offsets.removeGroup(broadcastGroup(group));
   }
 
-  /** Forgets the clients' offsets in one topic or in all, because queue offsets may be reused. Pulls note them anew. */
+  /** Forgets the clients' offsets in one topic or in all, because queue offsets may be reused. Pulls note them again. */
   forget(topic?: string): void {
     for (const [key, known] of this.#groups) if (known.topic === (topic ?? known.topic)) this.#groups.delete(key);
   }

@@ -25,7 +25,7 @@ export type OffsetLimit = {
   resumeAt?: number | undefined;
   /** When the limit was set. */
   atMs?: number | undefined;
-  /** Until then, a client that begins anew or seeks is checked too. The time runs from the first client's return. */
+  /** Until then, a client that begins again or seeks is checked too. The time runs from the first client's return. */
   endMs?: number | undefined;
   /** The broadcasting members from before the loss that have not been back. They are checked however late they come. */
   awaited?: string[] | undefined;
@@ -160,7 +160,7 @@ function without(list: string[] | undefined, name: string): string[] | undefined
 
 /**
  * Returns whether a limit can be forgotten. One that no client has met is kept, however long its group is away.
- * @param next the queue's next newer limit, which checks every client anew
+ * @param next the queue's next newer limit, which checks every client again
  */
 export function isOver(limit: OffsetLimit, next: OffsetLimit | undefined, committed: number, nowMs: number): boolean {
   const { atMs = 0, endMs, moved, passedMs } = limit;

@@ -321,7 +321,7 @@ export class OffsetLimits {
     return offsets.find(group, topic)?.pullers?.get(queueId) !== channel.remoteAddress;
   }
 
-  /** A gateway asks for a session's offset when it begins that anew. It never pulls, so this also delivers a reset. */
+  /** A gateway asks for a session's offset when it begins that again. It never pulls, so this also delivers a reset. */
   offsetAsked(group: string, topic: string, queueId: number): void {
     const { offsets } = this.#deps;
     if (!onlyCommits(offsets, group, topic)) return;

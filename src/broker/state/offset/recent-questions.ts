@@ -1,4 +1,4 @@
-// Remembers which connections have lately asked for an offset in a queue. A client that begins anew or seeks asks
+// Remembers which connections have lately asked for an offset in a queue. A client that begins again or seeks asks
 // first. One that runs on from before a loss doesn't, and that tells the two apart.
 
 import type { Clock } from '../../../common/index.ts';

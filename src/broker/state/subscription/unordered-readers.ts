@@ -143,7 +143,7 @@ export class UnorderedReaders {
     for (const subject of this.#notedMs.keys()) if (subject.endsWith(`@${group}`)) this.#end(subject);
   }
 
-  /** Returns the ms since the reader was last noted, and notes it anew if that is at least RENEW_MS ago. */
+  /** Returns the ms since the reader was last noted, and notes it again if that is at least RENEW_MS ago. */
   #note(subject: string): number {
     const now = this.#deps.clock.monotonic();
     const sinceMs = now - (this.#notedMs.get(subject) ?? Number.NEGATIVE_INFINITY);

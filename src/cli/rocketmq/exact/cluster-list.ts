@@ -10,10 +10,10 @@ import { inHashOrder, printLine } from './java-text.ts';
 import { registeredBrokers, type SubCommand, TOOL_TIMEOUT_MS } from './sub-command.ts';
 
 /** The answer to GET_BROKER_RUNTIME_INFO. It is undefined if the broker gave none. */
-type Figures = Readonly<Record<string, string>> | undefined;
+type Statistics = Readonly<Record<string, string>> | undefined;
 
 interface Row extends RoutedBroker {
-  readonly figures: Figures;
+  readonly statistics: Statistics;
 }
 
 const MAX_INTERVAL_SECONDS = 86_400;
@@ -51,12 +51,13 @@ async function rowsOf(cluster: Cluster, only: string | undefined): Promise<Row[]
     ([name]) => name,
   );
   const ordered = clusters.flatMap(([, members]) => members);
-  return Promise.all(ordered.map(async (broker) => ({ ...broker, figures: await figuresOf(cluster, broker) })));
+  return Promise.all(ordered.map(async (broker) => ({ ...broker, statistics: await statisticsOf(cluster, broker) })));
 }
 
-async function figuresOf(cluster: Cluster, { address, brokerName }: RoutedBroker): Promise<Figures> {
+async function statisticsOf(cluster: Cluster, { address, brokerName }: RoutedBroker): Promise<Statistics> {
   try {
-    return (await cluster.within(TOOL_TIMEOUT_MS).json<{ table: Figures }>(address, 'GET_BROKER_RUNTIME_INFO'))?.table;
+    return (await cluster.within(TOOL_TIMEOUT_MS).json<{ table: Statistics }>(address, 'GET_BROKER_RUNTIME_INFO'))
+      ?.table;
   } catch (error) {
     warn(`the figures of ${brokerName} are unknown: ${failureLine(error)}`);
     return undefined;
@@ -74,8 +75,8 @@ function printStates(rows: readonly Row[]): void {
     '#SPACE',
     '#ACTIVATED',
   );
-  for (const { address, brokerId, brokerName, cluster, figures } of rows) {
-    const text = (name: string, ifMissing = 'null'): string => (figures ? (figures[name] ?? ifMissing) : '');
+  for (const { address, brokerId, brokerName, cluster, statistics } of rows) {
+    const text = (name: string, ifMissing = 'null'): string => (statistics ? (statistics[name] ?? ifMissing) : '');
     const number = (name: string): number => Number.parseFloat(text(name)) || 0;
     const rate = (name: string): string => number(name).toFixed(2).padStart(9);
     const load = (pool: string, ifMissing?: string): string =>
@@ -83,7 +84,7 @@ function printStates(rows: readonly Row[]): void {
     const timerBehind = `${number('timerReadBehind')}-${number('timerOffsetBehind')}`;
     const timerWaiting = (number('timerCongestNum') / 10_000).toFixed(1);
     const timerRates = `${number('timerEnqueueTps').toFixed(1)}, ${number('timerDequeueTps').toFixed(1)}`;
-    const ageMs = figures?.['earliestMessageTimeStamp'] ? Date.now() - number('earliestMessageTimeStamp') : 0;
+    const ageMs = statistics?.['earliestMessageTimeStamp'] ? Date.now() - number('earliestMessageTimeStamp') : 0;
     printLine(
       `${start}  %11s  %-12s  %-8s  %10s`,
       cluster,
@@ -113,8 +114,8 @@ function printTotals(rows: readonly Row[]): void {
     '#InTotalToday',
     '#OutTotalToday',
   );
-  for (const { brokerName, cluster, figures } of rows) {
-    const total = (name: string): number => Number(figures?.[name] ?? 0);
+  for (const { brokerName, cluster, statistics } of rows) {
+    const total = (name: string): number => Number(statistics?.[name] ?? 0);
     const yesterday = (kind: string): number => total(`${kind}TodayMorning`) - total(`${kind}YesterdayMorning`);
     const today = (kind: string): number => total(`${kind}TodayNow`) - total(`${kind}TodayMorning`);
     const kinds = ['msgPutTotal', 'msgGetTotal'];

@@ -89,8 +89,8 @@ async function timedAt(
   topic: string,
 ): Promise<number> {
   if (product === 'RocketMQ 4' || settings.get('timerWheelEnable') === 'false') return 0;
-  const figures = await cluster.json<{ table?: Record<string, string> }>(address, 'GET_BROKER_RUNTIME_INFO');
-  const backlog = Number(figures?.table?.['timerOffsetBehind'] ?? 0);
+  const statistics = await cluster.json<{ table?: Record<string, string> }>(address, 'GET_BROKER_RUNTIME_INFO');
+  const backlog = Number(statistics?.table?.['timerOffsetBehind'] ?? 0);
   const metrics = await cluster.json<{ timingCount?: Record<string, { count: number }> }>(
     address,
     'GET_TIMER_METRICS',

@@ -22,7 +22,7 @@ export interface Reader {
   readonly unread: number;
   /** What waits in the retry topics of its pops, which are read only together with the topic. */
   readonly retries: number;
-  /** Both figures may be too low. */
+  /** Both statistics may be too low. */
   readonly hasUncountedJobs?: boolean | undefined;
 }
 

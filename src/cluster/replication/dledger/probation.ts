@@ -3,7 +3,7 @@
 // everything that it has forgotten is known to a majority. So it asks enough other members to be sure that one of them
 // belongs to that majority. In a group of three, it asks both others.
 //
-//   it acknowledges entries   once it has heard their terms, so that it helps no leader that was deposed
+//   it acknowledges entries   once it has heard their terms, so that it helps no leader that was replaced
 //   it votes for a candidate  if none of them has a newer log than the candidate
 //   its probation ends        if none of them has a newer log than itself, or it has caught up with the leader
 //

@@ -33,7 +33,7 @@ export interface Header {
 /** Collects a given number of bytes from reads that may end anywhere. */
 export class Gatherer {
   readonly view: DataView;
-  /** Whether the last `take` has collected all the bytes. The next `take` then begins anew. */
+  /** Whether the last `take` has collected all the bytes. The next `take` then begins again. */
   isWhole = false;
   readonly #bytes: Uint8Array;
   #length = 0;

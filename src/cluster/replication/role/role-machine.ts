@@ -92,7 +92,7 @@ export interface RoleState {
   readonly work: Work | undefined;
 }
 
-type Draft = { -readonly [Field in keyof RoleState]: RoleState[Field] };
+type MutableState = { -readonly [Field in keyof RoleState]: RoleState[Field] };
 
 /** The settings give a broker its first role. */
 export function initialRoleState(brokerRole: BrokerRole): RoleState {
@@ -115,7 +115,7 @@ export function initialRoleState(brokerRole: BrokerRole): RoleState {
 
 /** Returns the state after `event`, and the actions to carry out, in order. */
 export function nextRoleState(before: RoleState, event: RoleEvent): { state: RoleState; actions: RoleAction[] } {
-  const state: Draft = { ...before };
+  const state: MutableState = { ...before };
   const actions: RoleAction[] = [];
   if (event.type === 'done' || event.type === 'failed') endWork(state, event.type === 'done');
   else if (state.life !== 'stopped') note(state, event, actions);
@@ -127,7 +127,7 @@ export function nextRoleState(before: RoleState, event: RoleEvent): { state: Rol
 }
 
 /** Does what must not wait for the work under way. */
-function note(state: Draft, event: RoleEvent, actions: RoleAction[]): void {
+function note(state: MutableState, event: RoleEvent, actions: RoleAction[]): void {
   const isSettledSlave = state.isFenced && state.change === undefined && state.awaited.length === 0;
   switch (event.type) {
     case 'await':
@@ -168,7 +168,7 @@ function note(state: Draft, event: RoleEvent, actions: RoleAction[]): void {
   }
 }
 
-function assign(state: Draft, assignment: Assignment, actions: RoleAction[]): void {
+function assign(state: MutableState, assignment: Assignment, actions: RoleAction[]): void {
   const { epoch } = assignment;
   if (epoch !== undefined) {
     // An election is announced and polled for, so it arrives many times. It is repeated only after a failure.
@@ -183,7 +183,7 @@ function assign(state: Draft, assignment: Assignment, actions: RoleAction[]): vo
   endActing(state, actions);
 }
 
-function endWork(state: Draft, hasSucceeded: boolean): void {
+function endWork(state: MutableState, hasSucceeded: boolean): void {
   const { change, work } = state;
   state.work = undefined;
   // Duties that fail to stop or reset are not tried again, so that the broker can still step down and shut down.
@@ -196,7 +196,7 @@ function endWork(state: Draft, hasSucceeded: boolean): void {
 }
 
 /** Takes all steps that need no time, and returns the next work, if any is left. */
-function advance(state: Draft, actions: RoleAction[]): Work | undefined {
+function advance(state: MutableState, actions: RoleAction[]): Work | undefined {
   const { change, duties, life } = state;
   const areRunning = duties !== 'stopped' && duties !== 'reset';
   if (life === 'stopped') return areRunning ? { type: 'stop-duties' } : undefined;
@@ -252,18 +252,18 @@ function isMaster(assignment: Assignment | undefined): boolean {
   return assignment !== undefined && !isSlaveRole(assignment.brokerRole);
 }
 
-function fence(state: Draft, actions: RoleAction[]): void {
+function fence(state: MutableState, actions: RoleAction[]): void {
   if (!state.isFenced) actions.push({ type: 'fence' });
   state.isFenced = true;
   state.isResting = false;
 }
 
-function follow(state: Draft, masterAddr: string | undefined, actions: RoleAction[]): void {
+function follow(state: MutableState, masterAddr: string | undefined, actions: RoleAction[]): void {
   if (masterAddr !== state.masterAddr) actions.push({ type: 'copy-tables', masterAddr });
   state.masterAddr = masterAddr;
 }
 
-function endActing(state: Draft, actions: RoleAction[]): void {
+function endActing(state: MutableState, actions: RoleAction[]): void {
   if (state.isActing) actions.push({ type: 'acting', isActing: false });
   state.standIn = undefined;
   state.isActing = false;

@@ -1,4 +1,4 @@
-// Cuts one broker's snapshot down to what a page shows and its visitor may see.
+// Cuts one broker's snapshot down to what a page shows and its user may see.
 
 import { type BrokerSnapshot, brokerSnapshot, diagnoseInTurns, topicSnapshots } from '../../../broker/index.ts';
 import { withRunbook } from '../../../common/index.ts';
@@ -11,10 +11,10 @@ import { seesSubjects, visibleOf } from './visible.ts';
 const MAX_BUSIEST = 50;
 const MAX_NAMES_LENGTH = 4096;
 
-export async function log({ context, snapshots, visitor }: Call): Promise<LogView> {
-  visitor.requireVisible('Cluster', context.config.brokerClusterName);
+export async function log({ context, snapshots, user }: Call): Promise<LogView> {
+  user.requireVisible('Cluster', context.config.brokerClusterName);
   const broker = await brokerSnapshot(context);
-  const problems = await diagnoseInTurns(context.clock, broker, visibleOf(visitor, await snapshots.groups.get()));
+  const problems = await diagnoseInTurns(context.clock, broker, visibleOf(user, await snapshots.groups.get()));
   return {
     now: broker.atMs,
     startedAt: broker.bootMs,
@@ -25,7 +25,7 @@ export async function log({ context, snapshots, visitor }: Call): Promise<LogVie
     keptHours: broker.retention.hours,
     bucket: broker.bucket && bucketView(broker.bucket),
     diskUsed: broker.disk?.used,
-    problems: problems.map(withRunbook).filter((problem) => seesSubjects(visitor, problem)),
+    problems: problems.map(withRunbook).filter((problem) => seesSubjects(user, problem)),
   };
 }
 
@@ -42,30 +42,30 @@ export async function pulse({
   history,
   input,
   snapshots,
-  visitor,
+  user,
 }: Call): Promise<{ samples: Sample[]; busiest: TopicRow[]; isCut: boolean }> {
-  visitor.requireVisible('Cluster', context.config.brokerClusterName);
+  user.requireVisible('Cluster', context.config.brokerClusterName);
   const busiest: TopicRow[] = [];
   for (const row of await snapshots.topics.get()) {
-    if (!row.system && visitor.sees('Topic', row.name) && busiest.push(row) === MAX_BUSIEST) break;
+    if (!row.system && user.sees('Topic', row.name) && busiest.push(row) === MAX_BUSIEST) break;
   }
   return { samples: history.since(input.whole('since') ?? 0), busiest, isCut: busiest.length === MAX_BUSIEST };
 }
 
 /** Returns the topics that pass the filter. `names` limits them further, and has one name on each line. */
-export async function topics({ input, snapshots, visitor }: Call): Promise<TopicRow[]> {
+export async function topics({ input, snapshots, user }: Call): Promise<TopicRow[]> {
   const names = input.text('names', MAX_NAMES_LENGTH)?.split('\n');
   const rows = input.filtered(await snapshots.topics.get());
-  return rows.filter(({ name }) => (names?.includes(name) ?? true) && visitor.sees('Topic', name));
+  return rows.filter(({ name }) => (names?.includes(name) ?? true) && user.sees('Topic', name));
 }
 
 /**
  * Returns all queues of a topic. The time of the last message is looked up only for queues that could appear on the
  * requested `page`.
  */
-export async function topic({ context, input, visitor }: Call): Promise<Pick<TopicDetail, 'rows' | 'topic'>> {
+export async function topic({ context, input, user }: Call): Promise<Pick<TopicDetail, 'rows' | 'topic'>> {
   const name = input.required('name');
-  visitor.requireVisible('Topic', name);
+  user.requireVisible('Topic', name);
   const [snapshot] = await topicSnapshots(context, name);
   if (snapshot === undefined) throw new Refusal(404, 'There is no such topic.');
   const timed = PAGE_ROWS * (input.whole('page') || 1);

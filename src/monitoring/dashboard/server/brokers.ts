@@ -1,4 +1,4 @@
-// Asks one broker of each group for its part of a page (see parts.ts), with the visitor's credentials. Groups that give
+// Asks one broker of each group for its part of a page (see parts.ts), with the user's credentials. Groups that give
 // no answer are returned by name, so that the page can say what it lacks.
 
 import { SECOND_IP_FIELD } from '../../../auth/index.ts';
@@ -7,13 +7,13 @@ import { errorText, GantryError } from '../../../common/index.ts';
 import { type Invoke, RemotingClient, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerGroup, Copy, Missing } from '../api.ts';
 import type { SiteCall } from './call.ts';
-import { visitorFields } from './changes.ts';
+import { userFields } from './changes.ts';
 import { type Deployment, MAX_ANSWER_BYTES, withLoopback } from './deployment.ts';
 import { type Input, Refusal } from './input.ts';
 import { javaPart } from './java-parts.ts';
 import type { Part, PartName, Parts } from './parts.ts';
-import type { Roll } from './roster.ts';
-import type { Visitor } from './visitor.ts';
+import type { Topology } from './roster.ts';
+import type { User } from './user.ts';
 
 /** Each user has connections of their own, since a connection signs with one key. */
 const MAX_CLIENTS = 32;
@@ -39,7 +39,7 @@ export interface Answers<Value> {
   readonly missing: Missing[];
 }
 
-type Asking = Pick<SiteCall, 'input' | 'roll' | 'visitor'>;
+type Asking = Pick<SiteCall, 'input' | 'topology' | 'user'>;
 
 export class Brokers {
   readonly #deployment: Deployment;
@@ -53,8 +53,8 @@ export class Brokers {
   }
 
   /** The name of the group that a request without `broker` means. */
-  homeOf(roll: Roll): string | undefined {
-    return this.#deployment.broker?.internals.config.brokerName ?? roll.groups[0]?.name;
+  homeOf(topology: Topology): string | undefined {
+    return this.#deployment.broker?.internals.config.brokerName ?? topology.groups[0]?.name;
   }
 
   labelOf(name: string): string | undefined {
@@ -63,8 +63,8 @@ export class Brokers {
 
   /** Asks the group that the request names as `broker`. @throws Refusal */
   async one<Name extends PartName>(call: Asking, part: Name): Promise<Answer<Part<Name>>> {
-    const name = call.input.text('broker') ?? this.homeOf(call.roll);
-    if (name === undefined) throw new Refusal(503, noBrokerText(call.roll));
+    const name = call.input.text('broker') ?? this.homeOf(call.topology);
+    if (name === undefined) throw new Refusal(503, noBrokerText(call.topology));
     return (await this.all(call, part, { only: name })).answers[0]!;
   }
 
@@ -73,19 +73,21 @@ export class Brokers {
    * @throws Refusal if no group has answered.
    */
   async all<Name extends PartName>(
-    { input, roll, visitor }: Asking,
+    { input, topology, user }: Asking,
     part: Name,
     { only, inputFor }: { only?: string | undefined; inputFor?: (name: string) => Input } = {},
   ): Promise<Answers<Part<Name>>> {
-    const groups = roll.groups.filter(({ name }) => name === (only ?? name));
+    const groups = topology.groups.filter(({ name }) => name === (only ?? name));
     if (groups.length === 0) {
-      throw only === undefined ? new Refusal(503, noBrokerText(roll)) : new Refusal(404, 'There is no such broker.');
+      throw only === undefined
+        ? new Refusal(503, noBrokerText(topology))
+        : new Refusal(404, 'There is no such broker.');
     }
     const answers: Array<Answer<Part<Name>>> = [];
-    const missing = only === undefined ? unknownBrokers(roll) : [];
+    const missing = only === undefined ? unknownBrokers(topology) : [];
     const refusals: Refusal[] = [];
     const results = await Promise.allSettled(
-      groups.map(async (group) => this.#ask(group, part, inputFor?.(group.name) ?? input, visitor)),
+      groups.map(async (group) => this.#ask(group, part, inputFor?.(group.name) ?? input, user)),
     );
     for (const [at, result] of results.entries()) {
       const { name } = groups[at]!;
@@ -107,11 +109,11 @@ export class Brokers {
   }
 
   /** Asks one broker. @throws Refusal, which is a NoAnswer if the broker has not dealt with the request. */
-  async at<Name extends PartName>(address: string, part: Name, input: Input, visitor: Visitor): Promise<Part<Name>> {
-    if (this.#isOwn(address)) return (await this.#own!.run(part, input, visitor)) as Part<Name>;
+  async at<Name extends PartName>(address: string, part: Name, input: Input, user: User): Promise<Part<Name>> {
+    if (this.#isOwn(address)) return (await this.#own!.run(part, input, user)) as Part<Name>;
     const body = Buffer.from(JSON.stringify(input));
-    const header = { part, visitorIp: visitor.ip };
-    const response = await this.#clientOf(visitor)
+    const header = { part, visitorIp: user.ip };
+    const response = await this.#clientOf(user)
       .invoke(address, RequestCode.GANTRY_DASHBOARD_PART, header, body, QUICK.has(part) ? ANSWER_MS : TIMEOUT_MS)
       .catch(asRefusal);
     const { code, ext, remark = `it has answered with code ${code}` } = response;
@@ -122,15 +124,15 @@ export class Brokers {
   }
 
   /**
-   * Sends requests in the visitor's name, and with the visitor's address, so that each broker checks the rights on the
+   * Sends requests in the user's name, and with the user's address, so that each broker checks the rights on the
    * messages and jobs that it finds. `onAnswer` is called after each answer.
    */
-  requestsOf(visitor: Visitor, onAnswer?: () => void): AdminRequests {
+  requestsOf(user: User, onAnswer?: () => void): AdminRequests {
     const { broker } = this.#deployment;
-    const remote: Invoke = (...request) => this.#clientOf(visitor).invoke(...request);
-    const invoke = broker === undefined ? remote : withLoopback(broker, remote, visitor);
+    const remote: Invoke = (...request) => this.#clientOf(user).invoke(...request);
+    const invoke = broker === undefined ? remote : withLoopback(broker, remote, user);
     return new AdminRequests(async (address, code, ext, ...rest) => {
-      const sender = this.#isOwn(address) ? visitorFields(visitor) : { [SECOND_IP_FIELD]: visitor.caller?.sourceIp };
+      const sender = this.#isOwn(address) ? userFields(user) : { [SECOND_IP_FIELD]: user.caller?.sourceIp };
       const fields = { ...ext, ...sender };
       const response = await invoke(address, code, fields, ...rest);
       onAnswer?.();
@@ -146,12 +148,7 @@ export class Brokers {
     return address === this.#deployment.broker?.address;
   }
 
-  async #ask<Name extends PartName>(
-    group: BrokerGroup,
-    part: Name,
-    input: Input,
-    visitor: Visitor,
-  ): Promise<Part<Name>> {
+  async #ask<Name extends PartName>(group: BrokerGroup, part: Name, input: Input, user: User): Promise<Part<Name>> {
     const all = answering(group);
     const able = all.filter(({ gantry }) => gantry);
     const own = group.copies.find(({ address }) => this.#isOwn(address));
@@ -159,20 +156,18 @@ export class Brokers {
     if (chosen === undefined) throw new NoAnswer(whySilent(group)!);
     const { address } = chosen;
     try {
-      if (chosen.gantry !== false) return await this.at(address, part, input, visitor);
+      if (chosen.gantry !== false) return await this.at(address, part, input, user);
     } catch (error) {
       if (!(error instanceof NoAnswer && error.message === NO_PARTS)) throw error;
     }
-    const requests = new AdminRequests((...request) => this.#clientOf(visitor).invoke(...request));
+    const requests = new AdminRequests((...request) => this.#clientOf(user).invoke(...request));
     const copies = group.copies.map((copy) => copy.address);
-    const value = await javaPart({ requests, name: group.name, address, copies }, part, input, visitor).catch(
-      asRefusal,
-    );
+    const value = await javaPart({ requests, name: group.name, address, copies }, part, input, user).catch(asRefusal);
     if (value === undefined) throw new NoAnswer(NO_PARTS);
     return value as Part<Name>;
   }
 
-  #clientOf({ credentials }: Visitor): RemotingClient {
+  #clientOf({ credentials }: User): RemotingClient {
     const { logger, findings, failStop, peerClock: clock, tls } = this.#deployment;
     const key = JSON.stringify(credentials ?? null);
     const client =
@@ -217,9 +212,9 @@ export function answering({ copies }: BrokerGroup): Copy[] {
 }
 
 /** Returns the groups in which no broker answers. */
-export function silentGroups(roll: Roll): Missing[] {
-  const silent = roll.groups.map((group) => ({ broker: group.name, reason: whySilent(group) }));
-  return [...unknownBrokers(roll), ...silent.filter((one): one is Missing => one.reason !== undefined)];
+export function silentGroups(topology: Topology): Missing[] {
+  const silent = topology.groups.map((group) => ({ broker: group.name, reason: whySilent(group) }));
+  return [...unknownBrokers(topology), ...silent.filter((one): one is Missing => one.reason !== undefined)];
 }
 
 /**
@@ -236,15 +231,15 @@ function whySilent({ copies }: BrokerGroup): string | undefined {
 }
 
 /** If no name server answers, there may be brokers that the dashboard has never heard of. */
-function unknownBrokers({ nameServers }: Roll): Missing[] {
+function unknownBrokers({ nameServers }: Topology): Missing[] {
   if (nameServers.some(({ error }) => error === undefined)) return [];
   return nameServers
     .slice(0, 1)
     .map(({ address, error }) => ({ broker: `the name server ${address}`, reason: error! }));
 }
 
-function noBrokerText(roll: Roll): string {
-  const [unknown] = unknownBrokers(roll);
+function noBrokerText(topology: Topology): string {
+  const [unknown] = unknownBrokers(topology);
   return unknown === undefined
     ? 'No broker has registered with the name servers.'
     : `No name server answers: ${unknown.reason}.`;

@@ -1,4 +1,4 @@
-// Caches a costly value, which all visitors share.
+// Caches a costly value, which all users share.
 
 import type { Clock } from '../../../common/index.ts';
 

@@ -6,14 +6,14 @@ import type { Brokers } from './brokers.ts';
 import type { ClusterView } from './cluster-view.ts';
 import type { Deployment } from './deployment.ts';
 import type { Input } from './input.ts';
+import type { MessageSourceCall } from './message-source.ts';
 import type { RateHistory } from './rate-history.ts';
-import type { Roll } from './roster.ts';
-import type { ShelfCall } from './shelf.ts';
+import type { Topology } from './roster.ts';
 import type { Snapshots } from './snapshots.ts';
-import type { Visitor } from './visitor.ts';
+import type { User } from './user.ts';
 
 /** A function that works on one broker gets this as its argument. It runs in that broker's process. */
-export interface Call extends ShelfCall {
+export interface Call extends MessageSourceCall {
   readonly broker: Pick<Broker, 'connectLoopback' | 'internals' | 'server'>;
   readonly context: BrokerContext;
   readonly snapshots: Snapshots;
@@ -23,9 +23,9 @@ export interface Call extends ShelfCall {
 /** A function of the API gets this as its argument. It asks the brokers for their parts, and joins the results. */
 export interface SiteCall {
   readonly input: Input;
-  readonly visitor: Visitor;
+  readonly user: User;
   readonly deployment: Deployment;
-  readonly roll: Roll;
+  readonly topology: Topology;
   readonly brokers: Brokers;
   readonly cluster: ClusterView;
   /** These belong to the broker in the dashboard's process, if there is one. */

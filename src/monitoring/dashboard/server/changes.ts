@@ -1,4 +1,4 @@
-// Makes the changes that a visitor asks for. Each is a request to the broker like that of any client, so the same rules
+// Makes the changes that a user asks for. Each is a request to the broker like that of any client, so the same rules
 // hold.
 
 import { callerFields } from '../../../auth/index.ts';
@@ -20,16 +20,16 @@ import {
 import type { Sent } from '../api.ts';
 import type { Call } from './call.ts';
 import { MAX_QUEUE_ID, Refusal } from './input.ts';
-import type { Visitor } from './visitor.ts';
+import type { User } from './user.ts';
 
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 const NEW_TOPIC_QUEUES = 4;
 const STORED = ['SUCCESS', 'FLUSH_DISK_TIMEOUT', 'FLUSH_SLAVE_TIMEOUT', 'SLAVE_NOT_AVAILABLE'] as const;
 
 export async function send(call: Call): Promise<Sent> {
-  const { context, input, visitor } = call;
+  const { context, input, user } = call;
   const topic = input.required('topic').trim();
-  visitor.requireChange('Pub', 'Topic', topic);
+  user.requireChange('Pub', 'Topic', topic);
   const delaySeconds = input.whole('delay');
   const message = {
     topic,
@@ -78,7 +78,7 @@ async function sendEncoded(call: Call, message: EncodedMessage, queueId = -1): P
     bornTimestamp: clock.now(),
   });
   const { code, ext } = await ask(call, RequestCode.SEND_MESSAGE_V2, header, message.body);
-  logChange(call.context.logger, call.visitor, `sent a message to ${message.topic}`);
+  logChange(call.context.logger, call.user, `sent a message to ${message.topic}`);
   return {
     id: message.msgId,
     offsetId: ext['msgId'] ?? '',
@@ -86,24 +86,22 @@ async function sendEncoded(call: Call, message: EncodedMessage, queueId = -1): P
   };
 }
 
-/** The broker checks the visitor's rights on the messages that it finds. The route has checked what the request names. */
+/** The broker checks the user's rights on the messages that it finds. The route has checked what the request names. */
 export async function ask(
-  { broker, visitor }: Pick<Call, 'broker' | 'visitor'>,
+  { broker, user }: Pick<Call, 'broker' | 'user'>,
   code: number,
   header: ExtFields,
   body?: Uint8Array,
 ): Promise<RemotingResponse> {
-  const channel = loopbackFrom(broker, visitor.ip, visitor.port);
-  const response = await channel
-    .ask(code, { ...header, ...visitorFields(visitor) }, body)
-    .finally(() => channel.close());
+  const channel = loopbackFrom(broker, user.ip, user.port);
+  const response = await channel.ask(code, { ...header, ...userFields(user) }, body).finally(() => channel.close());
   if (STORED.some((name) => ResponseCode[name] === response.code)) return response;
   const isDenied = response.code === ResponseCode.NO_PERMISSION && requestRow(code).kind !== 'send';
   throw new Refusal(isDenied ? 403 : 409, response.remark ?? `The broker refused with code ${response.code}.`);
 }
 
-/** Names the visitor in a request inside this process, which is not signed. Events take the user from `AccessKey`. */
-export function visitorFields({ caller }: Visitor): ExtFields {
+/** Names the user in a request inside this process, which is not signed. Events take the user from `AccessKey`. */
+export function userFields({ caller }: User): ExtFields {
   return { ...callerFields(caller), AccessKey: caller?.username };
 }
 
@@ -112,8 +110,8 @@ export function ownRequests(call: Call): AdminRequests {
   return new AdminRequests((_address, code, ext, body) => ask(call, code, ext, body ?? undefined));
 }
 
-export function logChange(logger: Logger, visitor: Visitor, what: string): void {
-  logger.info(`a visitor of the dashboard ${what}`, { user: visitor.user ?? '', from: visitor.ip });
+export function logChange(logger: Logger, user: User, what: string): void {
+  logger.info(`a visitor of the dashboard ${what}`, { user: user.name ?? '', from: user.ip });
 }
 
 /** Opens a connection inside this process, which the broker sees as coming from the given address. */

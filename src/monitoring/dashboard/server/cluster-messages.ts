@@ -69,10 +69,10 @@ function interleave(
  * A cursor has the form `broker-a=0.3&broker-b=2.2`. If it covers only the broker in this process, the name is left
  * out: `0.3`.
  */
-function cursorsOf({ brokers, input, roll }: SiteCall): Map<string, string> {
+function cursorsOf({ brokers, input, topology }: SiteCall): Map<string, string> {
   const text = input.text('cursor', MAX_CURSOR_LENGTH);
   if (text === undefined) return new Map();
-  return new Map(text.includes('=') ? new URLSearchParams(text) : [[brokers.homeOf(roll) ?? '', text]]);
+  return new Map(text.includes('=') ? new URLSearchParams(text) : [[brokers.homeOf(topology) ?? '', text]]);
 }
 
 function cursorText({ brokers }: SiteCall, cursors: ReadonlyMap<string, string>): string {
@@ -112,7 +112,7 @@ export async function body(call: SiteCall): Promise<{ base64: string }> {
 }
 
 export async function waiting(call: SiteCall): Promise<WaitingPage> {
-  call.visitor.requireVisible('Cluster', call.deployment.clusterName);
+  call.user.requireVisible('Cluster', call.deployment.clusterName);
   const { answers, missing } = await call.brokers.all(call, 'waiting');
   const joined = (kind: 'delayed' | 'timed' | 'half' | 'parked'): WaitingList => ({
     count: answers.reduce((sum, { value }) => sum + value[kind].count, 0),
@@ -137,11 +137,11 @@ export async function waiting(call: SiteCall): Promise<WaitingPage> {
  * Without `broker`, a message goes to the group of the broker in this process, or else to a group that has the topic.
  */
 export async function send(call: SiteCall): Promise<Sent> {
-  const { brokers, input, roll, deployment } = call;
+  const { brokers, input, topology, deployment } = call;
   const topic = input.required('topic').trim();
   let broker = input.text('broker');
   if (broker === undefined && deployment.broker === undefined) {
-    const writable = roll.groups.filter(({ copies }) => copies.some(({ role }) => role === 'master'));
+    const writable = topology.groups.filter(({ copies }) => copies.some(({ role }) => role === 'master'));
     const having = await Promise.all(
       writable.map(({ copies }) =>
         deployment.requests.queuesAt(copies.find(({ role }) => role === 'master')!.address, topic).catch(() => []),

@@ -16,7 +16,7 @@ export interface ClusterState {
    * process.
    */
   readonly covered: readonly string[];
-  /** Each consumer group's figures are summed over those brokers. */
+  /** Each consumer group's statistics are summed over those brokers. */
   readonly groups: GroupSnapshot[];
   /** Says why a broker group that answers is not covered. */
   readonly gap: string;

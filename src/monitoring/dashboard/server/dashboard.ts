@@ -13,9 +13,9 @@ import type { Site } from './site.ts';
 export interface ClusterReach {
   readonly clusterName: string;
   readonly nameServers: () => readonly string[];
-  /** Says whether visitors log in as users of the brokers. */
+  /** Says whether users log in as users of the brokers. */
   readonly auth: AuthConfig;
-  /** These sign the requests that are not made in a visitor's name. */
+  /** These sign the requests that are not made in a user's name. */
   readonly credentials: Credentials | undefined;
   /** Used for the connections to the servers, and for the dashboard's own port. */
   readonly tls: Tls;
@@ -32,7 +32,7 @@ export interface PortOptions extends BaseDependencies, SharedReporters {
   readonly port: number;
   /** Browsers may use these host names, besides IP addresses and localhost. */
   readonly hostNames: readonly string[];
-  /** Visitors log in with this password while ACL is off. */
+  /** Users log in with this password while ACL is off. */
   readonly password: string;
 }
 

@@ -41,10 +41,10 @@ export function deadLetterOrigin({ topic, properties }: StoredMessage): MessageD
 }
 
 export async function deadLetters(call: Call): Promise<DeadLetterPart> {
-  const { context, input, visitor } = call;
+  const { context, input, user } = call;
   const group = input.required('name');
   const topic = deadLetterTopic(group);
-  visitor.requireMessages(topic);
+  user.requireMessages(topic);
   const now = context.clock.now();
   if (!context.topics.has(topic)) return { now, waiting: 0, rows: [] };
   const chosen = chosenIn(input);
@@ -53,7 +53,7 @@ export async function deadLetters(call: Call): Promise<DeadLetterPart> {
   const ofAll = Object.keys(chosen).length === 0 ? parts : await listed(call, group, {});
   const rows: DeadLetterRow[] = [];
   for (const { record } of jobs) {
-    const found = await call.shelf.readFrom({ topic, queue: record!.queueId, offset: record!.queueOffset });
+    const found = await call.messageSource.readFrom({ topic, queue: record!.queueId, offset: record!.queueOffset });
     if (found?.message.queueOffset === record!.queueOffset) rows.push(rowOf(found.message));
   }
   const selectedIn = (all: readonly BrokerJobs[]): number => sumBy(all, ({ letters }) => letters!.selected);
@@ -133,10 +133,10 @@ export async function resend(call: Call): Promise<Sent> {
 
 /** Replays chosen dead letters that were stored by the time `until`, so one that fails again is not taken twice. */
 export async function replay(call: Call): Promise<Replayed> {
-  const { context, input, visitor } = call;
+  const { context, input, user } = call;
   const group = input.required('name');
   const untilMs = input.whole('until') ?? missing('until');
-  visitor.requireMessages(deadLetterTopic(group));
+  user.requireMessages(deadLetterTopic(group));
   if (!context.topics.has(deadLetterTopic(group))) return { count: 0 };
   const { count } = await replayChosen(call, group, { ...chosenIn(input), untilMs });
   return { count };
@@ -147,9 +147,9 @@ async function replayChosen(
   group: string,
   chosen: ExtFields,
 ): Promise<{ count: number; lastCopyId: string | undefined }> {
-  const { context, input, visitor } = call;
+  const { context, input, user } = call;
   const toTopic = input.oneOf('to', ['group', 'topic']) === 'topic';
-  if (!toTopic) visitor.requireChange('Sub', 'Group', group);
+  if (!toTopic) user.requireChange('Sub', 'Group', group);
   const endMs = context.peerClock.monotonic() + MAX_WORK_MS;
   const fields = { ...chosen, group, toTopic };
   let part: BrokerJobs | undefined;
@@ -161,6 +161,6 @@ async function replayChosen(
     whyLeft ??= part.left[0]?.reason;
   } while (part.resume !== undefined && (count === 0 || context.peerClock.monotonic() < endMs));
   if (count === 0 && whyLeft !== undefined) throw new Refusal(409, `Some dead letters stay, because ${whyLeft}.`);
-  if (count > 0) logChange(context.logger, visitor, `replayed dead letters of ${group}`);
+  if (count > 0) logChange(context.logger, user, `replayed dead letters of ${group}`);
   return { count, lastCopyId: part.letters!.lastCopyId };
 }

@@ -7,8 +7,8 @@ import { named } from './brokers.ts';
 import type { Call, SiteCall } from './call.ts';
 
 /** Returns one broker's events. Like `gantry events`, that needs the right to see the cluster. */
-export async function brokerEvents({ context, input, visitor }: Call): Promise<EventRow[]> {
-  visitor.requireVisible('Cluster', context.config.brokerClusterName);
+export async function brokerEvents({ context, input, user }: Call): Promise<EventRow[]> {
+  user.requireVisible('Cluster', context.config.brokerClusterName);
   const minutes = input.whole('minutes');
   const query = {
     sinceMs: minutes === undefined ? 0 : context.clock.now() - minutes * 60_000,
@@ -17,7 +17,7 @@ export async function brokerEvents({ context, input, visitor }: Call): Promise<E
     isOpen: input.flag('open'),
   };
   const isVisible = ({ group, topic }: RecordedEvent): boolean =>
-    (topic === undefined || visitor.sees('Topic', topic)) && (group === undefined || visitor.sees('Group', group));
+    (topic === undefined || user.sees('Topic', topic)) && (group === undefined || user.sees('Group', group));
   return chooseEvents(context.history.all(), query)
     .filter(isVisible)
     .map((event) => {

@@ -6,10 +6,10 @@ import { logChange, ownRequests } from './changes.ts';
 import { Refusal } from './input.ts';
 
 export async function setOrderPart(call: Call): Promise<{ isChanged: boolean; risks?: readonly string[] }> {
-  const { context, input, visitor } = call;
+  const { context, input, user } = call;
   const group = input.required('group');
   const order = input.required('order');
-  visitor.requireChange('Create', 'Group', group);
+  user.requireChange('Create', 'Group', group);
   if (order !== 'none' && order !== 'queue' && order !== 'key') {
     throw new Refusal(400, 'The order must be none, queue or key.');
   }
@@ -18,7 +18,7 @@ export async function setOrderPart(call: Call): Promise<{ isChanged: boolean; ri
   const scope = scopeOf(requests, NO_ROUTES, { broker: context.brokerAddress });
   const { changes, risks } = await planGroup(scope, group, { order: order !== 'none' && order });
   await applyGroup(requests, changes[0]!);
-  logChange(context.logger, visitor, `set the order of ${JSON.stringify(group)} to ${order}`);
+  logChange(context.logger, user, `set the order of ${JSON.stringify(group)} to ${order}`);
   return { isChanged: true, risks };
 }
 

@@ -5,7 +5,7 @@ import type { Listing, Place } from '../api.ts';
 export const PAGE_ROWS = 50;
 export const MAX_QUEUE_ID = 65_535;
 
-/** Ends a request with an HTTP status and a sentence for the visitor. */
+/** Ends a request with an HTTP status and a sentence for the user. */
 export class Refusal extends Error {
   readonly status: number;
 

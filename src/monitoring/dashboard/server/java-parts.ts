@@ -11,13 +11,13 @@ import { ResponseCode } from '../../../remoting/index.ts';
 import { type Input, Refusal } from './input.ts';
 import { body, message } from './message-detail.ts';
 import { search } from './message-search.ts';
+import type { MessageSource } from './message-source.ts';
 import type { Part, PartName } from './parts.ts';
 import { foundIn } from './records.ts';
-import type { Shelf } from './shelf.ts';
-import type { Visitor } from './visitor.ts';
+import type { User } from './user.ts';
 
 export interface JavaBroker {
-  /** These requests are signed with the visitor's key. */
+  /** These requests are signed with the user's key. */
   readonly requests: AdminRequests;
   readonly name: string;
   readonly address: string;
@@ -26,21 +26,21 @@ export interface JavaBroker {
 }
 
 /** Returns undefined for a part that such a broker can't give. @throws Refusal, GantryError */
-export async function javaPart(broker: JavaBroker, part: PartName, input: Input, visitor: Visitor): Promise<unknown> {
-  const call = { input, visitor, shelf: shelfAt(broker) };
+export async function javaPart(broker: JavaBroker, part: PartName, input: Input, user: User): Promise<unknown> {
+  const call = { input, user, messageSource: messageSourceAt(broker) };
   if (part === 'message') return message(call);
   if (part === 'trace') {
     const found = await askForTrace(broker, input.required('key'), input.required('topic'));
-    for (const one of found.messages) one.groups = one.groups.filter(({ group }) => visitor.sees('Group', group));
+    for (const one of found.messages) one.groups = one.groups.filter(({ group }) => user.sees('Group', group));
     return found;
   }
   if (part === 'body') return body(call);
   if (part === 'messages') return (input.text('topic') ?? input.text('id')) === undefined ? undefined : search(call);
-  return part === 'topic' ? topic(broker, input.required('name'), visitor) : undefined;
+  return part === 'topic' ? topic(broker, input.required('name'), user) : undefined;
 }
 
-async function topic({ address, requests }: JavaBroker, name: string, visitor: Visitor): Promise<Part<'topic'>> {
-  visitor.requireVisible('Topic', name);
+async function topic({ address, requests }: JavaBroker, name: string, user: User): Promise<Part<'topic'>> {
+  user.requireVisible('Topic', name);
   const queues = await requests.queuesAt(address, name);
   if (queues.length === 0) throw new Refusal(404, 'There is no such topic.');
   const config = await requests.topicConfig<{ attributes?: Record<string, string> }>(address, name);
@@ -57,8 +57,8 @@ async function topic({ address, requests }: JavaBroker, name: string, visitor: V
   return { rows, topic: { name, system, type, queues: rows.length, messages, rate: 0 } };
 }
 
-/** Returns a `Shelf` for one request of the page. It asks only once for the queues of a topic. */
-function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
+/** Returns a `MessageSource` for one request of the page. It asks only once for the queues of a topic. */
+function messageSourceAt({ address, copies, requests }: JavaBroker): MessageSource {
   const ranges = new Map<string, Promise<QueueRange[]>>();
   const queuesOf = (topic: string): Promise<QueueRange[]> =>
     getOrCreate(ranges, topic, () => requests.queuesAt(address, topic));

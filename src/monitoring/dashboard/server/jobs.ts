@@ -16,7 +16,7 @@ import { answering, named, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { logChange } from './changes.ts';
 import { type Input, Refusal } from './input.ts';
-import { type Roll, STOPPED } from './roster.ts';
+import { STOPPED, type Topology } from './roster.ts';
 
 /** The list is short, because the group's queues follow below it. */
 const PAGE_JOBS = 20;
@@ -35,15 +35,15 @@ const ACTION_FIELDS = [
 ];
 
 export async function jobs(call: SiteCall): Promise<JobPage> {
-  const { brokers, input, roll, visitor } = call;
+  const { brokers, input, topology, user } = call;
   const group = input.required('name');
-  visitor.requireVisible('Group', group);
+  user.requireVisible('Group', group);
   // A list ignores an unknown field, since HTTP clients add such fields to bypass caches.
   input.expectOnce(['name', 'after', ...SELECTION_FIELDS]);
   const selection = selectionIn(input);
-  const { masters, missing } = mastersOf(roll);
+  const { masters, missing } = mastersOf(topology);
   if (masters.length === 0) throw new Refusal(503, 'No master answers, and only a master knows the jobs.');
-  const scope = { requests: brokers.requestsOf(visitor), masters, group };
+  const scope = { requests: brokers.requestsOf(user), masters, group };
   try {
     const list = await listJobs(scope, { ...selection, count: PAGE_JOBS, after: input.text('after') }, true);
     return {
@@ -60,9 +60,9 @@ export async function jobs(call: SiteCall): Promise<JobPage> {
 
 /** Changes the jobs if `apply` is true, and otherwise returns a preview. */
 export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
-  const { brokers, deployment, input, report, roll, visitor } = call;
+  const { brokers, deployment, input, report, topology, user } = call;
   const group = input.required('group');
-  visitor.requireChange('Update', 'Group', group);
+  user.requireChange('Update', 'Group', group);
   input.expectOnly(ACTION_FIELDS);
   input.required('action');
   const action = input.oneOf('action', JOB_ACTIONS);
@@ -70,16 +70,16 @@ export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
   const limit =
     'limit' in input.toJSON() ? input.whole('limit') || refuseValue('limit must be at least 1.') : undefined;
   const options = { ...selectionIn(input), withHeld: input.flag('withHeld'), limit };
-  const { masters, missing } = mastersOf(roll);
+  const { masters, missing } = mastersOf(topology);
   // As for a reset, a broker that was shut down gracefully is no obstacle, because it may have been retired.
   const away = missing.find(({ reason }) => reason !== STOPPED || masters.length === 0);
   if (away !== undefined) throw new Refusal(409, `The jobs of ${away.broker} cannot be changed: ${away.reason}.`);
-  const scope: JobScope = { requests: brokers.requestsOf(visitor, () => report({})), masters, group };
+  const scope: JobScope = { requests: brokers.requestsOf(user, () => report({})), masters, group };
   // The preview also shows that every master can answer, before the first of them changes anything.
   const preview = await changeJobs(scope, action, { ...options, dryRun: true }).catch(refuse);
   if (!isApplied) return preview;
   // The log comes first, because an action that fails may still have changed some jobs.
-  logChange(deployment.logger, visitor, `asked to ${action} jobs of ${group}`);
+  logChange(deployment.logger, user, `asked to ${action} jobs of ${group}`);
   return changeJobs(scope, action, { ...options, onProgress: (changed) => report({ changed }) }).catch(refuse);
 }
 
@@ -101,10 +101,10 @@ function refuseValue(text: string): never {
   throw new Refusal(400, text);
 }
 
-function mastersOf(roll: Roll): { masters: string[]; missing: Missing[] } {
+function mastersOf(topology: Topology): { masters: string[]; missing: Missing[] } {
   const masters: string[] = [];
-  const missing = silentGroups(roll);
-  for (const group of roll.groups) {
+  const missing = silentGroups(topology);
+  for (const group of topology.groups) {
     const [first] = answering(group);
     if (first?.role === 'master') masters.push(first.address);
     else if (first !== undefined) missing.push({ broker: group.name, reason: 'it has no master now' });

@@ -14,7 +14,7 @@ export class Latest<T> {
   #askedAt = 0;
   #turns = 0;
 
-  /** `make` must not fail. Without a `first` value, the first visitors wait for the servers however long it takes. */
+  /** `make` must not fail. Without a `first` value, the first users wait for the servers however long it takes. */
   constructor(clock: Clock, make: () => Promise<T>, more: { first?: T; maxKeepMs?: number }) {
     this.#clock = clock;
     this.#known = more.first;

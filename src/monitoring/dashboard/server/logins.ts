@@ -20,7 +20,7 @@ export interface Login {
 interface LoginOptions {
   readonly access: AccessControl;
   readonly clock: Clock;
-  /** Visitors log in with this password while ACL is off. */
+  /** Users log in with this password while ACL is off. */
   readonly password: string;
 }
 

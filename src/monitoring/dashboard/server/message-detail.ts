@@ -6,14 +6,16 @@ import type { BrokerTrace } from '../../../protocol/index.ts';
 import type { MessageDetail } from '../api.ts';
 import type { Call } from './call.ts';
 import { deadLetterOrigin } from './dead-letters.ts';
+import type { MessageSourceCall } from './message-source.ts';
 import { messageRow, requested, textOf, unpacked } from './records.ts';
-import type { ShelfCall } from './shelf.ts';
 
 const MAX_UNPACKED_BYTES = 16 * 1024 * 1024;
 const SHOWN_BODY_BYTES = 64 * 1024;
 const SHOWN_FIELD_BYTES = 256;
 
-export async function message(call: ShelfCall): Promise<Omit<MessageDetail, 'groups' | 'trace'> & { sentTo?: string }> {
+export async function message(
+  call: MessageSourceCall,
+): Promise<Omit<MessageDetail, 'groups' | 'trace'> & { sentTo?: string }> {
   const { record, message: stored } = await requested(call);
   const { bytes, fault } = unpacked(stored, MAX_UNPACKED_BYTES);
   const text = textOf(bytes, SHOWN_BODY_BYTES);
@@ -35,11 +37,11 @@ export async function message(call: ShelfCall): Promise<Omit<MessageDetail, 'gro
   };
 }
 
-export function trace({ context, input, visitor }: Call): Promise<BrokerTrace> {
-  return traceOnBroker(context, input.required('key'), input.required('topic'), (need) => visitor.has(need));
+export function trace({ context, input, user }: Call): Promise<BrokerTrace> {
+  return traceOnBroker(context, input.required('key'), input.required('topic'), (need) => user.has(need));
 }
 
-export async function body(call: ShelfCall): Promise<{ base64: string }> {
+export async function body(call: MessageSourceCall): Promise<{ base64: string }> {
   const { bytes } = unpacked((await requested(call)).message, MAX_UNPACKED_BYTES);
   return { base64: Buffer.from(bytes).toString('base64') };
 }

@@ -5,8 +5,8 @@ import { decodeMessages, decodeOffsetMessageId, type StoredMessage } from '../..
 import type { MessageRow, Place } from '../api.ts';
 import type { Call } from './call.ts';
 import { missing, Refusal } from './input.ts';
+import type { MessageSource, MessageSourceCall } from './message-source.ts';
 import { messageRow, placeOf, readBefore } from './records.ts';
-import type { Shelf, ShelfCall } from './shelf.ts';
 
 export const PAGE_MESSAGES = 25;
 export const MAX_MATCHES = 64;
@@ -32,19 +32,19 @@ export function messages(call: Call): Promise<MessagePart> {
   return isOfAll ? newestOfAll(call) : search(call);
 }
 
-export async function search(call: ShelfCall): Promise<MessagePart> {
-  const { input, shelf, visitor } = call;
+export async function search(call: MessageSourceCall): Promise<MessagePart> {
+  const { input, messageSource, user } = call;
   const by = input.oneOf('by', ['newest', 'time', 'offset', 'key', 'id']);
   if (by === 'id') {
-    const message = await byOffsetId(shelf, input.required('id').trim().toUpperCase());
-    if (message !== undefined && visitor.reads(message)) return { rows: [messageRow(message)], hasMore: false };
+    const message = await byOffsetId(messageSource, input.required('id').trim().toUpperCase());
+    if (message !== undefined && user.reads(message)) return { rows: [messageRow(message)], hasMore: false };
     if (input.text('topic') === undefined) {
       throw new Refusal(404, 'No message has this offset id. For the id that a producer gave, name the topic too.');
     }
   }
   const topic = input.required('topic').trim();
-  visitor.requireMessages(topic);
-  const ends = await shelf.endsOf(topic);
+  user.requireMessages(topic);
+  const ends = await messageSource.endsOf(topic);
   if (ends === undefined) throw new Refusal(404, 'There is no such topic.');
   if (by === 'id' || by === 'key') return byIndex(call, topic, by);
   const starts = await startsOf(call, topic, ends, by);
@@ -55,12 +55,12 @@ async function newestOfAll(call: Call): Promise<MessagePart> {
   const {
     context: { store, topics },
     snapshots,
-    visitor,
+    user,
   } = call;
   const places: Place[] = [];
   for (const { name: topic, queues, system } of await snapshots.topics.get()) {
     if (places.length > MAX_MERGED_QUEUES) break;
-    if (system || !topics.has(topic) || !visitor.readsTopic(topic)) continue;
+    if (system || !topics.has(topic) || !user.readsTopic(topic)) continue;
     for (let queue = 0; queue < queues; queue++) {
       const offset = store.maxOffsetInQueue(topic, queue);
       if (offset > store.minOffsetInQueue(topic, queue)) places.push({ topic, queue, offset });
@@ -70,25 +70,29 @@ async function newestOfAll(call: Call): Promise<MessagePart> {
   return { rows, hasMore: false, someTopics: places.length > MAX_MERGED_QUEUES };
 }
 
-async function byOffsetId(shelf: Shelf, id: string): Promise<StoredMessage | undefined> {
+async function byOffsetId(messageSource: MessageSource, id: string): Promise<StoredMessage | undefined> {
   const place = attempt(() => decodeOffsetMessageId(id));
   if (place === undefined) return undefined;
-  const [candidate] = decodeMessages((await shelf.recordAt(place)) ?? new Uint8Array());
+  const [candidate] = decodeMessages((await messageSource.recordAt(place)) ?? new Uint8Array());
   // The bytes at that offset may be a body that looks like a record, or a message of a deleted topic. So the message is
   // accepted only if its queue points to it.
-  const found = candidate && (await shelf.readFrom(placeOf(candidate)));
+  const found = candidate && (await messageSource.readFrom(placeOf(candidate)));
   return found?.message.offsetMessageId === id ? found.message : undefined;
 }
 
-async function byIndex({ input, shelf, visitor }: ShelfCall, topic: string, by: 'id' | 'key'): Promise<MessagePart> {
-  const found = await shelf.indexed(topic, by, input.required(by).trim(), MAX_MATCHES);
-  const rows = found.filter((message) => visitor.reads(message)).map(messageRow);
+async function byIndex(
+  { input, messageSource, user }: MessageSourceCall,
+  topic: string,
+  by: 'id' | 'key',
+): Promise<MessagePart> {
+  const found = await messageSource.indexed(topic, by, input.required(by).trim(), MAX_MATCHES);
+  const rows = found.filter((message) => user.reads(message)).map(messageRow);
   return { rows: rows.reverse(), hasMore: found.length >= MAX_MATCHES };
 }
 
 /** Returns the offset at which reading starts in each queue. A cursor is these offsets, with dots between them. */
 async function startsOf(
-  { input, shelf }: ShelfCall,
+  { input, messageSource }: MessageSourceCall,
   topic: string,
   ends: readonly number[],
   by: 'newest' | 'time' | 'offset',
@@ -107,7 +111,7 @@ async function startsOf(
     if (cursor !== undefined) return Number(cursor[i]);
     if (by === 'newest') return ends[queue]!;
     const value = input.whole(by) ?? missing(by);
-    return by === 'offset' ? value : shelf.offsetAt(topic, queue, value);
+    return by === 'offset' ? value : messageSource.offsetAt(topic, queue, value);
   };
   return Promise.all(queues.map(async (queue, i) => ({ topic, queue, offset: await offsetIn(queue, i) })));
 }
@@ -121,13 +125,17 @@ interface Head {
 }
 
 /** Reads one page from several queues, in the order of the log, and advances `places`. */
-async function merged({ shelf, visitor }: ShelfCall, places: Place[], backwards: boolean): Promise<MessagePart> {
+async function merged(
+  { messageSource, user }: MessageSourceCall,
+  places: Place[],
+  backwards: boolean,
+): Promise<MessagePart> {
   const heads: Head[] = [];
   const readHead = async (place: Place): Promise<void> => {
-    const found = await (backwards ? readBefore(shelf, place) : shelf.readFrom(place));
+    const found = await (backwards ? readBefore(messageSource, place) : messageSource.readFrom(place));
     if (found === undefined) return;
     const { message } = found;
-    const row = visitor.reads(message) ? messageRow(message) : undefined;
+    const row = user.reads(message) ? messageRow(message) : undefined;
     if (backwards) heads.push({ place, row, rank: -message.physicalOffset, next: message.queueOffset });
     else heads.push({ place, row, rank: message.physicalOffset, next: found.next });
   };

@@ -17,19 +17,19 @@ const RANK = { error: 0, warning: 1, note: 2 };
  */
 const MAX_SAMPLE_AGE_MS = 5000;
 
-export function session({ deployment, visitor }: Pick<SiteCall, 'deployment' | 'visitor'>): Session {
+export function session({ deployment, user }: Pick<SiteCall, 'deployment' | 'user'>): Session {
   const { broker, clusterName: cluster } = deployment;
   const place = {
     name: broker?.internals.config.brokerName ?? cluster,
     cluster,
     address: broker?.address ?? deployment.nameServers().join(';'),
   };
-  return { acl: visitor.isUnderAcl, user: visitor.user, broker: visitor.mayRead ? place : undefined };
+  return { acl: user.isUnderAcl, user: user.name, broker: user.mayRead ? place : undefined };
 }
 
 export async function overview(call: SiteCall): Promise<Overview> {
-  const { brokers, input, deployment, visitor } = call;
-  visitor.requireVisible('Cluster', deployment.clusterName);
+  const { brokers, input, deployment, user } = call;
+  user.requireVisible('Cluster', deployment.clusterName);
   const since = input.whole('since') ?? 0;
   const earlier = input.with({ since: Math.max(0, since - MAX_SAMPLE_AGE_MS) });
   const [pulses, drawn, state] = await Promise.all([
@@ -63,27 +63,27 @@ export async function overview(call: SiteCall): Promise<Overview> {
 
 /** This page needs no broker, so it also works while all of them are down. */
 export async function cluster(call: SiteCall): Promise<ClusterPage> {
-  call.visitor.requireVisible('Cluster', call.deployment.clusterName);
+  call.user.requireVisible('Cluster', call.deployment.clusterName);
   const state = await call.cluster.get();
   return {
     ...visibleMap(call),
     now: call.deployment.now(),
     problems: worstFirst(problemsOf(call, state)),
     examinedAt: state.examinedAt,
-    missing: named(silentGroups(call.roll)),
+    missing: named(silentGroups(call.topology)),
   };
 }
 
-function visibleMap({ roll, visitor }: SiteCall): ClusterMap {
-  return { ...roll, groups: roll.groups.filter((group) => visitor.sees('Cluster', group.cluster)) };
+function visibleMap({ topology, user }: SiteCall): ClusterMap {
+  return { ...topology, groups: topology.groups.filter((group) => user.sees('Cluster', group.cluster)) };
 }
 
 /**
  * Returns what the last survey has found. Problems that the broker at `except` has reported about itself are left out.
  */
-function problemsOf({ visitor }: SiteCall, { problems }: ClusterState, except?: string): Problem[] {
+function problemsOf({ user }: SiteCall, { problems }: ClusterState, except?: string): Problem[] {
   const wanted = problems.filter(
-    ({ foundBy, problem }) => (except === undefined || foundBy !== except) && seesSubjects(visitor, problem),
+    ({ foundBy, problem }) => (except === undefined || foundBy !== except) && seesSubjects(user, problem),
   );
   return wanted.map(({ problem }) => problem);
 }
@@ -100,13 +100,13 @@ function worstFirst(problems: Problem[]): Problem[] {
 async function drawnLog({
   brokers,
   input,
-  roll,
+  topology,
   deployment,
-  visitor,
+  user,
 }: SiteCall): Promise<{ name: string; address: string; log: LogView }> {
   const spec = input.text('member');
   const rank = (address: string): number => (address === spec ? 0 : address === deployment.broker?.address ? 1 : 2);
-  const candidates = roll.groups
+  const candidates = topology.groups
     .flatMap((group) =>
       answering(group).flatMap(({ address, gantry }) => (gantry ? { name: group.name, address } : [])),
     )
@@ -114,7 +114,7 @@ async function drawnLog({
   let failure: unknown = new Refusal(503, 'No broker answers. The page Cluster tells more.');
   for (const candidate of candidates.slice(0, 2)) {
     try {
-      return { ...candidate, log: await brokers.at(candidate.address, 'log', new Input([]), visitor) };
+      return { ...candidate, log: await brokers.at(candidate.address, 'log', new Input([]), user) };
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       failure =

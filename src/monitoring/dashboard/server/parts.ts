@@ -1,5 +1,5 @@
 // Works out one broker's part of a page, or makes a change on it. The dashboard calls this directly for the broker in
-// its own process, and by a request (serve-parts.ts) for all others. Each part checks the visitor's permissions itself.
+// its own process, and by a request (serve-parts.ts) for all others. Each part checks the user's permissions itself.
 
 import type { Broker } from '../../../broker/index.ts';
 import type { Clock } from '../../../common/index.ts';
@@ -12,12 +12,12 @@ import { setOrderPart } from './group-order.ts';
 import { type Input, Refusal } from './input.ts';
 import { body, message, trace } from './message-detail.ts';
 import { messages } from './message-search.ts';
+import { messageSourceOf } from './message-source.ts';
 import { cancel, move } from './one-message.ts';
 import { quotasPart, setQuotaPart } from './quotas.ts';
 import type { RateHistory } from './rate-history.ts';
-import { shelfOf } from './shelf.ts';
 import { Snapshots } from './snapshots.ts';
-import type { Visitor } from './visitor.ts';
+import type { User } from './user.ts';
 import { waiting } from './waiting.ts';
 
 interface Table {
@@ -71,22 +71,22 @@ const MAX_RUNNING = 64;
 
 export class Parts {
   readonly snapshots: Snapshots;
-  readonly #shared: Omit<Call, 'input' | 'visitor'>;
+  readonly #shared: Omit<Call, 'input' | 'user'>;
   #running = 0;
 
   constructor(broker: Broker, clock: Clock, history: RateHistory) {
     this.snapshots = new Snapshots(broker, clock);
     const { internals: context } = broker;
-    this.#shared = { broker, context, shelf: shelfOf(context), snapshots: this.snapshots, history };
+    this.#shared = { broker, context, messageSource: messageSourceOf(context), snapshots: this.snapshots, history };
   }
 
   /** @throws Refusal */
-  async run(name: string, input: Input, visitor: Visitor): Promise<unknown> {
+  async run(name: string, input: Input, user: User): Promise<unknown> {
     if (!Object.hasOwn(TABLE, name)) throw new Refusal(400, 'This broker does not know what the dashboard asks for.');
     if (this.#running >= MAX_RUNNING) throw new Refusal(503, 'The broker is busy with other visitors. Try again.');
     this.#running++;
     try {
-      return await TABLE[name as PartName]({ ...this.#shared, input, visitor });
+      return await TABLE[name as PartName]({ ...this.#shared, input, user });
     } finally {
       this.#running--;
       if (CHANGING.has(name)) this.snapshots.forget();

@@ -11,23 +11,23 @@ import type { Call, SiteCall } from './call.ts';
 import { logChange, ownRequests } from './changes.ts';
 import { type Input, Refusal } from './input.ts';
 
-/** A visitor sees the defaults, and the quotas of the topics and groups that it sees, and of its own user. */
-export function quotasPart({ context, visitor }: Call): BrokerQuotas {
+/** A user sees the defaults, and the quotas of the topics and groups that it sees, and of its own user. */
+export function quotasPart({ context, user }: Call): BrokerQuotas {
   const { brokerName, quotas, uses } = brokerQuotas(context);
-  const isOperator = visitor.has({ type: 'Cluster', name: context.config.brokerClusterName, actions: ['Get'] });
+  const isOperator = user.has({ type: 'Cluster', name: context.config.brokerClusterName, actions: ['Get'] });
   const isVisible = ({ resource }: { resource: string }): boolean => {
     if (isOperator) return true;
     const kind = resource.split(':', 1)[0];
     const name = resource.slice(resource.indexOf(':') + 1);
-    return name === '*' || (kind === 'Topic' || kind === 'Group' ? visitor.sees(kind, name) : name === visitor.user);
+    return name === '*' || (kind === 'Topic' || kind === 'Group' ? user.sees(kind, name) : name === user.name);
   };
   return { brokerName, quotas: quotas.filter(isVisible), uses: uses.filter(isVisible) };
 }
 
 /** Replaces all limits of a quota. One that is left empty is removed, and so is a quota without any. */
 export async function setQuotaPart(call: Call): Promise<object> {
-  const { context, input, visitor } = call;
-  visitor.requireChange('Update', 'Cluster', context.config.brokerClusterName);
+  const { context, input, user } = call;
+  user.requireChange('Update', 'Cluster', context.config.brokerClusterName);
   const resource = input.required('resource', 2048).trim();
   const given = limitsIn(input);
   if (Object.keys(given).length === 0) await deleteQuota(ownRequests(call), context.brokerAddress, resource);
@@ -36,7 +36,7 @@ export async function setQuotaPart(call: Call): Promise<object> {
     const change = { ...Object.fromEntries(Object.keys(old).map((limit) => [limit, null])), ...given };
     await saveQuota(ownRequests(call), context.brokerAddress, resource, change);
   }
-  logChange(context.logger, visitor, `changed the quota of ${JSON.stringify(resource)}`);
+  logChange(context.logger, user, `changed the quota of ${JSON.stringify(resource)}`);
   return {};
 }
 

@@ -13,7 +13,7 @@ import {
 import { GetMessageStatus, type MessageStore } from '../../../store/index.ts';
 import type { MessageRow, Place } from '../api.ts';
 import { Refusal } from './input.ts';
-import type { Shelf, ShelfCall } from './shelf.ts';
+import type { MessageSource, MessageSourceCall } from './message-source.ts';
 
 const PREVIEW_LENGTH = 200;
 /** A compressed body that unpacks to more than this has no preview. */
@@ -63,27 +63,27 @@ function memberAt(batch: StoredMessage, offset: number): StoredMessage | undefin
 }
 
 /** Reads the last message before a place. That is usually at the previous offset, but a gap needs a binary search. */
-export async function readBefore(shelf: Shelf, place: Place): Promise<Found | undefined> {
+export async function readBefore(messageSource: MessageSource, place: Place): Promise<Found | undefined> {
   let best: Found | undefined;
   let low = 0;
   let high = place.offset - 1;
   for (let offset = high; low <= high; offset = Math.floor((low + high) / 2)) {
-    const found = await shelf.readFrom({ ...place, offset });
+    const found = await messageSource.readFrom({ ...place, offset });
     if (found === undefined || found.message.queueOffset >= place.offset) high = offset - 1;
     else [best, low] = [found, Math.max(offset + 1, found.next)];
   }
   return best;
 }
 
-/** Reads the message at the place that a request names, if the visitor may read it. */
-export async function requested({ input, shelf, visitor }: ShelfCall): Promise<Found> {
+/** Reads the message at the place that a request names, if the user may read it. */
+export async function requested({ input, messageSource, user }: MessageSourceCall): Promise<Found> {
   const place = input.place();
-  const found = await shelf.readFrom(place);
+  const found = await messageSource.readFrom(place);
   if (found !== undefined && found.message.queueOffset <= place.offset) {
-    visitor.requireReadable(found.message);
+    user.requireReadable(found.message);
     return found;
   }
-  visitor.requireMessages(place.topic);
+  user.requireMessages(place.topic);
   throw new Refusal(404, 'There is no such message. It may have expired.');
 }
 

@@ -1,6 +1,6 @@
 // Moves a consumer group, on every broker that has the topic.
 //
-// Each broker has its own users. So brokers in other processes are asked in the visitor's name, and decide for
+// Each broker has its own users. So brokers in other processes are asked in the user's name, and decide for
 // themselves what they allow.
 
 import {
@@ -34,11 +34,11 @@ import { STOPPED } from './roster.ts';
  * `queue` without `broker` means a queue of the broker in this process, or else of the only broker that there is.
  */
 export async function reset(call: SiteCall): Promise<Reset> {
-  const { brokers, input, roll, deployment, visitor } = call;
+  const { brokers, input, topology, deployment, user } = call;
   const group = input.required('group');
   const topic = input.required('topic');
-  visitor.requireChange('Update', 'Group', group);
-  visitor.requireChange('Update', 'Topic', topic, group);
+  user.requireChange('Update', 'Group', group);
+  user.requireChange('Update', 'Topic', topic, group);
   const queue = input.whole('queue', MAX_QUEUE_ID);
   const offset = input.whole('offset');
   if (offset !== undefined && queue === undefined) missing('queue');
@@ -46,8 +46,10 @@ export async function reset(call: SiteCall): Promise<Reset> {
   const time = input.whole('time') ?? deployment.now() + 1;
   const own = deployment.broker?.internals.config.brokerName;
   const only = input.text('broker') ?? (queue === undefined ? undefined : own);
-  if (only === undefined && queue !== undefined && roll.groups.length > 1) missing('broker');
-  const [silent] = silentGroups(roll).filter((one) => one.broker === (only ?? one.broker) && one.reason !== STOPPED);
+  if (only === undefined && queue !== undefined && topology.groups.length > 1) missing('broker');
+  const [silent] = silentGroups(topology).filter(
+    (one) => one.broker === (only ?? one.broker) && one.reason !== STOPPED,
+  );
   // A reset that leaves out a silent broker would look complete, so it is refused. A broker that was stopped in good
   // order does not prevent it, because that broker may have been retired.
   if (silent !== undefined) {
@@ -56,7 +58,7 @@ export async function reset(call: SiteCall): Promise<Reset> {
       `There is no answer from ${silent.broker}: ${silent.reason}. Wait for it, or name one broker.`,
     );
   }
-  const requests = brokers.requestsOf(visitor, () => call.report({}));
+  const requests = brokers.requestsOf(user, () => call.report({}));
   try {
     return { time, ...(await moveAll(call, requests, { group, topic, to: time, queue, offset }, only)) };
   } catch (error) {
@@ -70,13 +72,13 @@ async function moveAll(
   spec: ResetSpec,
   only?: string,
 ): Promise<Omit<Reset, 'time'>> {
-  const { brokers, deployment, visitor } = call;
+  const { brokers, deployment, user } = call;
   const masters = await mastersOf(call, requests, spec.topic, only);
   const plan = await planReset(requests, masters, spec, { home: deployment.broker?.address });
   if (plan.moves.length === 0) throw new Refusal(404, `There is no such ${spec.queue ? 'queue' : 'topic'}.`);
   if (plan.settings === undefined) throw new Refusal(404, 'There is no such group.');
   const { made, ...retries } = await previewOrApply(call, requests, plan);
-  if (made) logChange(deployment.logger, visitor, `reset the offsets of ${spec.group} in ${spec.topic}`);
+  if (made) logChange(deployment.logger, user, `reset the offsets of ${spec.group} in ${spec.topic}`);
   const moves = (made ?? plan.moves).map(({ brokerName, from, hasOffset, queueId: queue, to }) => {
     const broker = brokers.labelOf(brokerName);
     return broker === undefined ? { queue, from: hasOffset ? from : undefined, to } : { broker, queue, from, to };
@@ -93,7 +95,7 @@ async function moveAll(
 
 /** `made` is missing in a preview. The result counts the retries that stay, or with `dropRetries` those that are dropped. */
 async function previewOrApply(
-  { deployment, input, visitor }: SiteCall,
+  { deployment, input, user }: SiteCall,
   requests: AdminRequests,
   plan: ResetPlan,
 ): Promise<Pick<Reset, 'dropped' | 'retries'> & { made?: Move[] | undefined }> {
@@ -108,7 +110,7 @@ async function previewOrApply(
   }
   expectDroppable(plan);
   // The log comes first, because the offsets may be reset although the drop fails.
-  logChange(deployment.logger, visitor, `asked to drop the retries of ${plan.spec.group} in ${plan.spec.topic}`);
+  logChange(deployment.logger, user, `asked to drop the retries of ${plan.spec.group} in ${plan.spec.topic}`);
   const { done, dropped: count, remarks } = await resetAndDropRetries(requests, plan);
   return { made: movesMade(plan, done), dropped: { count, remarks } };
 }
@@ -126,14 +128,14 @@ function isDroppable(plan: ResetPlan): boolean {
  * Returns the addresses of the masters that the reset is for. A broker that no name server knows resets only itself.
  */
 async function mastersOf(
-  { roll, deployment }: SiteCall,
+  { topology, deployment }: SiteCall,
   requests: AdminRequests,
   topic: string,
   only?: string,
 ): Promise<string[]> {
   const own = deployment.broker;
   const isOwn = own !== undefined && only === own.internals.config.brokerName;
-  const nameServers = roll.nameServers.filter(({ error }) => error === undefined).map(({ address }) => address);
+  const nameServers = topology.nameServers.filter(({ error }) => error === undefined).map(({ address }) => address);
   if (isOwn && !own.internals.role.isSlave) return [own.address];
   if (nameServers.length === 0) return own !== undefined && (only === undefined || isOwn) ? [own.address] : [];
   const view = new ClusterView({ requests, clock: deployment.peerClock, nameServers: () => nameServers });

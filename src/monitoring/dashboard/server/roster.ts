@@ -1,4 +1,4 @@
-// Finds out the basic state of the cluster, which is called the roll here: which brokers there are, which of them
+// Finds out the basic state of the cluster, which is called the topology: which brokers there are, which of them
 // answer, their roles, and how far their logs go. Unlike a survey it is cheap however many topics and groups there are,
 // so the page can follow a failover by the second.
 
@@ -10,7 +10,7 @@ import type { BrokerGroup, ClusterMap, Copy } from '../api.ts';
 import type { Deployment } from './deployment.ts';
 import { Latest } from './latest.ts';
 
-export type Roll = ClusterMap;
+export type Topology = ClusterMap;
 
 const MAX_KEEP_MS = 900;
 /**
@@ -35,7 +35,7 @@ export class Roster {
   readonly #deployment: Deployment;
   readonly #clock: Clock;
   readonly #requests: AdminRequests;
-  readonly #latest: Latest<Roll>;
+  readonly #latest: Latest<Topology>;
   readonly #changed: () => void;
   /** Holds the brokers that have answered, by address. Their settings are asked for again only after a restart. */
   readonly #met = new Map<string, BrokerPlace & Pick<Heard, 'settings'> & { boot: unknown; at: number }>();
@@ -50,11 +50,11 @@ export class Roster {
     this.#latest = new Latest(clock, () => this.#call(), { maxKeepMs: MAX_KEEP_MS });
   }
 
-  get(): Promise<Roll> {
+  get(): Promise<Topology> {
     return this.#latest.get();
   }
 
-  async #call(): Promise<Roll> {
+  async #call(): Promise<Topology> {
     const asked = await Promise.all(
       this.#deployment.nameServers().map((address) =>
         routesAt(this.#requests, address).then(
@@ -160,8 +160,8 @@ function groupOf(members: readonly Heard[], routes: readonly Routes[], set: Repl
   // A master that is cut off does not know that it has been replaced. So the controller is trusted to name the master,
   // or else the name servers are.
   const named = set?.masterAddress || routed.find(({ brokerId }) => brokerId === MASTER_ID)?.address;
-  const claimants = members.filter(({ isMaster }) => isMaster);
-  const master = claimants.find(({ address }) => address === named) ?? (set?.masterAddress ? undefined : claimants[0]);
+  const masters = members.filter(({ isMaster }) => isMaster);
+  const master = masters.find(({ address }) => address === named) ?? (set?.masterAddress ? undefined : masters[0]);
   const copies = members.map((member): Copy => {
     const { address, diskUsed, error, following, gantry, isMaster, logEnd } = member;
     const isAt = (one: { address: string }): boolean => one.address === address;

@@ -1,8 +1,8 @@
 // Lets a dashboard in another process ask this broker for its part of a page. The code for that is loaded at the first
 // request, so a broker that nobody watches only keeps the history of its rates.
 //
-// The request has the fields `part` and `visitorIp`, and the visitor's values as a JSON object in its body. Under ACL
-// it is signed with the visitor's own key, and this broker's permissions for that user decide. A refusal has the field
+// The request has the fields `part` and `visitorIp`, and the user's values as a JSON object in its body. Under ACL
+// it is signed with the user's own key, and this broker's permissions for that user decide. A refusal has the field
 // `status`.
 
 import { isIP } from 'node:net';
@@ -19,7 +19,7 @@ import {
 import { Input, Refusal } from './input.ts';
 import type { Parts } from './parts.ts';
 import { RateHistory } from './rate-history.ts';
-import { Visitor } from './visitor.ts';
+import { User } from './user.ts';
 
 const CODE = RequestCode.GANTRY_DASHBOARD_PART;
 
@@ -38,16 +38,16 @@ export function serveParts(broker: Broker, clock: Clock): () => void {
     const { host, port } = splitAddress(request.channel.remoteAddress);
     const ip = request.header.get('visitorIp') ?? host;
     if (isIP(ip) === 0) throw new Refusal(400, 'visitorIp must be an IP address.');
-    const user = access.enabled ? (request.header.get('AccessKey') ?? '') : 'operator';
-    const visitor = new Visitor(
+    const username = access.enabled ? (request.header.get('AccessKey') ?? '') : 'operator';
+    const user = new User(
       access,
-      { user, password: '' },
+      { user: username, password: '' },
       { ip, port, via: access.trustsProxy(host) ? undefined : host },
     );
     const name = request.header.get('part') ?? '';
     const input = inputOf(request);
     parts ??= import('./parts.ts').then(({ Parts }) => new Parts(broker, clock, history));
-    return (await parts).run(name, input, visitor);
+    return (await parts).run(name, input, user);
   };
 
   const handle = (request: Request): void => {

@@ -25,8 +25,8 @@ import { quotas, setQuota } from './quotas.ts';
 import type { RateHistory } from './rate-history.ts';
 import { reset } from './reset.ts';
 import { Roster } from './roster.ts';
+import { User } from './user.ts';
 import { group, groups, topic, topics } from './views.ts';
-import { Visitor } from './visitor.ts';
 
 type Handlers<Answers> = { [Name in keyof Answers]: (call: SiteCall) => Promise<Answers[Name]> };
 
@@ -124,22 +124,22 @@ export class Site {
     const { deployment } = this.#shared;
     const token = String(request.headers['x-gantry-token'] ?? '');
     const { remoteAddress = '0.0.0.0', remotePort: port = 0 } = request.socket;
-    const visitor = new Visitor(deployment.access, await this.#logins.loginOf(token), {
+    const user = new User(deployment.access, await this.#logins.loginOf(token), {
       ip: plainIp(remoteAddress),
       port,
     });
     if (request.method !== 'POST') {
-      if (name === 'session') return session({ deployment, visitor });
-      if (!visitor.mayRead) throw new Refusal(401, 'Please log in.');
-      return this.#run(READS, name, { visitor, report, input: new Input(new URLSearchParams(query)) });
+      if (name === 'session') return session({ deployment, user });
+      if (!user.mayRead) throw new Refusal(401, 'Please log in.');
+      return this.#run(READS, name, { user, report, input: new Input(new URLSearchParams(query)) });
     }
     if (name === 'login') {
-      return { token: await this.#logins.logIn(await readJson(request, MAX_LOGIN_BYTES), visitor.ip) };
+      return { token: await this.#logins.logIn(await readJson(request, MAX_LOGIN_BYTES), user.ip) };
     }
-    if (visitor.user === undefined) throw new Refusal(401, 'Please log in.');
+    if (user.name === undefined) throw new Refusal(401, 'Please log in.');
     if (name === 'logout') return this.#logins.logOut(token);
     const answer = await this.#run(CHANGES, name, {
-      visitor,
+      user,
       report,
       input: await readJson(request, MAX_CHANGE_BYTES),
     });
@@ -151,13 +151,13 @@ export class Site {
   async #run(
     handlers: Record<string, (call: SiteCall) => unknown>,
     name: string,
-    own: Pick<SiteCall, 'input' | 'report' | 'visitor'>,
+    own: Pick<SiteCall, 'input' | 'report' | 'user'>,
   ): Promise<unknown> {
     if (!Object.hasOwn(handlers, name)) throw new Refusal(404, 'The API has no such request.');
     if (this.#running >= MAX_RUNNING_REQUESTS) throw new Refusal(503, 'The dashboard is busy. Try again.');
     this.#running++;
     try {
-      return await handlers[name]!({ ...this.#shared, ...own, roll: await this.#roster.get() });
+      return await handlers[name]!({ ...this.#shared, ...own, topology: await this.#roster.get() });
     } finally {
       this.#running--;
     }

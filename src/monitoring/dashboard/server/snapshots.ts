@@ -1,4 +1,4 @@
-// Takes snapshots of one broker's topics and groups, which all visitors share. On a large broker they are costly, so
+// Takes snapshots of one broker's topics and groups, which all users share. On a large broker they are costly, so
 // they are taken less often there.
 
 import {

@@ -1,4 +1,4 @@
-// Sums topics and groups over all brokers, and cuts them down to what one page shows and its visitor may see.
+// Sums topics and groups over all brokers, and cuts them down to what one page shows and its user may see.
 
 import { type GroupSnapshot, groupSnapshots } from '../../../broker/index.ts';
 import { ANSWER_MS } from '../../../client/index.ts';
@@ -13,16 +13,16 @@ import { type Input, Refusal } from './input.ts';
 import { seesSubjects, visibleOf } from './visible.ts';
 
 export async function topics(call: SiteCall): Promise<Listing<TopicRow>> {
-  const { input, visitor } = call;
+  const { input, user } = call;
   const sort = input.oneOf('sort', ['name', 'queues', 'rate', 'messages']);
   const { answers, missing } = await call.brokers.all(call, 'topics');
-  const rows = sumTopics(answers.flatMap(({ value }) => value)).filter(({ name }) => visitor.sees('Topic', name));
+  const rows = sumTopics(answers.flatMap(({ value }) => value)).filter(({ name }) => user.sees('Topic', name));
   return { ...listing(input, rows, sort), missing: named(missing) };
 }
 
 export function sumTopics(rows: readonly TopicRow[]): TopicRow[] {
   return byKey(rows, ({ name }) => name).map((parts) => {
-    const sum = (figure: 'queues' | 'messages' | 'rate'): number => sumBy(parts, (part) => part[figure]);
+    const sum = (valueFor: 'queues' | 'messages' | 'rate'): number => sumBy(parts, (part) => part[valueFor]);
     return { ...parts[0]!, queues: sum('queues'), messages: sum('messages'), rate: sum('rate') };
   });
 }
@@ -38,14 +38,14 @@ export async function groups(call: SiteCall): Promise<Listing<GroupRow>> {
 
 /** Sorts names in ascending order, and numbers in descending order. */
 function listing<Row extends TopicRow | GroupRow>(input: Input, rows: Row[], sort: keyof Row): Listing<Row> {
-  const figure = (row: Row): number => (sort === 'name' ? 0 : Number(row[sort] ?? 0));
-  return input.pageOf(rows.sort((a, b) => figure(b) - figure(a) || (a.name < b.name ? -1 : 1)));
+  const valueFor = (row: Row): number => (sort === 'name' ? 0 : Number(row[sort] ?? 0));
+  return input.pageOf(rows.sort((a, b) => valueFor(b) - valueFor(a) || (a.name < b.name ? -1 : 1)));
 }
 
 export async function topic(call: SiteCall): Promise<TopicDetail> {
-  const { input, deployment, visitor } = call;
+  const { input, deployment, user } = call;
   const name = input.required('name');
-  visitor.requireVisible('Topic', name);
+  user.requireVisible('Topic', name);
   const now = deployment.now();
   const [{ answers, missing }, state] = await Promise.all([call.brokers.all(call, 'topic'), call.cluster.get()]);
   const queues = answers.flatMap(({ label: broker, value }) => value.rows.map((row) => ({ broker, ...row })));
@@ -65,13 +65,13 @@ export async function topic(call: SiteCall): Promise<TopicDetail> {
 }
 
 export async function group(call: SiteCall): Promise<GroupDetail> {
-  const { input, deployment, visitor } = call;
-  const missing = named(silentGroups(call.roll));
+  const { input, deployment, user } = call;
+  const missing = named(silentGroups(call.topology));
   const name = input.required('name');
-  visitor.requireVisible('Group', name);
+  user.requireVisible('Group', name);
   const brokers = (await groupByBroker(call, name)).map((broker) => ({
     ...broker,
-    groups: visibleOf(visitor, broker.groups),
+    groups: visibleOf(user, broker.groups),
   }));
   const [snapshot] = mergeGroups(brokers);
   const absent = missing?.map(({ broker, reason }) => ` There is no answer from ${broker}: ${reason}.`) ?? [];
@@ -82,7 +82,7 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
     topic === retryTopic(name) ? inFlight : Math.max(0, inFlight - retrying);
   const subjects = [name, ...topics.map((topic) => `${topic}@${name}`)];
   const isAboutIt = (problem: Problem): boolean =>
-    subjects.includes(`${problem.figures['group'] ?? problem.figures['subject']}`) && seesSubjects(visitor, problem);
+    subjects.includes(`${problem.figures['group'] ?? problem.figures['subject']}`) && seesSubjects(user, problem);
   return {
     ...input.pageOf(topics.flatMap((topic) => brokers.flatMap((broker) => queueRows(call, broker, topic)))),
     now: deployment.now(),
@@ -106,8 +106,8 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
   };
 }
 
-export async function groupByBroker({ roll, deployment }: SiteCall, name: string): Promise<BrokerGroups[]> {
-  const serving = roll.groups.flatMap((one) =>
+export async function groupByBroker({ topology, deployment }: SiteCall, name: string): Promise<BrokerGroups[]> {
+  const serving = topology.groups.flatMap((one) =>
     answering(one)
       .slice(0, 1)
       .map(({ address }) => ({ brokerName: one.name, address })),
@@ -152,19 +152,19 @@ function queueRows(
 }
 
 /**
- * Returns the groups that the visitor may see, with their figures summed over all brokers except the `missing` ones.
+ * Returns the groups that the user may see, with their statistics summed over all brokers except the `missing` ones.
  */
 export async function visibleGroups(
-  { brokers, roll, snapshots, visitor }: SiteCall,
+  { brokers, topology, snapshots, user }: SiteCall,
   state: ClusterState,
 ): Promise<{ all: GroupSnapshot[]; missing: Missing[] }> {
   const own = state.covered.length === 0 ? await snapshots?.groups.get() : undefined;
   const isCovered = (name: string): boolean =>
     own === undefined ? state.covered.includes(name) : brokers.labelOf(name) === undefined;
-  const left = roll.groups
+  const left = topology.groups
     .filter(({ name }) => !isCovered(name))
     .map(({ name }) => ({ broker: name, reason: state.gap }));
-  return { all: visibleOf(visitor, own ?? state.groups), missing: [...silentGroups(roll), ...left] };
+  return { all: visibleOf(user, own ?? state.groups), missing: [...silentGroups(topology), ...left] };
 }
 
 export function groupRow(group: GroupSnapshot): GroupRow {

@@ -17,9 +17,9 @@ const ROWS_PER_LEVEL = 5;
 const MAX_READ_BYTES = 4 * 1024 * 1024;
 
 export async function waiting(call: Call): Promise<Waiting> {
-  const { context, visitor } = call;
+  const { context, user } = call;
   const { config, schedule, store } = context;
-  visitor.requireVisible('Cluster', config.brokerClusterName);
+  user.requireVisible('Cluster', config.brokerClusterName);
   const { atMs, delayLevels, timer, transactions } = await brokerSnapshot(context);
   const born = (message: StoredMessage): number => message.bornTimestamp;
   const due = (message: StoredMessage): number | undefined =>
@@ -53,18 +53,18 @@ export async function waiting(call: Call): Promise<Waiting> {
  * that is not waiting.
  */
 async function rowsAt(
-  { context, visitor }: Call,
+  { context, user }: Call,
   places: Iterable<Place>,
   timeOf: (message: StoredMessage) => number | undefined,
   further: readonly StoredMessage[] = [],
 ): Promise<WaitingMessage[]> {
-  const found = further.filter((one) => visitor.reads(one)).map((message) => ({ message, time: timeOf(message) ?? 0 }));
+  const found = further.filter((one) => user.reads(one)).map((message) => ({ message, time: timeOf(message) ?? 0 }));
   let bytes = 0;
   for (const place of places) {
     const message = (await readFrom(context.store, place))?.message;
     if (message?.queueOffset !== place.offset) continue;
     const time = timeOf(message);
-    if (time !== undefined && visitor.reads(message)) found.push({ message, time });
+    if (time !== undefined && user.reads(message)) found.push({ message, time });
     bytes += message.storeSize;
     if (bytes >= MAX_READ_BYTES) break;
   }

@@ -506,7 +506,7 @@ export const CHINESE = {
     '此消费组不读取重试主题，请将消息发到原主题。',
 };
 
-/** What is wrong and what helps, by the id of a finding. Names in braces stand for its figures, or its command to replay. */
+/** What is wrong and what helps, by the id of a finding. Names in braces stand for its statistics, or its command to replay. */
 export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = {
   'sends-refused': ['发送被拒绝：{reason}。', '请检查磁盘和 brokerPermission。刷盘失败后需要重启 Broker。'],
   'slow-sync': [

@@ -1,4 +1,4 @@
-// Merges the equal findings of several brokers, and puts a finding into the visitor's language.
+// Merges the equal findings of several brokers, and puts a finding into the user's language.
 
 import type { Problem } from '../api.ts';
 import { CHINESE_PROBLEMS } from './chinese.ts';
@@ -13,19 +13,19 @@ const UNITS: Record<string, (value: number) => string> = {
   fullAt: percent,
 };
 
-/** These findings count a group's dead letters in this figure. Each broker has its own, so the counts add up. */
-const DEAD_LETTER_FIGURES: Record<string, string> = {
+/** These findings count a group's dead letters in this field. Each broker has its own, so the counts add up. */
+const DEAD_LETTER_COUNTS: Record<string, string> = {
   'dead-letters-waiting': 'waiting',
   'dead-letters-growing': 'count',
 };
 
 /**
  * The first of some equal findings. `reports` has all of them, each from another server. If `isTotal` is set, the text
- * and the figures are about all of those servers together.
+ * and the statistics are about all of those servers together.
  */
 export type MergedProblem = Problem & { identity: string; reports: Problem[]; isTotal?: true };
 
-/** Returns a finding's figures, with the topic and group that a subject of the form `topic@group` names. */
+/** Returns a finding's statistics, with the topic and group that a subject of the form `topic@group` names. */
 export function figuresOf({ figures }: Problem): Problem['figures'] {
   const [, topic, group] = /^([^@ ]+)@([^@ ]+)$/.exec(`${figures.subject}`) ?? [];
   return { topic, group, ...figures };
@@ -51,7 +51,7 @@ export function merged(problems: Problem[]): MergedProblem[] {
 
 function withTotal(problem: MergedProblem): MergedProblem {
   const { figures, id, reports } = problem;
-  const name = DEAD_LETTER_FIGURES[id];
+  const name = DEAD_LETTER_COUNTS[id];
   if (name === undefined || reports.length === 1 || figures[name] === undefined) return problem;
   const total = reports.reduce((sum, report) => sum + Number(report.figures[name]), 0);
   const text = problem.text.replace(/[\d,]+ dead letters?/, `${total.toLocaleString('en-US')} dead letters`);
@@ -63,14 +63,14 @@ export function wordsOf(problem: Problem): { text: string; advice: string } {
   const figures = figuresOf(problem);
   const title = CHINESE_FINDINGS[problem.id];
   if (!isChinese() || title === undefined) return { text: visible(problem.text), advice: visible(problem.advice) };
-  const figure = (_: string, name: string) => {
+  const shown = (_: string, name: string) => {
     // The English advice has the command, in which the server has quoted the name for a shell.
     if (name === 'replay') return /gantry dead-letters replay [^"]*/.exec(problem.advice)?.[0] ?? '';
     const value = figures[name];
     return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '');
   };
   const names = [figures.group ?? figures.subject, figures.topic].filter(Boolean).join('，');
-  const chinese = CHINESE_PROBLEMS[problem.id]?.map((words) => words.replace(/\{(\w+)\}/g, figure));
+  const chinese = CHINESE_PROBLEMS[problem.id]?.map((words) => words.replace(/\{(\w+)\}/g, shown));
   const [text = names ? `${title}：${names}` : title, advice = ''] = chinese ?? [];
   return { text: visible(text), advice: visible(advice) };
 }

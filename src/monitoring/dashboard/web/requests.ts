@@ -25,7 +25,7 @@ export const Shared = createContext({
 
 type OnProgress = (progress: ProgressLine['progress']) => void;
 
-/** The time limit begins anew whenever a part of the answer arrives, so a long change may take as long as it needs. */
+/** The time limit begins again whenever a part of the answer arrives, so a long change may take as long as it needs. */
 async function request<T>(path: string, init: RequestInit = {}, onProgress?: OnProgress): Promise<T> {
   const isChange = init.method === 'POST';
   const headers = {
@@ -81,7 +81,7 @@ export interface Loaded<T> {
 }
 
 /**
- * Loads data immediately, and again when `key` changes, after each change by the visitor, and every `intervalMs` unless
+ * Loads data immediately, and again when `key` changes, after each change by the user, and every `intervalMs` unless
  * that is 0. After a failure the old data stays, unless the server has refused the request.
  */
 export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, intervalMs: number): Loaded<T> {

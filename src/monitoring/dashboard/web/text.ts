@@ -1,4 +1,4 @@
-// Writes words, numbers and times in the visitor's language. The English text is the key of the Chinese one.
+// Writes words, numbers and times in the user's language. The English text is the key of the Chinese one.
 
 import { CHINESE } from './chinese.ts';
 import { saved } from './saved.ts';

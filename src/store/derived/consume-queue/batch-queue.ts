@@ -73,7 +73,7 @@ export class BatchUnit {
   base = 0;
   count = 0;
   /** Whether the last bytes read are a valid unit. */
-  isSound = false;
+  isIntact = false;
   readonly bytes: Uint8Array = new Uint8Array(BATCH_UNIT_BYTES);
   readonly #view = viewOf(this.bytes);
 
@@ -176,7 +176,7 @@ export class BatchQueueStore {
   /** Reads the unit with this index into `unit`. */
   *read(queue: BatchQueue, index: number, unit: BatchUnit, window: ReadWindow): Steps {
     yield* this.#streams.read(queue.stream, index * BATCH_UNIT_BYTES, BATCH_UNIT_BYTES, unit.bytes, window);
-    unit.isSound = unit.parse();
+    unit.isIntact = unit.parse();
   }
 
   /** Reads whole units from `index` on into `target`, without waiting. Returns their number. */
@@ -307,7 +307,7 @@ export class BatchQueueStore {
     const { queueOffset } = this.minimumAt(queue, logMinimum);
     this.#cutUnits(queue, (unit) => unit.physicalOffset + unit.size <= logEnd);
     const left = queue.endUnit - queue.firstUnit;
-    // The end is below the minimum when an empty log is moved. Its queues begin anew then.
+    // The end is below the minimum when an empty log is moved. Its queues begin again then.
     if (left === 0 && logEnd >= logMinimum) this.beginAt(queue, queueOffset, logMinimum);
     this.#logger.warn(
       `${queue.topic} queue ${queue.queueId}: ${before - left} units point beyond the log's end ${logEnd}; the queue ends at ${queue.maxOffset} now`,

@@ -220,11 +220,11 @@ export class ConsumeQueueExt {
       if (stream !== undefined) this.#streams.clear(stream);
       return false;
     }
-    const sound = stream === undefined || last < stream.start ? -1 : this.#walk(stream, last);
-    const whole = stream !== undefined && sound > last;
-    if (whole) this.#endAt(stream, sound);
+    const intactEnd = stream === undefined || last < stream.start ? -1 : this.#walk(stream, last);
+    const whole = stream !== undefined && intactEnd > last;
+    if (whole) this.#endAt(stream, intactEnd);
     if (whole && stream.start === 0) return false;
-    const first = this.#firstLost(queues, queue, stream, sound, last, logMinimum);
+    const first = this.#firstLost(queues, queue, stream, intactEnd, last, logMinimum);
     if (first < 0) {
       if (whole) return false;
       // The missing units belong to records that are gone.
@@ -239,7 +239,7 @@ export class ConsumeQueueExt {
     if (stream !== undefined) {
       const position = addressAt(queues, queue, first);
       if (position < stream.start) this.#streams.clear(stream);
-      else this.#streams.cut(stream, Math.min(position, Math.max(sound, stream.start)));
+      else this.#streams.cut(stream, Math.min(position, Math.max(intactEnd, stream.start)));
     }
     const ext = queue.ext;
     queue.ext = undefined;
@@ -333,13 +333,13 @@ export class ConsumeQueueExt {
 
   /**
    * Returns the first queue offset whose record is in the log, but whose ext unit is before the first file or at or
-   * after `sound`, or -1 if there is none.
+   * after `intactEnd`, or -1 if there is none.
    */
   #firstLost(
     queues: QueueStore,
     queue: ConsumeQueue,
     stream: SegmentedFile | undefined,
-    sound: number,
+    intactEnd: number,
     last: number,
     logMinimum: number,
   ): number {
@@ -353,8 +353,8 @@ export class ConsumeQueueExt {
         const unit = i * CQ_UNIT_BYTES;
         if (!isExtAddress(view, unit) || unitOffset(view, unit) < logMinimum) continue;
         const position = extPosition(view, unit);
-        if (position < start || position >= sound) return at + i;
-        if (sound > last) return -1;
+        if (position < start || position >= intactEnd) return at + i;
+        if (intactEnd > last) return -1;
       }
       at += got;
     }

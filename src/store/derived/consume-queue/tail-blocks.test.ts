@@ -39,7 +39,7 @@ test('blocks of many slabs never overlap, and slabs that are empty go', () => {
     assert.equal(blocks.usedBytes, taken.size * 160);
   }
   assert.equal(blocks.usedBytes, 0);
-  // One slab is kept; the others were made anew.
+  // One slab is kept; the others were made again.
   const block = blocks.take(NO_BLOCK);
   assert.ok(blocks.viewOf(block).byteLength >= 160);
 });

@@ -67,7 +67,7 @@ export class LogWindow {
         return;
       }
       this.#backOff.succeeded();
-      const records: Records = { start, used: this.#soundBytes(bytes, start, start + room), bytes, view };
+      const records: Records = { start, used: this.#intactBytes(bytes, start, start + room), bytes, view };
       if (records.used === 0) {
         const [found, next] = recordStarts(bytes, start);
         // A record that is longer than the window is read again. Its size is trusted only if its head is intact.
@@ -83,7 +83,7 @@ export class LogWindow {
   }
 
   /** Returns the length of the intact records at the front of `bytes`, and of the filler if one follows them. */
-  #soundBytes(bytes: Uint8Array, start: number, fileEnd: number): number {
+  #intactBytes(bytes: Uint8Array, start: number, fileEnd: number): number {
     const reader = this.#reader;
     reader.setWindow(bytes, start, bytes.length, fileEnd);
     for (;;) {

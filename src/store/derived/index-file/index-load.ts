@@ -81,10 +81,10 @@ export interface LoadedIndex {
  */
 export function loadIndex(options: IndexOptions): LoadedIndex {
   const { files, faults } = readHeaders(options);
-  const { indexMsgTimestamp: claimed } = options;
+  const { indexMsgTimestamp: stated } = options;
   // If no full file ends at the checkpoint's time, that time is reset. Otherwise a file that is built again could end
   // at exactly that time, and would count as durable before it is synced.
-  if (claimed > 0 && !files.some((file) => file.isFull && file.header.endTimestamp === claimed)) {
+  if (stated > 0 && !files.some((file) => file.isFull && file.header.endTimestamp === stated)) {
     options.onUnsealed?.(0, rethrow);
   }
   return options.lastExitClean ? trust(options, files, faults) : verify(options, files, faults);
@@ -222,7 +222,7 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
   // Keep files as long as they are intact. The first one that is not becomes the last file.
   for (; at < files.length; at++) {
     const file = files[at]!;
-    const claimed = file.header.unitCount;
+    const stated = file.header.unitCount;
     const ahead = options.scanned;
     const scan =
       ahead?.path === file.path && ahead.minOffset === lastOffset
@@ -233,8 +233,8 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
       scan.units = 0;
       scan.reason = 'the time that its units count from is not known';
     }
-    if (scan.units < claimed) {
-      notes.push(`${file.name} keeps ${scan.units} of ${claimed} units (${scan.reason || 'no more are there'})`);
+    if (scan.units < stated) {
+      notes.push(`${file.name} keeps ${scan.units} of ${stated} units (${scan.reason || 'no more are there'})`);
     }
     const goesOn = full && scan.units > 0 && at + 1 < files.length;
     if (!goesOn) {

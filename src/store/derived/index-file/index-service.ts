@@ -462,8 +462,8 @@ export class IndexService {
     const first = this.#files.findIndex((file) => file.isFull && file.header.endPhyOffset >= physicalOffset);
     if (first < 0 || this.#options.onUnsealed === undefined) return;
     const kept = this.#files.slice(0, first).filter((file) => file.isFull);
-    const sound = kept.every((file) => file.writer === undefined);
-    const end = sound ? (kept.at(-1)?.header.endTimestamp ?? 0) : 0;
+    const isIntact = kept.every((file) => file.writer === undefined);
+    const end = isIntact ? (kept.at(-1)?.header.endTimestamp ?? 0) : 0;
     await promised((done) => this.#options.onUnsealed!(end, done));
   }
 

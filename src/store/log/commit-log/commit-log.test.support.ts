@@ -19,7 +19,7 @@ export async function openLog(
 ): Promise<CommitLog> {
   const reads = new ReadScheduler({ clock: new FakeClock(), maxBytes: MIB, bytesPerSecond: 0 });
   const log = new CommitLog({
-    usesDrafts: false,
+    usesTemporaryName: false,
     hasPool: false,
     fs,
     clock,

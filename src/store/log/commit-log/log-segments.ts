@@ -60,7 +60,7 @@ export class LogSegments {
     cutSegments(fs, this.#files, end, true);
     const old = this.#last();
     // The file stays in its folder, since it cannot be renamed onto another disk. But it must leave that of a plain
-    // log, where a start would take DLedger's entries for plain records. Only then may it have to be made anew.
+    // log, where a start would take DLedger's entries for plain records. Only then may it have to be made again.
     const folder = folders.list.older.includes(old.folder) ? folders.folderFor(base) : old.folder;
     const file = new SegmentFile(fs, folder, base, fileSize, true);
     this.#memory.forget(old);

@@ -10,12 +10,19 @@ import { SegmentAllocator } from './segment-allocator.ts';
 const SIZE = 4096;
 
 /** Begins to make one file, on a disk that completes a step only when `step` is called. */
-function makeFile(usesDrafts: boolean, prepare?: (fs: MemoryFileSystem) => void) {
+function makeFile(usesTemporaryName: boolean, prepare?: (fs: MemoryFileSystem) => void) {
   const tasks: Array<() => void> = [];
   const clock = new FakeClock();
   const fs = new MemoryFileSystem({ directories: ['/s', '/s/data'], schedule: (task) => tasks.push(task), clock });
   prepare?.(fs);
-  const options = { fs, clock, logger: silentLogger, folders: oneFolder(fs, '/s/data'), fileSize: SIZE, usesDrafts };
+  const options = {
+    fs,
+    clock,
+    logger: silentLogger,
+    folders: oneFolder(fs, '/s/data'),
+    fileSize: SIZE,
+    usesTemporaryName,
+  };
   const file = new SegmentAllocator(options, () => {}).take(0);
   const step = (count: number): void => {
     for (let n = 0; n < count; n++) tasks.shift()?.();
@@ -23,10 +30,10 @@ function makeFile(usesDrafts: boolean, prepare?: (fs: MemoryFileSystem) => void)
   return { fs, file, step };
 }
 
-function lengthsAfterPowerCuts(usesDrafts: boolean): number[] {
+function lengthsAfterPowerCuts(usesTemporaryName: boolean): number[] {
   const lengths = new Set<number>();
   for (let seed = 0; seed < 100; seed++) {
-    const { fs, step } = makeFile(usesDrafts);
+    const { fs, step } = makeFile(usesTemporaryName);
     step(seed % 3);
     fs.powerCut(new SeededRandom(seed));
     for (const name of fs.list('/s/data')) lengths.add(fs.stat(`/s/data/${name}`)!.size);

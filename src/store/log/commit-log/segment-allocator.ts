@@ -16,11 +16,11 @@ export interface SegmentAllocatorDependencies extends DiskDependencies {
   /** Writes zeros into files that are made ahead, so that their disk blocks are allocated before the appends. */
   warm?: WarmFiles | undefined;
   /**
-   * Whether a new file is created and sized outside its folder, as a draft, and then moved in. Otherwise a kill between
+   * Whether a new file is created and sized outside its folder, under a temporary name, and then moved in. Otherwise a kill between
    * creating a file and sizing it would leave an empty file in the folder, and Java's DLedger refuses to start with
    * one.
    */
-  usesDrafts: boolean;
+  usesTemporaryName: boolean;
   /** Called after each failed attempt to make a file that the log waits for, or to write bytes of the pool. */
   onWriteDelayed?: ((error: GantryError) => void) | undefined;
 }
@@ -147,17 +147,17 @@ export class SegmentAllocator {
   }
 
   #createSized(file: SegmentFile, done: Done): void {
-    const { fs, usesDrafts } = this.#deps;
-    const draftPath = `${file.folder}.next`;
+    const { fs, usesTemporaryName } = this.#deps;
+    const temporaryPath = `${file.folder}.next`;
     const inPlace = (): void => fs.createSized(file.path, file.size, done);
-    // A draft that a crash has left is removed, never reused. If the crash interrupted its rename, some file systems
+    // A temporary file that a crash has left is removed, never reused. If the crash interrupted its rename, some file systems
     // leave it as a hard link to a file of the log.
-    if (!usesDrafts || !succeeds(() => fs.remove(draftPath))) return inPlace();
-    fs.createSized(draftPath, file.size, (error) => {
-      const isMoved = error === undefined && !this.#closed && succeeds(() => fs.rename(draftPath, file.path));
+    if (!usesTemporaryName || !succeeds(() => fs.remove(temporaryPath))) return inPlace();
+    fs.createSized(temporaryPath, file.size, (error) => {
+      const isMoved = error === undefined && !this.#closed && succeeds(() => fs.rename(temporaryPath, file.path));
       if (isMoved) return fs.syncDirectoryLater(file.folder, done);
-      // The rename fails if the folder is the root of its disk, because the draft is then on another disk.
-      succeeds(() => fs.remove(draftPath));
+      // The rename fails if the folder is the root of its disk, because the temporary file is then on another disk.
+      succeeds(() => fs.remove(temporaryPath));
       if (!this.#closed) inPlace();
     });
   }

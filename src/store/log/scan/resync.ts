@@ -38,11 +38,11 @@ export function damagedRun(
   if (size >= MIN_RECORD_BYTES && end <= stop && (end === limit || isFiller(file, end) || hasRecordHead(file, end))) {
     return { file, start, end, isOne: true, reason };
   }
-  return { file, start, end: nextSound(file, start + 1, stop, verify), isOne: false, reason };
+  return { file, start, end: nextIntact(file, start + 1, stop, verify), isOne: false, reason };
 }
 
 /** Returns the start of the next intact record or filler in [from, stop); `stop` if there is none. */
-export function nextSound(file: SegmentFile, from: number, stop: number, verify: Verify): number {
+export function nextIntact(file: SegmentFile, from: number, stop: number, verify: Verify): number {
   const step = Buffer.alloc(Math.min(STEP_BYTES, Math.max(0, stop - from)) + RECORD_HEAD_BYTES);
   let found = stop;
   for (let at = from; found === stop && at + BLANK_BYTES <= stop; at += STEP_BYTES) {

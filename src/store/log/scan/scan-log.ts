@@ -211,7 +211,7 @@ class LogScan {
       offset >= tornFrom &&
       looksTorn(bytes, record, offset - start, offset - this.#file.base) &&
       !propertyCrcHolds(bytes, view, offset - start, length) &&
-      !soundFollows(files, this.#fileIndex, offset + record.totalSize, verify);
+      !intactFollows(files, this.#fileIndex, offset + record.totalSize, verify);
     if (!isTorn) return this.#visit(record);
     this.#result.end = record.frameOffset;
     this.#result.damage = 'the last record has zeros in its topic or properties: it was written in part';
@@ -287,8 +287,8 @@ class LogScan {
  * Returns whether an intact record starts at a physical offset in `files[index]`. If a filler is there, the start of
  * the next file is checked instead.
  */
-function soundFollows(files: readonly SegmentFile[], index: number, offset: number, verify: Verify): boolean {
+function intactFollows(files: readonly SegmentFile[], index: number, offset: number, verify: Verify): boolean {
   const next = files[index + 1];
   if (!isFiller(files[index]!, offset)) return frameAt(files[index]!, offset, verify) !== undefined;
-  return next !== undefined && soundFollows(files, index + 1, next.base, verify);
+  return next !== undefined && intactFollows(files, index + 1, next.base, verify);
 }

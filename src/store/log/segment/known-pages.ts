@@ -23,7 +23,7 @@ const SUSPENDED_MS = 10_000;
 
 export class KnownPages {
   readonly #clock: Clock;
-  /** The masks of each file, by its path, because a look-up opens an index file anew. */
+  /** The masks of each file, by its path, because a look-up opens an index file again. */
   readonly #files = new Map<string, Map<number, number>>();
   #pages = 0;
   #knownUntilMs = 0;

@@ -81,7 +81,7 @@ export async function repairBlocks(
  * records after the damage to prove that the source has the same history.
  */
 export async function repairRuns(repairer: Repairer, runs: readonly DamagedRun[]): Promise<boolean> {
-  const before = repairer.registry.mended.log;
+  const before = repairer.registry.repaired.log;
   for (const { file, start, end, reason } of runs.toReversed()) {
     // A damaged run ends where the next intact record begins. In a DLedger log, the intact head of that record's entry
     // precedes the record, and is left out of the repair.
@@ -89,5 +89,5 @@ export async function repairRuns(repairer: Repairer, runs: readonly DamagedRun[]
     const isEntry = entry > start && (frameAt(file, entry, Verify.STRUCTURE)?.record.headBytes ?? 0) > 0;
     if (end > start) await repairer.repair({ kind: 'records', start, end: isEntry ? entry : end, reason });
   }
-  return repairer.registry.mended.log > before;
+  return repairer.registry.repaired.log > before;
 }

@@ -1,5 +1,5 @@
 // Remembers what was repaired and what could not be, and reports both: in the broker's log, as findings for `doctor`,
-// and as figures for the metrics.
+// and as statistics for the metrics.
 
 import {
   bytesText,
@@ -12,7 +12,7 @@ import {
 } from '../../../common/index.ts';
 
 /** `doctor` mentions a repair for this long. */
-const MENDED_FINDING_MS = 24 * 3_600_000;
+const REPAIRED_FINDING_MS = 24 * 3_600_000;
 /** Beyond this many places the oldest are forgotten. The next pass finds them again. */
 const MAX_PLACES = 2000;
 /** At most this many repairs a minute get a log line. Further ones are only counted, in the finding and the metrics. */
@@ -31,7 +31,7 @@ export function keyOf({ kind, start }: Pick<Place, 'kind' | 'start'>): string {
   return `${kind} ${start}`;
 }
 
-export interface RepairFigures {
+export interface RepairStatistics {
   /** The number of repairs since the start: ranges of the log, units of queues, and keys of the index. */
   readonly mended: Readonly<Record<Part, number>>;
   /** The number of places that are known to be damaged now. */
@@ -43,7 +43,7 @@ export interface RepairFigures {
 type Part = 'log' | 'queues' | 'index';
 
 export class DamageRegistry {
-  readonly mended: Record<Part, number> = { log: 0, queues: 0, index: 0 };
+  readonly repaired: Record<Part, number> = { log: 0, queues: 0, index: 0 };
   /** The places that could not be repaired, by `keyOf`. The one that was tried last comes last. */
   readonly open: Map<string, Place & { triedAt: number; why: string }> = new Map();
   readonly #logger: Logger;
@@ -72,13 +72,13 @@ export class DamageRegistry {
   }
 
   /** Notes a repair. `line` says what was damaged and what was done. */
-  noteMended(part: Part, line: string): void {
-    this.mended[part]++;
+  noteRepaired(part: Part, line: string): void {
+    this.repaired[part]++;
     const now = this.#clock.monotonic();
     if (now - this.#linesSince > 60_000) [this.#lines, this.#linesSince] = [0, now];
     if (++this.#lines <= MAX_LINES) this.#logger.warn(line);
     if (!(this.#findings instanceof StandingFindings)) return;
-    const { log, queues, index } = this.mended;
+    const { log, queues, index } = this.repaired;
     const counts = [
       log > 0 && `${countOf(log, 'range')} of the CommitLog`,
       queues > 0 && `${countOf(queues, 'unit')} of ConsumeQueues`,
@@ -91,7 +91,7 @@ export class DamageRegistry {
       advice:
         'Nothing needs to be restored, but check the disk ("smartctl -a", ' +
         `"dmesg"). The broker's log names each repaired location.`,
-      forMs: MENDED_FINDING_MS,
+      forMs: REPAIRED_FINDING_MS,
     });
   }
 

@@ -5,7 +5,7 @@ import { BLANK_BYTES, MIN_RECORD_BYTES, RecordView, Verify } from '../../../mess
 import { Found, isFiller, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../../log/scan/index.ts';
 import type { SegmentFile } from '../../log/segment/index.ts';
 
-/** Records up to this size are found by `soundRecordsIn`, which searches backwards in steps of SEARCH_BYTES. */
+/** Records up to this size are found by `intactRecordsIn`, which searches backwards in steps of SEARCH_BYTES. */
 const MAX_COMPARED_BYTES = 64 * 1024 * 1024;
 const SEARCH_BYTES = 64 * 1024;
 
@@ -19,7 +19,7 @@ export function hasWholeHead(bytes: Uint8Array, offset: number): boolean {
  * Returns the records that have a byte in [start, end) and whose bodies pass their CRC, by their offsets. The first and
  * the last may reach far beyond that range. `read` returns bytes of `file`.
  */
-export async function soundRecordsIn(
+export async function intactRecordsIn(
   file: SegmentFile,
   start: number,
   end: number,

@@ -14,12 +14,12 @@ const SPACE = 0x20;
 
 export class IndexCheck {
   /** The number of lost keys that did not fit into memory, in the present or the last pass. */
-  unmended = 0;
+  unrepaired = 0;
   readonly #index: IndexService;
   readonly #findings: Findings;
   readonly #registry: DamageRegistry;
   #keys: ExpectedKey[] = [];
-  #unmendedInPass = 0;
+  #unrepairedInPass = 0;
 
   constructor(index: IndexService, findings: Findings, registry: DamageRegistry) {
     this.#index = index;
@@ -49,23 +49,23 @@ export class IndexCheck {
     if (lost.length === 0 || !holds()) return;
     for (const key of lost) {
       const line = `the index had lost a key of the record at ${key.physicalOffset}; look-ups find it again`;
-      if (this.#index.keepLost(key)) this.#registry.noteMended('index', line);
-      else this.unmended = Math.max(this.unmended, ++this.#unmendedInPass);
+      if (this.#index.keepLost(key)) this.#registry.noteRepaired('index', line);
+      else this.unrepaired = Math.max(this.unrepaired, ++this.#unrepairedInPass);
     }
-    if (this.unmended === 0) return;
+    if (this.unrepaired === 0) return;
     this.#findings.raise({
       id: 'index-damaged',
       severity: 'warning',
       text:
         'The IndexFile is corrupt, and has lost more keys than the broker can hold in memory ' +
-        `instead. Look-ups miss the messages of ${countOf(this.unmended, 'key')}.`,
+        `instead. Look-ups miss the messages of ${countOf(this.unrepaired, 'key')}.`,
       advice: 'Stop the broker and run "gantry store rebuild DIRECTORY --yes".',
     });
   }
 
   endPass(): void {
-    this.unmended = this.#unmendedInPass;
-    this.#unmendedInPass = 0;
-    if (this.unmended === 0) this.#findings.clear('index-damaged');
+    this.unrepaired = this.#unrepairedInPass;
+    this.#unrepairedInPass = 0;
+    if (this.unrepaired === 0) this.#findings.clear('index-damaged');
   }
 }

@@ -2,7 +2,7 @@
 
 export { removeChecksums, repairBlocks, repairRuns, trustedEnd } from './at-start.ts';
 export { ChecksumTable, checksumsFolder } from './checksum-table.ts';
-export { keyOf, type RepairFigures } from './damage-registry.ts';
+export { keyOf, type RepairStatistics } from './damage-registry.ts';
 export { writeFirstChecksums } from './first-checksums.ts';
 export type { FindSources, LogSource } from './log-source.ts';
 export { Repairer } from './repairer.ts';

@@ -72,10 +72,10 @@ export class LogCheck {
     const found = this.#walk(bytes.subarray(from - start, end - start), from, file.end, unrepaired, onTime);
     const reached = this.#reader.position;
     const { wantedBytes, reason } = this.#reader;
-    const soundEnd = found === Found.FILE_END ? this.#fillerAt + BLANK_BYTES : reached;
-    // This cannot hide damage: the checksum of a damaged block is only continued, never made anew, so it still fails.
-    checksums.extend(from, bytes.subarray(from - start, soundEnd - start));
-    if (found === Found.FILE_END) await this.#checkFileEnd(file, soundEnd, holds);
+    const intactEnd = found === Found.FILE_END ? this.#fillerAt + BLANK_BYTES : reached;
+    // This cannot hide damage: the checksum of a damaged block is only continued, never made again, so it still fails.
+    checksums.extend(from, bytes.subarray(from - start, intactEnd - start));
+    if (found === Found.FILE_END) await this.#checkFileEnd(file, intactEnd, holds);
     await queues.compare(holds);
     await index?.compare(holds);
     if (!holds()) return from;

@@ -1,4 +1,4 @@
-// Compares the units of plain queues with the records of the log, and writes wrong ones anew. It needs no checksum:
+// Compares the units of plain queues with the records of the log, and writes wrong ones again. It needs no checksum:
 // each record determines what its unit must be.
 
 import { countOf, type Findings, javaHashUtf8, type Logger, viewOf, writeI64 } from '../../../common/index.ts';
@@ -58,7 +58,8 @@ export class QueueCheck {
     if (queueOffset >= queue.maxOffset) {
       // Dispatch skipped this record while it was damaged, and the queue has not grown since. So there is no unit that
       // could be rewritten.
-      if (physicalOffset >= queue.maxPhysicalEnd && queue.maxPhysicalEnd >= 0) this.#cannotMend(queue, physicalOffset);
+      if (physicalOffset >= queue.maxPhysicalEnd && queue.maxPhysicalEnd >= 0)
+        this.#cannotRepair(queue, physicalOffset);
       return;
     }
     let run = this.#newest.get(queue);
@@ -113,7 +114,7 @@ export class QueueCheck {
       if (isPlaced(i) && unitSize(view, at) === size && (!hasTag || unitTag(view, at) === tag)) continue;
       if (!isPlaced(i)) {
         // A unit that names another record of its own queue need not be damaged. RocketMQ uses offsets again when a
-        // topic is created anew, and then the named record has this very offset. It also shifts units after a gap, and
+        // topic is created again, and then the named record has this very offset. It also shifts units after a gap, and
         // then the neighbouring units are out of place too. In both cases the unit stays.
         const named = await this.#queueOffsetAt(queue, first + i, unitOffset(view, at), unitSize(view, at));
         if (named !== undefined && (named === first + i || !(isPlaced(i - 1) || isPlaced(i + 1)))) continue;
@@ -124,13 +125,13 @@ export class QueueCheck {
       viewOf(unit).setInt32(8, size);
       if (hasTag) viewOf(unit).setBigInt64(12, BigInt(tag));
       if (queueStores.queues.mendUnit?.(queue, first + i, unit) !== true) {
-        this.#cannotMend(queue, position);
+        this.#cannotRepair(queue, position);
         continue;
       }
       this.wrong.delete(position);
       const old = Buffer.from(bytes.subarray(at, at + CQ_UNIT_BYTES)).toString('hex');
       const name = `${queue.topic} queue ${queue.queueId}: the unit of offset ${first + i}`;
-      registry.noteMended('queues', `${name} was corrupt (${old}), and names the record at ${position} again`);
+      registry.noteRepaired('queues', `${name} was corrupt (${old}), and names the record at ${position} again`);
     }
   }
 
@@ -148,7 +149,7 @@ export class QueueCheck {
     return topic === queue.topic && record.queueId === queue.queueId ? record.queueOffset : undefined;
   }
 
-  #cannotMend({ topic, queueId }: ConsumeQueue, position: number): void {
+  #cannotRepair({ topic, queueId }: ConsumeQueue, position: number): void {
     if (this.wrong.has(position) || this.wrong.size >= MAX_WRONG) return;
     this.wrong.add(position);
     this.#deps.findings.raise({

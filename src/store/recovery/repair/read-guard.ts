@@ -179,7 +179,7 @@ export class RepairingGuard implements ReadGuard {
     if (file === undefined || log.isClosed || size <= 0 || offset + size > Math.min(log.committed, file.end)) {
       return false;
     }
-    const before = repairer.registry.mended.log;
+    const before = repairer.registry.repaired.log;
     const frame = file.base >= log.entriesFrom ? Math.max(file.base, offset - ENTRY_HEAD_BYTES) : offset;
     const start = repairer.checksums.blockOf(frame);
     const bytes = await repairer.read(
@@ -194,7 +194,7 @@ export class RepairingGuard implements ReadGuard {
     reader.setWindow(bytes.subarray(frame - start), frame, offset + size - frame, file.end);
     // The record is intact. Another repair may have repaired it after the reader got its bytes, so a second read can
     // help.
-    if (reader.next(Verify.BODY_CRC, new RecordView()) === Found.RECORD) return repairer.registry.mended.log > 0;
+    if (reader.next(Verify.BODY_CRC, new RecordView()) === Found.RECORD) return repairer.registry.repaired.log > 0;
     // The fault may be in the queue's unit, which can point into the middle of an intact record. So the log is repaired
     // only if a record does begin here, as shown by its size field or its physical offset.
     const view = viewOf(bytes);
@@ -202,7 +202,7 @@ export class RepairingGuard implements ReadGuard {
     if (isThere) {
       await repairer.repair(await this.#check.damagedFrom(file, frame, reader.reason || 'its size is wrong'));
     }
-    return repairer.registry.mended.log > before;
+    return repairer.registry.repaired.log > before;
   }
 
   async #repairAll(places: readonly Place[]): Promise<boolean> {

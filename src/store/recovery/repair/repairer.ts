@@ -34,7 +34,7 @@ import {
   Rest,
 } from './checksum-table.ts';
 import { DamageRegistry, keyOf, type Place } from './damage-registry.ts';
-import { fillerIn, framesOf, soundRecordsIn } from './frames.ts';
+import { fillerIn, framesOf, intactRecordsIn } from './frames.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
 import { MAX_KEPT_BYTES, Quarantine } from './quarantine.ts';
 
@@ -60,7 +60,7 @@ export interface RepairerDependencies extends DiskDependencies {
 }
 
 /** The part of the running log that a repair depends on, or must notify. */
-export interface MendedLog {
+export interface RepairedLog {
   /** Changes with each truncation. */
   readonly cuts: number;
   /** Called when bytes of a file have changed. */
@@ -82,10 +82,10 @@ export class Repairer {
   /** During a start, the checksums from this offset on may be those of bytes that another broker has cut. */
   trustedEnd: number = Number.POSITIVE_INFINITY;
   /** The places that the start has repaired. What was derived from them is checked once the store runs. */
-  readonly mendedAtStart: Place[] = [];
+  readonly repairedAtStart: Place[] = [];
   readonly #deps: RepairerDependencies;
   readonly #kept: Quarantine;
-  #log: MendedLog = { cuts: 0, changed: (_, place) => this.mendedAtStart.push(place), syncFailed: () => {} };
+  #log: RepairedLog = { cuts: 0, changed: (_, place) => this.repairedAtStart.push(place), syncFailed: () => {} };
   /** The repairs that run or wait, by kind and start. */
   readonly #asked = new Map<string, Promise<boolean>>();
   readonly #pipeline = new WorkQueue();
@@ -102,7 +102,7 @@ export class Repairer {
     this.#kept = new Quarantine(deps.fs, deps.clock, deps.root);
   }
 
-  follow(log: MendedLog): void {
+  follow(log: RepairedLog): void {
     this.#log = log;
   }
 
@@ -303,7 +303,7 @@ export class Repairer {
     const end = start + theirs.length;
     const filler = fillerIn(ours.subarray(0, theirs.length), start, currentFile());
     if (filler !== undefined && !sameBytes(ours, filler - start, theirs, filler - start, BLANK_BYTES)) return true;
-    const records = await soundRecordsIn(currentFile(), start, end, (from, to) => this.read(currentFile(), from, to));
+    const records = await intactRecordsIn(currentFile(), start, end, (from, to) => this.read(currentFile(), from, to));
     for (const [at, record] of records) {
       // A record that the repair leaves as it is needs no check. Its head may be in a block that the source can't
       // serve.
@@ -499,7 +499,7 @@ export class Repairer {
   }
 
   #tell(file: SegmentFile, { start, end, reason }: Place, origin: string, kept: string): void {
-    this.registry.noteMended(
+    this.registry.noteRepaired(
       'log',
       `${file.path}: the bytes from offset ${start} to ${end} were corrupt (${reason}), and are replaced with ${origin}; ${kept}`,
     );

@@ -29,7 +29,7 @@ import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 import type { MessageReader } from '../../read/index.ts';
 import type { DeletedTopics } from '../../state-files/index.ts';
 import { BLOCK_BYTES, checksumOf, endsBy, fitsChecksum, Rest } from './checksum-table.ts';
-import type { RepairFigures } from './damage-registry.ts';
+import type { RepairStatistics } from './damage-registry.ts';
 import { DamageDiscard } from './discard.ts';
 import { IndexCheck } from './index-check.ts';
 import { LogCheck } from './log-check.ts';
@@ -88,7 +88,7 @@ export class SelfRepair {
     this.#discard = new DamageDiscard({ ...deps, repairer, check: this.#check });
     const limit = (): number => Math.min(log.flushed, dispatcher.dispatched);
     // Lost keys are repaired only in memory.
-    const hasDamage = (): boolean => registry.open.size + this.#queues.wrong.size + registry.mended.index > 0;
+    const hasDamage = (): boolean => registry.open.size + this.#queues.wrong.size + registry.repaired.index > 0;
     this.#scrubber = new Scrubber({
       ...deps,
       check: this.#check,
@@ -96,7 +96,7 @@ export class SelfRepair {
       hasDamage,
       onEnd: () => this.#index?.endPass(),
     });
-    for (const place of repairer.mendedAtStart) this.#scrubber.revisit(place);
+    for (const place of repairer.repairedAtStart) this.#scrubber.revisit(place);
     repairer.follow({
       get cuts() {
         return log.cuts;
@@ -107,10 +107,10 @@ export class SelfRepair {
     log.reads.guard = new RepairingGuard(log, repairer, this.#check, deps);
   }
 
-  get figures(): RepairFigures {
-    const { mended, places } = this.#repairer.registry;
-    const unmended = { log: places.length, queues: this.#queues.wrong.size, index: this.#index?.unmended ?? 0 };
-    return { mended: { ...mended }, unmended, checkedBytes: this.#check.checkedBytes, passes: this.#scrubber.count };
+  get figures(): RepairStatistics {
+    const { repaired, places } = this.#repairer.registry;
+    const unmended = { log: places.length, queues: this.#queues.wrong.size, index: this.#index?.unrepaired ?? 0 };
+    return { mended: { ...repaired }, unmended, checkedBytes: this.#check.checkedBytes, passes: this.#scrubber.count };
   }
 
   start(): void {
@@ -171,9 +171,9 @@ export class SelfRepair {
       const checksum = checksums.get(block);
       if (file === undefined || block === offset || checksum === undefined || endsBy(checksum, offset - block)) return;
       const bytes = storedBytes(file, block, Math.max(checksum.used, offset - block));
-      const isSound = checksum.rest !== Rest.DOUBTFUL && fitsChecksum(checksum, bytes);
-      checksums.replace(block, checksumOf(bytes.subarray(0, offset - block), isSound ? Rest.OPEN : Rest.DOUBTFUL));
-      if (!isSound) this.#scrubber.revisit({ start: block, end: offset });
+      const isIntact = checksum.rest !== Rest.DOUBTFUL && fitsChecksum(checksum, bytes);
+      checksums.replace(block, checksumOf(bytes.subarray(0, offset - block), isIntact ? Rest.OPEN : Rest.DOUBTFUL));
+      if (!isIntact) this.#scrubber.revisit({ start: block, end: offset });
     });
   }
 

@@ -21,7 +21,7 @@ import {
   bytesAt,
   type DamagedRun,
   damagedRun,
-  nextSound,
+  nextIntact,
   recordLike,
   type ScanResult,
   scanLog,
@@ -271,7 +271,7 @@ export class DamageCheck {
     for (const file of files) {
       if (file.end <= offset) continue;
       const from = Math.max(offset + 1, file.base);
-      if (nextSound(file, from, file.end, verify) < file.end) return false;
+      if (nextIntact(file, from, file.end, verify) < file.end) return false;
     }
     const last = segmentAt(files, flushed - 1);
     const end =
@@ -302,7 +302,7 @@ export class DamageCheck {
       const file = files[i]!;
       const from = i === at ? offset + 1 : file.base;
       // The unused part of a file is zeros, up to a gigabyte of them, so the search is limited.
-      const found = nextSound(file, from, Math.min(file.end, from + SEARCH_BYTES), verify);
+      const found = nextIntact(file, from, Math.min(file.end, from + SEARCH_BYTES), verify);
       const behind = recordLike(file, found, verify)?.record;
       // The last records of the checkpoint's millisecond may not have been synced, so only a record from an earlier
       // millisecond proves that others were durable.
@@ -372,7 +372,7 @@ export class DamageCheck {
     const first = runs[0]!;
     const why = repairer?.registry.open.get(keyOf({ kind: 'records', start: first.start }))?.why;
     const tried = why === undefined ? '' : `It cannot be repaired: ${why}. `;
-    const changed = (repairer?.registry.mended.log ?? 0) > 0 ? 'Other places were repaired' : 'Nothing was changed';
+    const changed = (repairer?.registry.repaired.log ?? 0) > 0 ? 'Other places were repaired' : 'Nothing was changed';
     const proof =
       durable !== undefined
         ? `below what was durable (offset ${durable.flushed})`

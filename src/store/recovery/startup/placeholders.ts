@@ -29,7 +29,7 @@ import {
   type DamagedRun,
   type Lost,
   minBytes,
-  nextSound,
+  nextIntact,
   type Placeholder,
   recordLike,
 } from '../../log/scan/index.ts';
@@ -77,7 +77,7 @@ function messagesIn(run: DamagedRun, finder: GapFinder): Placed[] {
     while (from < known.start) {
       const head = recordLike(run.file, from) ?? (from === run.start ? misplaced(run) : undefined);
       if (head === undefined) {
-        from = nextSound(run.file, from + 1, known.start, Verify.STRUCTURE);
+        from = nextIntact(run.file, from + 1, known.start, Verify.STRUCTURE);
         continue;
       }
       const { record, bytes } = head;

@@ -222,11 +222,11 @@ export class QueueLoader {
       // A database that cannot be read may be newer than the files.
       const isBlind = !isRead && !isOurs && !sides.includes(ROCKSDB);
       const whole = isBlind ? [] : present.filter((backend) => (isRead || backend === FILES) && !lacks(backend, false));
-      const isAnew = !whole.includes(leader);
+      const isNew = !whole.includes(leader);
       const addEnds = (light: boolean): void =>
         found.default.addEnds(found.defaultRocksDB, light, this.#surveyedEnds, deleted);
-      if (isAnew) addEnds(false);
-      if (isAnew || lacks(lightLeader, true)) addEnds(true);
+      if (isNew) addEnds(false);
+      if (isNew || lacks(lightLeader, true)) addEnds(true);
       if (!bounds.known) bounds.logMinimum = logMinimum;
       // Light queues may have gone to the database only.
       if (config.enableLmq && !isOurs) this.#findings.database = { checkpoint: rocksDb.checkpoint, isAlone: false };

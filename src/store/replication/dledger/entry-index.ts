@@ -147,13 +147,13 @@ export class EntryIndex {
    */
   #create(path: string): void {
     const isNew = this.#fs.stat(path) === undefined;
-    const draft = isNew ? `${this.#folder}.next` : path;
-    if (isNew) this.#fs.remove(draft);
-    withFile(this.#fs, draft, 'create', (file) => {
+    const temporary = isNew ? `${this.#folder}.next` : path;
+    if (isNew) this.#fs.remove(temporary);
+    withFile(this.#fs, temporary, 'create', (file) => {
       file.truncateSync(FILE_BYTES);
       file.syncSync();
     });
-    if (isNew) this.#fs.rename(draft, path);
+    if (isNew) this.#fs.rename(temporary, path);
     this.#fs.syncDirectory(this.#folder);
   }
 

@@ -40,13 +40,13 @@ export class ElectionEligibility {
   readonly origin: Origin | undefined;
   /** If this store is restored, or the copy of one that ran in a group, this tells it from all other such copies. */
   readonly copyId: string | undefined;
-  /** Set from when the log begins anew until the state that belongs to it has been copied. */
+  /** Set from when the log begins again until the state that belongs to it has been copied. */
   awaitsSnapshot = false;
   /** If the only fault at the last look was a disk that hangs: for how long it had stored nothing. @internal */
   stalledMs: number | undefined;
   readonly #deps: EligibilityDependencies;
   readonly #file: ReplicaIdentity;
-  /** Measures the disk anew. */
+  /** Measures the disk again. */
   readonly #diskFault: () => string | undefined;
   readonly #blockedMs: () => number | undefined;
   #startedAt: number;

@@ -353,7 +353,7 @@ export class Checkpointer {
     );
     this.#covered = -1;
     this.#checkpointed = Math.min(this.#checkpointed, end);
-    // A truncation to 0 is also used before an empty log moves to another offset. Its queues begin anew, so nothing of
+    // A truncation to 0 is also used before an empty log moves to another offset. Its queues begin again, so nothing of
     // them is kept.
     dropQueueBounds(this.#deps, end === 0 ? [] : queueStores.all());
     this.durableTo = Math.min(this.durableTo, end);

@@ -156,7 +156,7 @@ type mark struct {
 	accepted, serverCpu, clientCpu int
 }
 
-// report prints the fields of LoadFigures in src/cli/bench/load-run.ts.
+// report prints the fields of LoadStatistics in src/cli/bench/load-run.ts.
 func report(first, last mark, latencies []time.Duration, accepted int, errors map[string]int) {
 	slices.Sort(latencies)
 	ms := func(share float64) float64 { return latencies[int(share*float64(len(latencies)-1))].Seconds() * 1000 }

@@ -171,7 +171,7 @@ test('in a DLedger group, the next leader goes on with the cold tier, and its fo
 /**
  * Lets two masters move messages to the bucket, one after the other, and reads them all on each broker. `failOver`
  * stops the first master, and returns the brokers that run afterwards. A loaded machine may cause an election at any
- * time, so each step looks for the master anew.
+ * time, so each step looks for the master again.
  */
 async function checkFailover(
   world: ColdWorld,

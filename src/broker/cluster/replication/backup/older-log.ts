@@ -62,7 +62,7 @@ async function readPiece(deps: OlderLogDependencies, offset: number): Promise<Ui
   requireOwn(deps, log);
   if (!leadsTo(log.manifest, offset, deps.localMinimum())) return undefined;
   let end = offset + 1;
-  for await (const piece of log.pieces(offset, offset + 1)) end = Math.min(piece.end, offset + MAX_READ_BYTES);
+  for await (const piece of log.logObjects(offset, offset + 1)) end = Math.min(piece.end, offset + MAX_READ_BYTES);
   const bytes = await log.read(offset, end);
   // The reader may have switched to a newer manifest meanwhile.
   requireOwn(deps, log);

@@ -68,7 +68,7 @@ export class Relay {
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
-    deps.role.onDeposed = () => this.#beginForwarding();
+    deps.role.onReplaced = () => this.#beginForwarding();
   }
 
   /** Returns a handler that gets its requests through this relay. */

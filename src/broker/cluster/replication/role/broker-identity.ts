@@ -11,7 +11,7 @@ import type { Member } from './member.ts';
 
 type Dependencies = Pick<Member, 'config' | 'fs' | 'peerClock' | 'store' | 'brokerAddress'>;
 
-interface Claim {
+interface SavedIdentity {
   readonly id: number;
   readonly checkCode: string;
 }
@@ -21,7 +21,7 @@ export class BrokerIdentityFile {
   readonly #file: StateFile;
   readonly #pendingFile: StateFile;
   #id: number | undefined;
-  #spec: Claim | undefined;
+  #spec: SavedIdentity | undefined;
 
   /** @throws GantryError CONFIG_FILE if a file is damaged or names another group. */
   constructor(deps: Dependencies) {
@@ -59,7 +59,7 @@ export class BrokerIdentityFile {
     return `${this.#deps.config.brokerClusterName}#${this.#deps.config.brokerName}`;
   }
 
-  #read(file: StateFile): Claim | undefined {
+  #read(file: StateFile): SavedIdentity | undefined {
     const text = file.load(String, () => {})?.trim() ?? '';
     if (text === '') return undefined;
     const [, group, id, checkCode = ''] = /^([^#]+#[^#]+)#([1-9]\d{0,14})(?:#(.+))?$/.exec(text) ?? [];

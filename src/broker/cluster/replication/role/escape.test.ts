@@ -158,12 +158,12 @@ for (const names of [['other'], ['other', 'third']]) {
     await cluster.until(() => timer.position!.queueOffset === 2);
     await fail();
     cluster.aheadMs += HOUR_MS;
-    await cluster.until(() => timer.figures.rolled === 2 && timer.log.isSafe);
+    await cluster.until(() => timer.statistics.rolled === 2 && timer.log.isSafe);
     // If the clock jumped between the two, the message would be due before its recall is read.
     await cluster.until(() => sumBy(others, (other) => other.internals.timer.position?.queueOffset ?? 0) === 2);
     cluster.aheadMs += 2 * HOUR_MS;
     const total = (figure: 'deleted' | 'delivered'): number =>
-      others.reduce((sum, other) => sum + other.internals.timer.figures[figure], 0);
+      others.reduce((sum, other) => sum + other.internals.timer.statistics[figure], 0);
     await cluster.until(() => total('deleted') + total('delivered') > 0);
     assert.deepEqual([total('deleted'), total('delivered')], [1, 0]);
   });

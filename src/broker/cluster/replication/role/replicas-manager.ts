@@ -281,8 +281,8 @@ export class ReplicasManager implements Elector {
 
   /** Asks as the replica with this id. @throws GantryError if another process has that id. */
   async #askAs(brokerId: number, code: number, ext: ExtFields = {}): Promise<RemotingResponse> {
-    const claim = { brokerId, brokerAddress: this.#deps.brokerAddress, gantryRunId: this.#runId };
-    const response = await this.#controller.invoke(code, { ...claim, ...ext });
+    const idRequest = { brokerId, brokerAddress: this.#deps.brokerAddress, gantryRunId: this.#runId };
+    const response = await this.#controller.invoke(code, { ...idRequest, ...ext });
     if (response.code !== ResponseCode.CONTROLLER_BROKER_ID_INVALID) return response;
     return await this.#giveUpId(response.remark ?? 'its id is invalid');
   }

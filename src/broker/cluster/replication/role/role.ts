@@ -99,7 +99,7 @@ export class Role {
   /** Whether the broker is about to stop. */
   isLeaving: () => boolean = () => false;
   /** Is called when this broker ceases to be the master. */
-  onDeposed: (() => void) | undefined;
+  onReplaced: (() => void) | undefined;
   /** Whether a promotion now would follow a graceful shutdown of this broker, or a handover. */
   isPlanned = false;
 
@@ -276,7 +276,7 @@ export class Role {
     switch (action.type) {
       case 'fence':
         store.config.brokerRole = 'SLAVE';
-        if (this.isOnline) this.onDeposed?.();
+        if (this.isOnline) this.onReplaced?.();
         return;
       case 'commit':
         store.config.brokerRole = action.assignment.brokerRole;

@@ -1,4 +1,4 @@
-// Lets a master notice within a second that a name server doesn't list it as master. A deposed master can take its
+// Lets a master notice within a second that a name server doesn't list it as master. A former master can take its
 // place there: Java's name servers don't know about terms, and any name server that has just started trusts the first
 // master that registers. In RocketMQ, clients then find no master until the real master's next periodic registration.
 
@@ -45,7 +45,7 @@ export function watchRoute(deps: RouteWatchDependencies, registration: Registrat
     const server = { invoke: reach.invoke, nameServers: () => [nameServer] };
     const named = (await registeredMembers(server, config, TIMEOUT_MS)).get(MASTER_ID);
     const count = note(nameServer, named);
-    // This broker displaces another master only at the second check. By then it would know if it had been deposed
+    // This broker displaces another master only at the second check. By then it would know if it had been replaced
     // itself. Masters with fixed roles never displace one another, or two of them would take the route from each other
     // for ever.
     if (named === undefined ? count > 0 : isElected && count > 1) await registration.registerAt(nameServer);

@@ -221,7 +221,7 @@ test('a cut of the log takes back timed messages and offsets', async (t) => {
   assert.equal(offsetOf(broker), 0);
   await promote(broker);
   await deliverAll(group, broker);
-  assert.deepEqual([stored(broker), timer.figures.setAside], [1, 0]);
+  assert.deepEqual([stored(broker), timer.statistics.setAside], [1, 0]);
 });
 
 test('an acting slave hands delayed, timed, popped and half messages to another broker', async (t) => {

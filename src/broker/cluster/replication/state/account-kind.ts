@@ -134,7 +134,7 @@ export class AccountKind implements StateKind {
     const { accounts, clock, note, peerClock, store, versions } = this.#deps;
     const before = versions.entry(username) ?? {};
     const isForGroup = 'base' in before || isConfirmedByOthers(store.config) || store.replication.needed > 0;
-    // Unlike a counter, the time also exceeds a version that a deposed master has given to only some members.
+    // Unlike a counter, the time also exceeds a version that a former master has given to only some members.
     const version = Math.max(clock.now(), versionOf(before) + 1);
     if (!accounts.isCopy()) {
       versions.adoptEntry(username, versionEntry(version, isForGroup ? baseOf(before) : undefined));

@@ -14,7 +14,7 @@ import { readBoolean, readInteger, readList, readText } from '../../../base/json
 export interface Noted {
   /** The saved tables have the changes of all records of the journal below this queue offset. */
   readonly journal: number;
-  /** Whether the log has begun anew, and the state that belongs to it has not been copied yet. */
+  /** Whether the log has begun again, and the state that belongs to it has not been copied yet. */
   readonly lacksSnapshot: boolean;
   /** Whether the compaction logs were ever compared with a master's. */
   readonly hasCompacted: boolean;

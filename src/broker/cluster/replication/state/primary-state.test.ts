@@ -81,7 +81,7 @@ test('a deletion that is repeated after its record could not be written survives
   assert.deepEqual([stored(next, retries), next.internals.topics.has(retries)], [0, false]);
 });
 
-/** Deletes a group on a master that is deposed in the middle of the request and then leads again. */
+/** Deletes a group on a master that is replaced in the middle of the request and then leads again. */
 async function deleteWhileDeposed(t: TestContext, pair: Pair, master: Broker): Promise<void> {
   const { groups, state } = master.internals;
   const role = t.mock.getter(state, 'slaveRole', () => (groups.has(GROUP) ? undefined : 'elected'));

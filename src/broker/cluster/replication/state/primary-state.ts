@@ -285,7 +285,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
       const failures: Pass['failures'] = new Map();
       try {
         if (!isWanted()) return failures;
-        // A master that was deposed may have older definitions than this copy. A replay then brings the newer ones back.
+        // A master that was replaced may have older definitions than this copy. A replay then brings the newer ones back.
         if (!needsLog) this.journal.lowerTo(pass.journal ?? this.journal.applied);
         for (const kind of kinds) {
           const adopt = async (): Promise<void> => kind.adopt!(pass.parts.get(kind)!, peer);

@@ -89,14 +89,14 @@ export function GroupPage({ query }: { query: Query }) {
   if (data === undefined) return <Progress of={loaded} />;
   const { group, topics } = data;
   const counts = jobs.data?.list;
-  const figure = (value: number) => (group.uncounted ? t('unknown') : count(value));
+  const shown = (value: number) => (group.uncounted ? t('unknown') : count(value));
   return (
     <>
       <Heading
         title={group.name}
         note={
           <>
-            {t('Group')} · {t('Lag')}: {figure(group.lag)} · <Presence group={group} /> <GroupState group={group} />{' '}
+            {t('Group')} · {t('Lag')}: {shown(group.lag)} · <Presence group={group} /> <GroupState group={group} />{' '}
             <span class="extra">{reasonOf(group)}</span>
           </>
         }

@@ -1,5 +1,5 @@
 import type { Overview, Session } from '../../api.ts';
-import { Card, Figure, Heading, Progress } from '../parts/basics.tsx';
+import { Card, Heading, Progress, Statistic } from '../parts/basics.tsx';
 import { ClusterMap } from '../parts/cluster-map.tsx';
 import { HISTORY_MS, Plot, remember } from '../parts/plot.tsx';
 import { isNote, Problems } from '../parts/problems.tsx';
@@ -53,19 +53,19 @@ export function OverviewPage({
       <Progress of={loaded} />
       <Problems problems={data.problems} />
       <div class="figures">
-        <Figure label={t('Messages in')}>
+        <Statistic label={t('Messages in')}>
           {count(messagesIn)}
           <small>/s {bytesIn !== undefined && `· ${bytes(bytesIn)}/s`}</small>
-        </Figure>
-        <Figure label={t('Messages out')}>
+        </Statistic>
+        <Statistic label={t('Messages out')}>
           {count(messagesOut)}
           <small>/s</small>
-        </Figure>
-        <Figure label={t('Lag')}>{count(data.lag)}</Figure>
-        <Figure label={t(cluster ? 'Fullest disk' : 'Disk used')}>
+        </Statistic>
+        <Statistic label={t('Lag')}>{count(data.lag)}</Statistic>
+        <Statistic label={t(cluster ? 'Fullest disk' : 'Disk used')}>
           {count(diskUsed < 0 ? undefined : diskUsed * 100)}
           <small>%</small>
-        </Figure>
+        </Statistic>
       </div>
       {cluster && (
         <Card title={t('Brokers')} note={<a href={link('cluster')}>{t('Show the cluster')}</a>}>

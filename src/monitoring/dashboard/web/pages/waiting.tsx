@@ -1,6 +1,6 @@
 import { useContext, useState } from 'preact/hooks';
 import type { WaitingList, WaitingMessage } from '../../api.ts';
-import { Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Card, Heading, Name, Progress, Statistic } from '../parts/basics.tsx';
 import { Dialog, Form } from '../parts/forms.tsx';
 import { type Column, Table } from '../parts/table.tsx';
 import { post, Shared, useRead } from '../requests.ts';
@@ -54,11 +54,13 @@ export function WaitingPage() {
       <Heading title={t('Waiting')} note={t('Messages that are stored, but that consumers cannot see yet.')} />
       <Progress of={loaded} />
       <div class="figures five">
-        <Figure label={t('Waiting jobs')}>{data.retries.uncounted ? t('unknown') : count(data.retries.count)}</Figure>
+        <Statistic label={t('Waiting jobs')}>
+          {data.retries.uncounted ? t('unknown') : count(data.retries.count)}
+        </Statistic>
         {lists.map(([title, list]) => (
-          <Figure key={title} label={t(title)}>
+          <Statistic key={title} label={t(title)}>
             {count(list.count)}
-          </Figure>
+          </Statistic>
         ))}
       </div>
       {data.retries.count > 0 && (

@@ -32,7 +32,7 @@ export function Card({ title, note, children }: { title?: string; note?: Compone
   );
 }
 
-export function Figure({ label, children }: { label: string } & Children) {
+export function Statistic({ label, children }: { label: string } & Children) {
   return (
     <div class="card figure">
       <span class="muted">{label}</span>

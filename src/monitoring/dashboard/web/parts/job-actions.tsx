@@ -180,7 +180,7 @@ function Summary({ job, selection, total }: JobRequest & { total: number }) {
   );
 }
 
-/** A filter may match a part of the text, and so select more errors than the visitor expects. */
+/** A filter may match a part of the text, and so select more errors than the user expects. */
 function Errors({ change: { errors } }: { change: JobChange }) {
   if (errors.length === 0) return null;
   return (

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import type { GroupDetail, JobCounts } from '../../api.ts';
 import { link } from '../route.ts';
 import { count, t, visible } from '../text.ts';
-import { Amount, Card, Figure } from './basics.tsx';
+import { Amount, Card, Statistic } from './basics.tsx';
 import { selectJobs } from './jobs.tsx';
 
 const SHOWN_ERRORS = 5;
@@ -12,18 +12,18 @@ const SHOWN_ERRORS = 5;
 /** `counts` is undefined if the brokers cannot list the jobs, as for a group that pulls. */
 export function JobSummary({ counts, detail }: { counts: JobCounts | undefined; detail: GroupDetail }) {
   const { group } = detail;
-  const figure = (value: number) => (group.uncounted ? t('unknown') : count(value));
+  const shown = (value: number) => (group.uncounted ? t('unknown') : count(value));
   const deadLetters = count(group.deadLettersWaiting);
   return (
     <div class="job-summary">
       <div class="figures">
-        <Figure label={t('Running')}>
-          {figure(counts?.running ?? detail.running)}
-          {detail.runningRetries > 0 && <small>{t('retries: {0}', figure(detail.runningRetries))}</small>}
-        </Figure>
-        <Figure label={t('Waiting')}>{figure(counts?.waiting ?? detail.retrying)}</Figure>
-        {counts && <Figure label={t('Due')}>{count(counts.ready)}</Figure>}
-        <Figure label={t('Dead letters')}>
+        <Statistic label={t('Running')}>
+          {shown(counts?.running ?? detail.running)}
+          {detail.runningRetries > 0 && <small>{t('retries: {0}', shown(detail.runningRetries))}</small>}
+        </Statistic>
+        <Statistic label={t('Waiting')}>{shown(counts?.waiting ?? detail.retrying)}</Statistic>
+        {counts && <Statistic label={t('Due')}>{count(counts.ready)}</Statistic>}
+        <Statistic label={t('Dead letters')}>
           {group.deadLetters > 0 ? (
             <a href={link('dead-letters', { name: group.name })} aria-label={`${t('Dead letters')}: ${deadLetters}`}>
               {deadLetters}
@@ -31,7 +31,7 @@ export function JobSummary({ counts, detail }: { counts: JobCounts | undefined; 
           ) : (
             deadLetters
           )}
-        </Figure>
+        </Statistic>
       </div>
       {counts && counts.errors.length > 0 && <Errors counts={counts} />}
     </div>

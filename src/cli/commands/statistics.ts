@@ -2,15 +2,15 @@ import type { Command } from 'commander';
 import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
 import { askAll, printAnswers } from './every-server.ts';
 
-export function addFigures(program: Command): void {
+export function addStatistics(program: Command): void {
   clusterCommand(program, 'stats [word]', 'Print the counters of brokers, or those with this word in their name.', {
     examples: ['gantry stats -b broker-a', 'gantry stats SetAside'],
   })
     .alias('figures')
-    .action(onCluster(figures));
+    .action(onCluster(statistics));
 }
 
-async function figures(cluster: Cluster, word: string | undefined): Promise<void> {
+async function statistics(cluster: Cluster, word: string | undefined): Promise<void> {
   const found = await askAll(cluster, await cluster.addresses('broker'), async (address) =>
     Object.entries(await cluster.admin.brokerRuntimeInfo(address))
       .filter(([name]) => name.toLowerCase().includes(word?.toLowerCase() ?? ''))

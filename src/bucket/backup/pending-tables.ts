@@ -42,7 +42,7 @@ export async function packTable(name: string, isProgress: boolean, bytes: Uint8A
   return { name, isProgress, size: bytes.length, crc: crc32(bytes), packed: new Uint8Array(packed) };
 }
 
-export class TableDraft {
+export class PendingTables {
   /** The copy whose progress the log in the bucket covers. */
   progress: TableCopy;
   readonly #deps: UploadDependencies;

@@ -6,8 +6,8 @@ import { FakeClock, silentLogger } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { type ExtFields, parseJson, RemotingClient, RequestCode, toJsonBytes } from '../../remoting/index.ts';
-import type { Conflict } from './claims.ts';
 import { NameServer } from './namesrv.ts';
+import type { Conflict } from './ownership.ts';
 
 const FIRST = { clusterName: 'C', brokerName: 'a', brokerAddr: 'one:1', brokerId: 0, gantryRunId: 1 };
 const SECOND = { ...FIRST, brokerAddr: 'two:1', gantryRunId: 2 };

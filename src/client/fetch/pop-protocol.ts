@@ -33,7 +33,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
 import { type SubscriptionData, wantsTag } from '../message/subscription.ts';
-import { unwrap } from './pull-kernel.ts';
+import { unwrap } from './pull-protocol.ts';
 
 /** RocketMQ calls this property PROPERTY_FIRST_POP_TIME. */
 const FIRST_POP_TIME = '1ST_POP_TIME';
@@ -104,7 +104,7 @@ const STATUS: ReadonlyMap<number, PopStatus> = new Map([
   [ResponseCode.POLLING_FULL, 'POLLING_FULL'],
 ]);
 
-export class PopKernel {
+export class PopProtocol {
   /** If true, a Gantry broker orders the pops if their group is ordered. */
   usesOrderOfGroup = false;
   readonly #client: ClientInstance;

@@ -4,8 +4,8 @@ import { CollectingLogger } from '../../common/index.ts';
 import { encodeBatch, SysFlag } from '../../message/index.ts';
 import { record } from '../fake-cluster.test.support.ts';
 import { parseSubscription } from '../message/subscription.ts';
-import { type PullRequest, readPullResult } from './pull-kernel.ts';
 import { originalTopic } from './pull-loop.ts';
+import { type PullRequest, readPullResult } from './pull-protocol.ts';
 
 function request(fields: Partial<PullRequest> = {}): PullRequest {
   return {

@@ -1,4 +1,4 @@
-// Defines `Shelf`, the interface through which searches read one broker's messages. This file implements it on the
+// Defines `MessageSource`, the interface through which searches read one broker's messages. This file implements it on the
 // store of a broker in this process, and java-parts.ts implements it with requests to a Java broker.
 
 import { type BrokerContext, isRecall, Search } from '../../../broker/index.ts';
@@ -7,9 +7,9 @@ import type { StoredMessage } from '../../../message/index.ts';
 import type { Place } from '../api.ts';
 import { type Input, Refusal } from './input.ts';
 import { type Found, readFrom } from './records.ts';
-import type { Visitor } from './visitor.ts';
+import type { User } from './user.ts';
 
-export interface Shelf {
+export interface MessageSource {
   /** Returns the end of each queue, or undefined if the broker does not have the topic. */
   endsOf(topic: string): Promise<number[] | undefined>;
   /** Reads the first message at or after a place. */
@@ -21,13 +21,13 @@ export interface Shelf {
   recordAt(id: { address: string; offset: number }): Promise<Uint8Array | undefined>;
 }
 
-export interface ShelfCall {
+export interface MessageSourceCall {
   readonly input: Input;
-  readonly visitor: Visitor;
-  readonly shelf: Shelf;
+  readonly user: User;
+  readonly messageSource: MessageSource;
 }
 
-export function shelfOf(context: BrokerContext): Shelf {
+export function messageSourceOf(context: BrokerContext): MessageSource {
   const { clock, store, topics } = context;
   return {
     async endsOf(topic) {

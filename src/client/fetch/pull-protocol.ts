@@ -56,7 +56,7 @@ const STATUS: ReadonlyMap<number, PullStatus> = new Map([
 ]);
 
 /** Remembers for each queue whether the broker suggested reading from a slave. */
-export class PullKernel {
+export class PullProtocol {
   readonly #client: ClientInstance;
   readonly #suggested = new Map<string, number>();
 

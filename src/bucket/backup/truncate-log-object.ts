@@ -1,18 +1,18 @@
-// Decides where a piece ends: after the last whole record in the bytes that were read, or after the filler (the padding
+// Decides where a log object ends: after the last whole record in the bytes that were read, or after the filler (the padding
 // that ends a file).
 
 import { crc32, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
 import { Found, LogReader, recordStarts } from '../../store/index.ts';
-import { atOnce, type PausableWork, type Piece } from '../format/index.ts';
+import { atOnce, type LogObject, type PausableWork } from '../format/index.ts';
 
 export interface Cut {
-  /** Physical offsets: the end of the piece, the end of the bytes in its object, and the start of its last record. */
+  /** Physical offsets: the end of the log object, the end of the bytes in its object, and the start of its last record. */
   end: number;
   storedEnd: number;
   last: number;
   newestMs: number;
-  /** Describes the first damaged place in the piece, if there is one. */
+  /** Describes the first damaged place in the log object, if there is one. */
   damage: string | undefined;
 }
 
@@ -21,7 +21,7 @@ export interface Window {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly fileEnd: number;
-  /** The piece must not reach beyond this physical offset, which is the end of a record. */
+  /** The log object must not reach beyond this physical offset, which is the end of a record. */
   readonly limit: number;
 }
 
@@ -30,22 +30,25 @@ const MAX_RECORD_BYTES = 512 * 1024 * 1024;
 const STEP_BYTES = 128 * 1024;
 
 /**
- * Returns the cut, or the number of bytes that the window needs for its first record. Damaged bytes go into the piece
+ * Returns the cut, or the number of bytes that the window needs for its first record. Damaged bytes go into the log object
  * as they are, so that they don't keep the records after them out of the bucket.
  */
-export function cutPiece(window: Window, verify: Verify): Cut | number {
+export function truncateLogObject(window: Window, verify: Verify): Cut | number {
   return atOnce(cutInSteps(window, verify));
 }
 
-/** Describes the piece [start, end) whose object holds `bytes`. Returns undefined if no record or file ends there. */
-export function pieceOf(
+/** Describes the log object [start, end) whose object holds `bytes`. Returns undefined if no record or file ends there. */
+export function logObjectOf(
   bytes: Uint8Array,
   start: number,
   end: number,
   writer: string,
   fileSize: number,
-): Piece | undefined {
-  const cut = cutPiece({ bytes, start, fileEnd: start - (start % fileSize) + fileSize, limit: end }, Verify.STRUCTURE);
+): LogObject | undefined {
+  const cut = truncateLogObject(
+    { bytes, start, fileEnd: start - (start % fileSize) + fileSize, limit: end },
+    Verify.STRUCTURE,
+  );
   if (typeof cut === 'number' || cut.end !== end) return undefined;
   const { last, newestMs } = cut;
   const lastCrc = crc32(bytes, last - start, bytes.length);

@@ -2,7 +2,7 @@
 
 import { Histogram } from '../../../common/index.ts';
 
-export class TimerFigures {
+export class TimerStatistics {
   enqueued = 0;
   delivered = 0;
   deleted = 0;

@@ -65,7 +65,7 @@ const UNKNOWN_BROKER = '';
 /** Chooses one of the queues. The list is never empty. */
 export type QueueSelector = (queues: readonly MessageQueue[]) => MessageQueue;
 
-export class SendKernel {
+export class SendProtocol {
   /** Gets a note about each message that is stored. */
   readonly #trace: MessageTrace | undefined;
   readonly #client: ClientInstance;

@@ -1,4 +1,4 @@
-// Reads and writes the folder `epochs/` (docs/formats/bucket.md, "One writer"). It holds the claim of each writer, and
+// Reads and writes the folder `epochs/` (docs/formats/bucket.md, "One writer"). It holds the epoch marker of each writer, and
 // the exchange by which a restored store finds out whether the broker that it was restored from is still running.
 //
 // A quiet master stores nothing, so its backup looks like that of a lost one. But it lists this folder in every round.
@@ -14,31 +14,31 @@
 // `gantryRetentionGraceHours` after `restored.atMs` nothing expires, so the other store finds all that it needs if it
 // returns.
 
-import { EPOCHS, writerOfClaim } from '../format/index.ts';
+import { EPOCHS, writerOfMarker } from '../format/index.ts';
 import { type Bucket, exists, listAll } from '../target/index.ts';
 
 /**
- * In a key, this prefix is followed by the question's name. These keys sort after all claims, so every listing of
- * claims shows them.
+ * In a key, this prefix is followed by the question's name. These keys sort after all epoch markers, so every listing of
+ * epoch markers shows them.
  */
 const QUESTION = `${EPOCHS}question-`;
 const ANSWER = `${EPOCHS}answer-`;
 
-export interface Claims {
-  /** The writer with the highest claim. */
+export interface EpochMarkers {
+  /** The writer with the highest epoch marker. */
   readonly latest: string | undefined;
   /** The names of the questions that have no answer yet. */
   readonly unanswered: readonly string[];
 }
 
-/** With `writer`, the claims of earlier epochs are not listed. @throws BucketError */
-export async function readClaims(bucket: Bucket, writer?: string): Promise<Claims> {
+/** With `writer`, the epoch markers of earlier epochs are not listed. @throws BucketError */
+export async function readEpochMarkers(bucket: Bucket, writer?: string): Promise<EpochMarkers> {
   let latest: string | undefined;
   const others = new Set<string>();
   for await (const { key } of listAll(bucket, EPOCHS, writer && `${EPOCHS}${writer.split('-')[0]}`)) {
-    const claimant = writerOfClaim(key);
-    if (claimant === undefined) others.add(key);
-    else latest = claimant;
+    const markedWriter = writerOfMarker(key);
+    if (markedWriter === undefined) others.add(key);
+    else latest = markedWriter;
   }
   const asked = [...others].filter((key) => key.startsWith(QUESTION)).map((key) => key.slice(QUESTION.length));
   return { latest, unanswered: asked.filter((name) => /^\d{1,15}-\d{1,10}$/.test(name) && !others.has(ANSWER + name)) };
@@ -52,7 +52,7 @@ export async function ask(bucket: Bucket, name: string): Promise<void> {
 }
 
 /** @throws BucketError */
-export async function answer(bucket: Bucket, { unanswered }: Claims): Promise<void> {
+export async function answer(bucket: Bucket, { unanswered }: EpochMarkers): Promise<void> {
   for (const name of unanswered) await bucket.put(ANSWER + name, Buffer.from('A master writes here.\n'));
 }
 

@@ -1,9 +1,9 @@
-// Uploads the log in pieces, and keeps the list of them for the next manifest: the entries of the last manifest, and
-// the pieces that were uploaded since.
+// Uploads the log in log objects, and keeps the list of them for the next manifest: the entries of the last manifest, and
+// the log objects that were uploaded since.
 //
-// A piece has up to 16 MiB, unless one record is longer. A quiet broker writes small pieces. Once they are 32, or have
-// 1 MiB together, its next piece begins where the first of them began and replaces them. They are removed a minute
-// later. A reader that misses a piece looks for a newer manifest.
+// A log object has up to 16 MiB, unless one record is longer. A quiet broker writes small log objects. Once they are 32, or have
+// 1 MiB together, its next log object begins where the first of them began and replaces them. They are removed a minute
+// later. A reader that misses a log object looks for a newer manifest.
 
 import { crc32, crc32On, type GantryError, loopShare, nextTurn } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
@@ -11,52 +11,52 @@ import {
   addChecksums,
   type Entry,
   encodeDocument,
+  type LogObject,
+  logObjectKey,
   type Manifest,
   objectBytes,
-  type Piece,
   pageKey,
-  pieceKey,
   withPauses,
 } from '../format/index.ts';
 import { alignedBytes } from '../target/index.ts';
-import { cutInSteps } from './cut-piece.ts';
 import { describePage } from './rebuild-page.ts';
 import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
+import { cutInSteps } from './truncate-log-object.ts';
 
-/** This many pieces are read or sent at a time. They take 32 MiB of memory. */
-const MAX_PIECES_AT_ONCE = 2;
+/** This many log objects are read or sent at a time. They take 32 MiB of memory. */
+const MAX_OBJECTS_AT_ONCE = 2;
 /** Bytes this near the end of the log were written moments ago. Older ones may have been damaged on the disk. */
 const FRESH_BYTES = 64 * 1024 * 1024;
 
 /** The upload waits this long for a repair of damaged bytes. After that, backing up the later messages matters more. */
 const REPAIR_WAIT_MS = 60_000;
 
-export type DraftStart = Pick<Manifest, 'start' | 'end' | 'gaps' | 'log'>;
+export type PendingLogStart = Pick<Manifest, 'start' | 'end' | 'gaps' | 'log'>;
 
-/** The small pieces at the end of the log, which a later piece will replace. */
+/** The small log objects at the end of the log, which a later log object will replace. */
 interface Small {
-  readonly pieces: readonly Piece[];
+  readonly logObjects: readonly LogObject[];
   /** The CRC of all their bytes. */
   readonly crc: number;
 }
 
-const NO_SMALL: Small = { pieces: [], crc: 0 };
+const NO_SMALL: Small = { logObjects: [], crc: 0 };
 
 interface Prepared {
-  readonly piece: Piece;
+  readonly logObject: LogObject;
   readonly key: string;
   readonly object: Uint8Array;
   readonly buffer: Uint8Array;
-  /** The small pieces at the end of the log after this piece has been uploaded. */
+  /** The small log objects at the end of the log after this log object has been uploaded. */
   readonly small: Small;
 }
 
-export class LogDraft {
+export class PendingLog {
   start: number;
   end: number;
   gaps: Manifest['gaps'];
   log: readonly Entry[];
-  /** The local log has been read up to here. If the local log is truncated below this offset, this draft is invalid. */
+  /** The local log has been read up to here. If the local log is truncated below this offset, this pending log is invalid. */
   readTo: number;
   readonly #deps: UploadDependencies;
   readonly #sizes: UploadSizes;
@@ -66,11 +66,11 @@ export class LogDraft {
   #small = NO_SMALL;
   #replaced: string[] = [];
   #spareBuffers: Uint8Array[] = [];
-  /** When the reads of the next piece first met damage. */
+  /** When the reads of the next log object first met damage. */
   #damagedAtMs: number | undefined;
 
   /** `check` throws once the broker is no longer master. */
-  constructor(deps: UploadDependencies, writer: string, from: DraftStart, check: () => void) {
+  constructor(deps: UploadDependencies, writer: string, from: PendingLogStart, check: () => void) {
     this.#deps = deps;
     this.#sizes = deps.sizes ?? DEFAULT_SIZES;
     this.#fileSize = deps.store.config.mappedFileSizeCommitLog;
@@ -83,16 +83,16 @@ export class LogDraft {
     this.readTo = from.end;
   }
 
-  /** Uploads confirmed bytes as long as they fill whole pieces, and `goesOn` allows. */
+  /** Uploads confirmed bytes as long as they fill whole log objects, and `goesOn` allows. */
   uploadWhole(goesOn: () => boolean): Promise<void> {
     const { store } = this.#deps;
     return this.#upload((at) => {
       const { confirmed } = store.watermarks;
-      return confirmed - at >= this.#sizes.pieceBytes && goesOn() ? confirmed : at;
+      return confirmed - at >= this.#sizes.logObjectBytes && goesOn() ? confirmed : at;
     });
   }
 
-  /** Uploads the confirmed bytes below `wanted`, which is the end of a record. `goesOn` is asked after each piece. */
+  /** Uploads the confirmed bytes below `wanted`, which is the end of a record. `goesOn` is asked after each log object. */
   async uploadTo(wanted: number, goesOn: () => boolean): Promise<void> {
     const limit = Math.min(wanted, this.#deps.store.watermarks.confirmed);
     const from = this.end;
@@ -100,7 +100,7 @@ export class LogDraft {
     await this.#upload((at) => (at === from || goesOn() ? limit : at));
   }
 
-  /** Returns the names of the pieces that were replaced since the last call. */
+  /** Returns the names of the log objects that were replaced since the last call. */
   takeReplaced(): string[] {
     return this.#replaced.splice(0);
   }
@@ -117,7 +117,7 @@ export class LogDraft {
   async fold(): Promise<void> {
     const { pageEntries } = this.#sizes;
     for (;;) {
-      const final = this.log.slice(0, this.log.length - this.#small.pieces.length);
+      const final = this.log.slice(0, this.log.length - this.#small.logObjects.length);
       // Levels never rise along the list, so the entries of one level follow each other.
       const first = final.findIndex(({ level }, i) => final[i + pageEntries - 1]?.level === level);
       if (first < 0) return;
@@ -130,14 +130,14 @@ export class LogDraft {
   }
 
   /**
-   * Uploads several pieces at a time. `limitAt` returns how far the piece that begins at `at` may reach, or `at` to end
+   * Uploads several log objects at a time. `limitAt` returns how far the log object that begins at `at` may reach, or `at` to end
    * the upload.
    */
   async #upload(limitAt: (at: number) => number): Promise<void> {
     this.#skipRemoved();
     const sent: Array<{ prepared: Prepared; failure: Promise<{ error: unknown } | undefined> }> = [];
     let failure: { error: unknown } | undefined;
-    // A piece joins the log only if all before it have arrived, so that the log has no hole.
+    // A log object joins the log only if all before it have arrived, so that the log has no hole.
     const takeOldest = async (): Promise<void> => {
       const oldest = sent.shift()!;
       const own = await oldest.failure;
@@ -158,8 +158,8 @@ export class LogDraft {
             (error: unknown) => ({ error }),
           ),
         });
-        [at, small] = [prepared.piece.end, prepared.small];
-        if (sent.length >= MAX_PIECES_AT_ONCE) await takeOldest();
+        [at, small] = [prepared.logObject.end, prepared.small];
+        if (sent.length >= MAX_OBJECTS_AT_ONCE) await takeOldest();
       }
     } finally {
       while (sent.length > 0) await takeOldest();
@@ -167,32 +167,32 @@ export class LogDraft {
     if (failure !== undefined) throw failure.error;
   }
 
-  #add({ piece, key, buffer, small }: Prepared): void {
-    const merged = this.#small.pieces.filter(({ start }) => start >= piece.start);
-    this.#replaced.push(...merged.map((old) => pieceKey(old, this.#fileSize)).filter((old) => old !== key));
-    this.log = [...this.log.slice(0, this.log.length - merged.length), piece];
-    this.end = piece.end;
+  #add({ logObject, key, buffer, small }: Prepared): void {
+    const merged = this.#small.logObjects.filter(({ start }) => start >= logObject.start);
+    this.#replaced.push(...merged.map((old) => logObjectKey(old, this.#fileSize)).filter((old) => old !== key));
+    this.log = [...this.log.slice(0, this.log.length - merged.length), logObject];
+    this.end = logObject.end;
     this.#small = small;
     this.#damagedAtMs = undefined;
-    if (buffer.length === objectBytes(this.#sizes.pieceBytes)) this.#spareBuffers.push(buffer);
+    if (buffer.length === objectBytes(this.#sizes.logObjectBytes)) this.#spareBuffers.push(buffer);
   }
 
   /**
-   * Reads the piece that follows `at`. If it is time to merge the small pieces, the new piece begins where the first of
+   * Reads the log object that follows `at`. If it is time to merge the small log objects, the new log object begins where the first of
    * them does.
    */
   async #prepare(at: number, logLimit: number, small: Small): Promise<Prepared> {
     const { clock, logger, store } = this.#deps;
-    const { pieceBytes, smallBytes, smallPieces } = this.#sizes;
+    const { logObjectBytes, smallBytes, smallLogObjects } = this.#sizes;
     const fileEnd = at - (at % this.#fileSize) + this.#fileSize;
     const limit = Math.min(logLimit, fileEnd);
-    const smallStart = small.pieces[0]?.start ?? at;
-    const merges = small.pieces.length + 1 >= smallPieces || limit - smallStart >= smallBytes;
+    const smallStart = small.logObjects[0]?.start ?? at;
+    const merges = small.logObjects.length + 1 >= smallLogObjects || limit - smallStart >= smallBytes;
     const start = merges ? smallStart : at;
     // With self-repair, the store checks what it reads from the disk.
     const isChecked = store.config.gantrySelfRepair || store.watermarks.wrote - start <= FRESH_BYTES;
     const verify = isChecked ? Verify.STRUCTURE : Verify.BODY_CRC;
-    for (let length = Math.min(limit - start, pieceBytes); ; ) {
+    for (let length = Math.min(limit - start, logObjectBytes); ; ) {
       const buffer = this.#bufferFor(length);
       const bytes = buffer.subarray(0, length);
       this.#check();
@@ -204,7 +204,7 @@ export class LogDraft {
         length = cut;
         continue;
       }
-      // If the local bytes have changed since the small pieces were uploaded, the uploaded pieces are the better copy,
+      // If the local bytes have changed since the small log objects were uploaded, the uploaded log objects are the better copy,
       // so don't merge them.
       if (start < at && (cut.end < at || crc32On(0, bytes.subarray(0, at - start)) !== small.crc)) {
         return this.#prepare(at, logLimit, NO_SMALL);
@@ -215,17 +215,17 @@ export class LogDraft {
       const { end, last, newestMs } = cut;
       const stored = cut.storedEnd - start;
       const lastCrc = crc32(bytes, last - start, stored);
-      const piece: Piece = { level: 0, start, end, writer: this.#writer, newestMs, stored, last, lastCrc };
+      const logObject: LogObject = { level: 0, start, end, writer: this.#writer, newestMs, stored, last, lastCrc };
       const before = start < at ? NO_SMALL : small;
-      // A merged piece that had no room for any new record is final. Otherwise it would be merged again for ever.
-      const isSmall = end > at && end < fileEnd && end - (before.pieces[0]?.start ?? start) < smallBytes;
+      // A merged log object that had no room for any new record is final. Otherwise it would be merged again for ever.
+      const isSmall = end > at && end < fileEnd && end - (before.logObjects[0]?.start ?? start) < smallBytes;
       const after = isSmall && {
-        pieces: [...before.pieces, piece],
+        logObjects: [...before.logObjects, logObject],
         crc: crc32On(before.crc, bytes.subarray(0, stored)),
       };
-      const key = pieceKey(piece, this.#fileSize);
+      const key = logObjectKey(logObject, this.#fileSize);
       const object = await withPauses(addChecksums(key, buffer, stored), share);
-      return { piece, key, buffer, object, small: after || NO_SMALL };
+      return { logObject, key, buffer, object, small: after || NO_SMALL };
     }
   }
 
@@ -242,11 +242,11 @@ export class LogDraft {
     return true;
   }
 
-  /** Buffers of whole pieces are used again, because the garbage collector would let many of them pile up. */
+  /** Buffers of whole log objects are used again, because the garbage collector would let many of them pile up. */
   #bufferFor(length: number): Uint8Array {
-    const { pieceBytes, smallBytes } = this.#sizes;
-    if (length > pieceBytes || length < smallBytes) return Buffer.allocUnsafe(objectBytes(length));
-    return this.#spareBuffers.pop() ?? alignedBytes(objectBytes(pieceBytes));
+    const { logObjectBytes, smallBytes } = this.#sizes;
+    if (length > logObjectBytes || length < smallBytes) return Buffer.allocUnsafe(objectBytes(length));
+    return this.#spareBuffers.pop() ?? alignedBytes(objectBytes(logObjectBytes));
   }
 
   /** Skips the files that were removed from the disk before their upload, and notes the gap. */

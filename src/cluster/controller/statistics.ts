@@ -13,7 +13,7 @@ export interface ControllerEvents {
   electionEnded(cluster: string, brokerName: string, result: ElectionResult): void;
 }
 
-export interface ControllerFigures {
+export interface ControllerStatistics {
   /** The role is `ended` once the controller has stopped or its disk has failed. */
   readonly role: 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'ended';
   readonly storeBytes: number;

@@ -1,15 +1,15 @@
 // Decides who owns an address, a broker name and the master's id, when two running brokers claim the same.
 //
-// A broker that has restarted or moved differs from a second claimant only in that its earlier process is gone. So the
+// A broker that has restarted or moved differs from a second candidate only in that its earlier process is gone. So the
 // owner is asked over its connection, and loses what it has if it doesn't answer. Unlike RocketMQ, where the latest
-// registration wins and the route flips between the two, the second claimant is refused with the reason.
+// registration wins and the route flips between the two, the second candidate is refused with the reason.
 //
 // A name server that has restarted may hear the second broker first. It gives the route to the one that has been
 // registered with any name server for longer, and keeps a broker that it had refused waiting for a minute. A
 // `brokerName` stays closed to a refused broker of another cluster for two minutes after its owner has left. Restart
 // that broker to end either wait.
 //
-// A master that was deposed while it reached no controller does not get the route back when its successor fails. The
+// A master that was replaced while it reached no controller does not get the route back when its successor fails. The
 // name server remembers the higher epoch for two minutes.
 
 import type { Clock } from '../../common/index.ts';
@@ -17,7 +17,7 @@ import { type Channel, MASTER_ID, RequestCode } from '../../remoting/index.ts';
 import type { BrokerIdentity } from './route-info.ts';
 
 /** What a registration says about its sender. Only a Gantry broker sends the optional fields. */
-export interface Claimant extends BrokerIdentity {
+export interface Candidate extends BrokerIdentity {
   readonly channel: Channel;
   /** The epoch or term of its election. */
   readonly epoch: number;
@@ -47,15 +47,15 @@ export interface Conflict {
   readonly isRefused: boolean;
 }
 
-export interface ClaimsDependencies {
+export interface OwnershipDependencies {
   readonly clock: Pick<Clock, 'monotonic'>;
   isRouted(who: BrokerIdentity): boolean;
   /** Removes the brokers of this connection from the routes, and closes it. */
   evict(channel: Channel, reason: string): void;
 }
 
-interface Claim {
-  who: Claimant;
+interface Candidacy {
+  who: Candidate;
   /** When it first registered here under its present id, and when it last showed that it runs. */
   firstAt: number;
   seenAt: number;
@@ -73,14 +73,14 @@ const SAME_AGE_MS = 1000;
 const SETTLE_MS = 60_000;
 const KEEP_MS = 120_000;
 
-export class Claims {
-  readonly #deps: ClaimsDependencies;
-  readonly #claims = new Map<string, Claim>();
+export class Ownership {
+  readonly #deps: OwnershipDependencies;
+  readonly #candidacies = new Map<string, Candidacy>();
   /** The elected master with the highest epoch, by broker name. It is kept when that master has gone. */
-  readonly #newest = new Map<string, Pick<Claim, 'who' | 'firstAt' | 'seenAt'>>();
+  readonly #newest = new Map<string, Pick<Candidacy, 'who' | 'firstAt' | 'seenAt'>>();
   readonly #startedAt: number;
 
-  constructor(deps: ClaimsDependencies) {
+  constructor(deps: OwnershipDependencies) {
     this.#deps = deps;
     this.#startedAt = deps.clock.monotonic();
   }
@@ -88,29 +88,29 @@ export class Claims {
   /**
    * Calls `decided` once, with the reason if the registration is refused. Without a conflict, that happens immediately.
    */
-  admit(who: Claimant, decided: (refusal: string | undefined) => void): void {
+  admit(who: Candidate, decided: (refusal: string | undefined) => void): void {
     this.#decide(this.#note(who), who, decided);
   }
 
-  #decide(claim: Claim, who: Claimant, decided: (refusal: string | undefined) => void): void {
-    const now = claim.seenAt;
-    const owners = this.#ownersOf(claim);
-    if (owners.length === 0 || owners.every(({ since }) => claim.since < since - SAME_AGE_MS)) {
-      // A name server that has restarted may have heard the second claimant first.
+  #decide(candidacy: Candidacy, who: Candidate, decided: (refusal: string | undefined) => void): void {
+    const now = candidacy.seenAt;
+    const owners = this.#ownersOf(candidacy);
+    if (owners.length === 0 || owners.every(({ since }) => candidacy.since < since - SAME_AGE_MS)) {
+      // A name server that has restarted may have heard the second candidate first.
       for (const owner of owners) this.#evict(owner, `${nameOf(who)} has been registered for longer`);
-      return decided(this.#unlessBarred(claim, now));
+      return decided(this.#unlessBarred(candidacy, now));
     }
-    claim.isAdmitted = false;
+    candidacy.isAdmitted = false;
     void Promise.all(owners.map((owner) => this.#probe(owner))).then(() => {
-      const [owner] = this.#ownersOf(claim);
+      const [owner] = this.#ownersOf(candidacy);
       if (!who.channel.isOpen) return decided('its connection has ended');
-      if (owner === undefined) return decided(this.#unlessBarred(claim, now));
-      // A claimant that was admitted during the probes may have died since it registered.
-      if (!owners.includes(owner)) return this.#decide(claim, who, decided);
+      if (owner === undefined) return decided(this.#unlessBarred(candidacy, now));
+      // A candidate that was admitted during the probes may have died since it registered.
+      if (!owners.includes(owner)) return this.#decide(candidacy, who, decided);
       const kind = clashOf(owner.who, who)!;
       const elsewhere = mayShareElectors(owner.who, who) ? '' : ` and is elected by ${owner.who.electors!.join(';')}`;
       const reason = `${subjectOf(kind, who)} belongs to ${nameOf(owner.who)}, which still runs${elsewhere}`;
-      if (kind === 'brokerName') claim.barred = { reason, until: now + KEEP_MS };
+      if (kind === 'brokerName') candidacy.barred = { reason, until: now + KEEP_MS };
       decided(reason);
     });
   }
@@ -119,11 +119,11 @@ export class Claims {
    * Notes an admitted master, and tells whether a later one was elected while it ran. Such a master is cut off from its
    * electors. If it got the route back when its successor fails, clients would use a log that is about to be truncated.
    */
-  isDeposed(who: Claimant): boolean {
+  isReplaced(who: Candidate): boolean {
     if (who.brokerId !== MASTER_ID || who.runId === undefined || who.hasFixedRole) return false;
     const now = this.#deps.clock.monotonic();
     const newest = this.#newest.get(who.brokerName);
-    // A group that was set up anew begins with low epochs, but its brokers have started since.
+    // A group that was set up again begins with low epochs, but its brokers have started since.
     const hasOutlived = newest !== undefined && now - (who.heldMs ?? 0) < newest.firstAt;
     if (hasOutlived && who.epoch < newest.who.epoch && clashOf(newest.who, who) === 'brokerId') return true;
     const firstAt = newest?.who.epoch === who.epoch ? newest.firstAt : now;
@@ -133,7 +133,7 @@ export class Claims {
 
   /** Probes the other Gantry brokers of a group. Resolves with whether one was silent, and so has been evicted. */
   async evictSilent({ brokerAddr, brokerName }: BrokerIdentity): Promise<boolean> {
-    const others = [...this.#claims.values()].filter(
+    const others = [...this.#candidacies.values()].filter(
       ({ who }) => who.brokerName === brokerName && who.brokerAddr !== brokerAddr && who.runId !== undefined,
     );
     return (await Promise.all(others.map((other) => this.#probe(other)))).includes(false);
@@ -141,7 +141,7 @@ export class Claims {
 
   /** Ends the claims of a broker that unregisters. Returns false if it was refused, and so has no route to remove. */
   release(who: BrokerIdentity, channel: Channel): boolean {
-    const isIt = (one: Claimant): boolean => one.channel === channel && one.brokerAddr === who.brokerAddr;
+    const isIt = (one: Candidate): boolean => one.channel === channel && one.brokerAddr === who.brokerAddr;
     return this.#drop(({ who }) => isIt(who)).every(({ isAdmitted }) => isAdmitted);
   }
 
@@ -150,7 +150,7 @@ export class Claims {
    * broker is left to its next period, since the brokers of a container share one connection.
    */
   notifyHolder({ brokerAddr, clusterName }: BrokerIdentity): void {
-    for (const { isAdmitted, who } of [...this.#claims.values()]) {
+    for (const { isAdmitted, who } of [...this.#candidacies.values()]) {
       if (isAdmitted && who.runId !== undefined && who.brokerAddr === brokerAddr && who.clusterName === clusterName) {
         who.channel.close('another peer has unregistered its broker');
       }
@@ -164,15 +164,15 @@ export class Claims {
   /** Forgets the brokers that have no route and no longer ask for one. */
   expire(): void {
     const before = this.#deps.clock.monotonic() - KEEP_MS;
-    this.#drop((claim) => claim.seenAt < before && !this.#owns(claim));
+    this.#drop((candidacy) => candidacy.seenAt < before && !this.#owns(candidacy));
     for (const [name, { seenAt }] of this.#newest) if (seenAt < before) this.#newest.delete(name);
   }
 
   /** Lists the pairs of brokers that claim the same, and have both been seen running since the second came. */
   conflicts(): Conflict[] {
-    const claims = [...this.#claims.values()].sort((a, b) => a.firstAt - b.firstAt);
-    return claims.flatMap((later, at) =>
-      claims.slice(0, at).flatMap((earlier) => {
+    const candidacies = [...this.#candidacies.values()].sort((a, b) => a.firstAt - b.firstAt);
+    return candidacies.flatMap((later, at) =>
+      candidacies.slice(0, at).flatMap((earlier) => {
         const kind = clashOf(earlier.who, later.who);
         if (kind === undefined || earlier.seenAt < later.firstAt || !(earlier.isAdmitted || later.isAdmitted)) {
           return [];
@@ -184,41 +184,47 @@ export class Claims {
     );
   }
 
-  #note(who: Claimant): Claim {
+  #note(who: Candidate): Candidacy {
     const now = this.#deps.clock.monotonic();
     const key = [who.clusterName, who.brokerName, who.brokerAddr, who.runId].join('\n');
-    const claim = this.#claims.get(key) ?? { who, firstAt: now, seenAt: now, since: Infinity, isAdmitted: false };
-    if (claim.who.brokerId !== who.brokerId) claim.firstAt = now;
-    claim.who = who;
-    claim.seenAt = now;
-    if (who.heldMs !== undefined) claim.since = now - who.heldMs;
-    else if (!claim.isAdmitted) claim.since = Infinity;
-    this.#claims.set(key, claim);
-    return claim;
+    const candidacy = this.#candidacies.get(key) ?? {
+      who,
+      firstAt: now,
+      seenAt: now,
+      since: Infinity,
+      isAdmitted: false,
+    };
+    if (candidacy.who.brokerId !== who.brokerId) candidacy.firstAt = now;
+    candidacy.who = who;
+    candidacy.seenAt = now;
+    if (who.heldMs !== undefined) candidacy.since = now - who.heldMs;
+    else if (!candidacy.isAdmitted) candidacy.since = Infinity;
+    this.#candidacies.set(key, candidacy);
+    return candidacy;
   }
 
-  #unlessBarred(claim: Claim, now: number): string | undefined {
-    const isEarly = claim.who.wasRefused === true && claim.firstAt === now && now < this.#startedAt + SETTLE_MS;
+  #unlessBarred(candidacy: Candidacy, now: number): string | undefined {
+    const isEarly = candidacy.who.wasRefused === true && candidacy.firstAt === now && now < this.#startedAt + SETTLE_MS;
     if (isEarly) {
       const reason = 'this name server has just started, and waits for the broker that it preferred before';
-      claim.barred = { reason, until: this.#startedAt + SETTLE_MS };
+      candidacy.barred = { reason, until: this.#startedAt + SETTLE_MS };
     }
-    claim.isAdmitted = claim.barred === undefined || claim.barred.until <= now;
-    if (!claim.isAdmitted) return claim.barred!.reason;
-    claim.since = Math.min(claim.since, now);
+    candidacy.isAdmitted = candidacy.barred === undefined || candidacy.barred.until <= now;
+    if (!candidacy.isAdmitted) return candidacy.barred!.reason;
+    candidacy.since = Math.min(candidacy.since, now);
     return undefined;
   }
 
-  #ownersOf(claim: Claim): Claim[] {
-    return [...this.#claims.values()].filter((one) => excludes(one.who, claim.who) && this.#owns(one));
+  #ownersOf(candidacy: Candidacy): Candidacy[] {
+    return [...this.#candidacies.values()].filter((one) => excludes(one.who, candidacy.who) && this.#owns(one));
   }
 
-  #owns({ isAdmitted, who }: Claim): boolean {
+  #owns({ isAdmitted, who }: Candidacy): boolean {
     return isAdmitted && this.#deps.isRouted(who);
   }
 
   /** Any answer counts. A broker serves no requests on this connection, and says so. */
-  async #probe(owner: Claim): Promise<boolean> {
+  async #probe(owner: Candidacy): Promise<boolean> {
     const { channel } = owner.who;
     try {
       await channel.invoke(RequestCode.BROKER_HEARTBEAT, null, null, PROBE_MS);
@@ -230,20 +236,20 @@ export class Claims {
     }
   }
 
-  #evict({ who: { channel } }: Claim, reason: string): void {
+  #evict({ who: { channel } }: Candidacy, reason: string): void {
     this.channelClosed(channel);
     this.#deps.evict(channel, reason);
   }
 
-  #drop(test: (claim: Claim) => boolean): Claim[] {
-    const dropped = [...this.#claims].filter(([, claim]) => test(claim));
-    for (const [key] of dropped) this.#claims.delete(key);
-    return dropped.map(([, claim]) => claim);
+  #drop(test: (candidacy: Candidacy) => boolean): Candidacy[] {
+    const dropped = [...this.#candidacies].filter(([, candidacy]) => test(candidacy));
+    for (const [key] of dropped) this.#candidacies.delete(key);
+    return dropped.map(([, candidacy]) => candidacy);
   }
 }
 
 /** Returns what two registrations both claim, unless they may come from the same process. */
-function clashOf(a: Claimant, b: Claimant): Kind | undefined {
+function clashOf(a: Candidate, b: Candidate): Kind | undefined {
   const isSameName = a.brokerName === b.brokerName;
   const isSameGroup = isSameName && a.clusterName === b.clusterName && mayShareElectors(a, b);
   if (a.brokerAddr === b.brokerAddr) {
@@ -256,12 +262,12 @@ function clashOf(a: Claimant, b: Claimant): Kind | undefined {
 }
 
 /** Two clusters may both have the default name. One address in common is enough, since controllers come and go. */
-function mayShareElectors({ electors: ours }: Claimant, { electors: theirs }: Claimant): boolean {
+function mayShareElectors({ electors: ours }: Candidate, { electors: theirs }: Candidate): boolean {
   return ours === undefined || theirs === undefined || ours.some((address) => theirs.includes(address));
 }
 
 /** Tells whether only one of the two may be registered. */
-function excludes(a: Claimant, b: Claimant): boolean {
+function excludes(a: Candidate, b: Candidate): boolean {
   const kind = clashOf(a, b);
   if (kind !== 'brokerId') return kind !== undefined;
   // Two slaves with one id both copy their master, and need the answer that names it.
@@ -275,7 +281,7 @@ function excludes(a: Claimant, b: Claimant): boolean {
 }
 
 /** Tells whether two masters of a group were elected one after the other. The later epoch has the route for good. */
-function isSuccession(a: Claimant, b: Claimant): boolean {
+function isSuccession(a: Candidate, b: Candidate): boolean {
   return a.brokerId === MASTER_ID && a.runId !== undefined && b.runId !== undefined && !excludes(a, b);
 }
 
@@ -284,7 +290,7 @@ function subjectOf(kind: Kind, { brokerAddr, brokerName }: BrokerIdentity): stri
   return kind === 'brokerName' ? `the brokerName ${brokerName}` : `the master's role in ${brokerName}`;
 }
 
-function partyOf({ brokerAddr, brokerId, brokerName, channel, clusterName }: Claimant): Party {
+function partyOf({ brokerAddr, brokerId, brokerName, channel, clusterName }: Candidate): Party {
   return { clusterName, brokerName, brokerAddr, brokerId, from: channel.remoteAddress };
 }
 

@@ -1,5 +1,5 @@
 // What a broker's registrations say about its claim to its name and address. Gantry's name servers decide by these
-// fields between two brokers that claim the same (namesrv/claims.ts), and RocketMQ's ignore them.
+// fields between two brokers that claim the same (namesrv/ownership.ts), and RocketMQ's ignore them.
 //
 // A Gantry broker adds these header fields to `REGISTER_BROKER`. A refusal has the code `SYSTEM_ERROR`, the reason as
 // its remark, and `gantryRefused=true`.
@@ -16,7 +16,7 @@ import { type ExtFields, type RemotingResponse, ResponseCode } from '../../../re
 /** A broker that no name server has taken for this long has given up its seniority. It registers at least each minute. */
 const LAPSE_MS = 120_000;
 
-export class Tenure {
+export class Seniority {
   readonly #clock: Clock;
   readonly #runId: number;
   readonly #electors: (() => readonly string[]) | undefined;

@@ -1,4 +1,4 @@
-// Decides what one visitor may see and do. Under ACL each view needs the permission of the matching mqadmin command.
+// Decides what one user may see and do. Under ACL each view needs the permission of the matching mqadmin command.
 
 import {
   type AccessControl,
@@ -16,10 +16,10 @@ import type { Login } from './logins.ts';
 const SEE: Action[] = ['Get'];
 const READ: Action[] = ['Sub', 'Get'];
 
-export class Visitor {
+export class User {
   /** Undefined before a login. */
-  readonly user: string | undefined;
-  /** Requests to other brokers are signed with these, so that they are made in the visitor's name. */
+  readonly name: string | undefined;
+  /** Requests to other brokers are signed with these, so that they are made in the user's name. */
   readonly credentials: Credentials | undefined;
   readonly ip: string;
   readonly port: number;
@@ -27,7 +27,7 @@ export class Visitor {
   readonly #via: string | undefined;
 
   /**
-   * If the visitor's address was passed on by a process that is not a trusted proxy, `via` is the address of that
+   * If the user's address was passed on by a process that is not a trusted proxy, `via` is the address of that
    * process. The rules must then allow both addresses.
    */
   constructor(
@@ -37,7 +37,7 @@ export class Visitor {
   ) {
     this.#via = peer.via;
     this.#access = access;
-    this.user = login?.user;
+    this.name = login?.user;
     this.credentials = login && this.isUnderAcl ? { accessKey: login.user, secretKey: login.password } : undefined;
     this.ip = peer.ip;
     this.port = peer.port;
@@ -48,7 +48,7 @@ export class Visitor {
   }
 
   get mayRead(): boolean {
-    return this.user !== undefined || !this.isUnderAcl;
+    return this.name !== undefined || !this.isUnderAcl;
   }
 
   sees(type: Need['type'], name: string): boolean {
@@ -59,7 +59,7 @@ export class Visitor {
   get caller(): Caller | undefined {
     const isChecked = this.#access.config.authorization.enabled;
     return this.isUnderAcl
-      ? { username: this.user ?? '', sourceIp: this.ip, secondIp: this.#via, isChecked }
+      ? { username: this.name ?? '', sourceIp: this.ip, secondIp: this.#via, isChecked }
       : undefined;
   }
 
@@ -91,20 +91,20 @@ export class Visitor {
   requireChange(action: Action, type: Need['type'], name: string, group?: string): void {
     const need = needOf(type, name, [action], group);
     for (const ip of new Set([this.#via ?? this.ip, this.ip])) {
-      if (this.#access.refusal(this.user!, [need], ip, 'dashboard') !== undefined) throw this.#lacks(need);
+      if (this.#access.refusal(this.name!, [need], ip, 'dashboard') !== undefined) throw this.#lacks(need);
     }
   }
 
   has(need: Need): boolean {
-    const user = this.user ?? '';
+    const name = this.name ?? '';
     return (
-      this.#access.allows(user, need, this.ip) &&
-      (this.#via === undefined || this.#access.allows(user, need, this.#via))
+      this.#access.allows(name, need, this.ip) &&
+      (this.#via === undefined || this.#access.allows(name, need, this.#via))
     );
   }
 
   #lacks({ type, name, actions }: Need): Refusal {
-    return new Refusal(403, `The user ${this.user} needs the permission ${actions.join(' or ')} on ${type}:${name}.`);
+    return new Refusal(403, `The user ${this.name} needs the permission ${actions.join(' or ')} on ${type}:${name}.`);
   }
 }
 

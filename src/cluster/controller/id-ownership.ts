@@ -3,20 +3,22 @@
 // passes to another only after those have ended.
 
 import { type Clock, setNewest } from '../../common/index.ts';
-import type { BrokerHeartbeat, Claim, Rival } from './protocol.ts';
+import type { BrokerHeartbeat, IdRequest, Rival } from './protocol.ts';
 
 /** A refused broker asks again within 5 s. One that has been quiet for this long has stopped. */
 const RIVAL_MS = 12_000;
 const MAX_RIVALS = 1000;
 
 /**
- * Tells whether `claim` comes from another process than `holder`, the living broker with that id, and loses to it.
+ * Tells whether `idRequest` comes from another process than `holder`, the living broker with that id, and loses to it.
  * `registered` is the address that the controller has on record for the id.
  */
-export function losesTo(holder: BrokerHeartbeat, claim: Omit<Claim, 'brokerId'>, registered?: string): boolean {
-  if (holder.brokerAddr !== claim.brokerAddress) return claim.brokerAddress !== registered;
+export function losesTo(holder: BrokerHeartbeat, idRequest: Omit<IdRequest, 'brokerId'>, registered?: string): boolean {
+  if (holder.brokerAddr !== idRequest.brokerAddress) return idRequest.brokerAddress !== registered;
   // A Java broker has no run id, so at the same address it counts as restarted.
-  return ![holder.gantryRunId, claim.gantryRunId].includes(undefined) && holder.gantryRunId !== claim.gantryRunId;
+  return (
+    ![holder.gantryRunId, idRequest.gantryRunId].includes(undefined) && holder.gantryRunId !== idRequest.gantryRunId
+  );
 }
 
 /** Remembers the refused brokers, for `gantry doctor`. */
@@ -28,13 +30,18 @@ export class Rivals {
     this.#clock = clock;
   }
 
-  add(brokerName: string, claim: Claim, owner: string): void {
-    const rival = { brokerId: claim.brokerId, address: claim.brokerAddress, from: claim.from, owner };
-    setNewest(this.#refused, keyOf(brokerName, claim), { brokerName, rival, at: this.#clock.monotonic() }, MAX_RIVALS);
+  add(brokerName: string, idRequest: IdRequest, owner: string): void {
+    const rival = { brokerId: idRequest.brokerId, address: idRequest.brokerAddress, from: idRequest.from, owner };
+    setNewest(
+      this.#refused,
+      keyOf(brokerName, idRequest),
+      { brokerName, rival, at: this.#clock.monotonic() },
+      MAX_RIVALS,
+    );
   }
 
-  delete(brokerName: string, claim: Claim): void {
-    this.#refused.delete(keyOf(brokerName, claim));
+  delete(brokerName: string, idRequest: IdRequest): void {
+    this.#refused.delete(keyOf(brokerName, idRequest));
   }
 
   of(brokerName: string): Rival[] {
@@ -45,6 +52,6 @@ export class Rivals {
   }
 }
 
-function keyOf(brokerName: string, { brokerAddress, brokerId }: Claim): string {
+function keyOf(brokerName: string, { brokerAddress, brokerId }: IdRequest): string {
   return `${brokerId} ${brokerAddress} ${brokerName}`;
 }
