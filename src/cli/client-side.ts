@@ -67,13 +67,14 @@ export async function withHints<T>(namesrvAddr: string, act: () => Promise<T>): 
 /** Adds a hint to the error, if one is known for it. */
 export function withHint(namesrvAddr: string, error: unknown): unknown {
   if (!(error instanceof GantryError)) return error;
-  const { code, message } = error;
+  const { code, detail, message } = error;
   if (isRefusal(message)) return refusalWithHint(message);
-  if (code === 'REMOTING_TIMEOUT' || message.includes('TLS handshake did not end')) {
+  if (code === 'REMOTING_TIMEOUT' || detail === 'tls-timeout') {
     return new CommandFailure(`${message}; --timeout waits longer`);
   }
   if (code !== 'REMOTING_CONNECT' && code !== 'REMOTING_CLOSED') return error;
-  if (message.includes(' gives no name servers: ')) return new CommandFailure(`${message}; -n names another one`);
+  if (detail === 'lookup-failed') return new CommandFailure(`${message}; -n names another one`);
+  // Under TLS 1.3 a refused certificate shows only later, as a closed connection with OpenSSL's words in its text.
   if (/certificate|TLS|SSL/.test(message)) {
     return new CommandFailure(
       `${message}; docs/operate/security.md explains GANTRY_TLS and the variables for certificates`,
@@ -90,7 +91,7 @@ export function withHint(namesrvAddr: string, error: unknown): unknown {
   if (!isNameServer && entries.some(lookupOf)) {
     return new CommandFailure(`${message}; the name servers come from ${namesrvAddr}`);
   }
-  if (isNameServer && message.includes(': no answer in ')) {
+  if (isNameServer && detail === 'connect-timeout') {
     return new CommandFailure(`${message}; is its machine up, and can it be reached from here? --timeout waits longer`);
   }
   const hint = isNameServer
@@ -99,7 +100,7 @@ export function withHint(namesrvAddr: string, error: unknown): unknown {
   return new CommandFailure(`${message}; ${hint}`);
 }
 
-/** Whether the text of an error, or of a warning about one, says that a server answered NO_PERMISSION. */
+/** Whether an error or a warning quotes the response code NO_PERMISSION. A logger gets only the text. */
 export function isRefusal(text: string): boolean {
   return text.includes(' answered 16 NO_PERMISSION');
 }
@@ -110,6 +111,7 @@ export function isRefusal(text: string): boolean {
  */
 export function refusalWithHint(text: string): CommandFailure {
   const variables = 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';
+  // These remarks are RocketMQ's, which has one response code for all of them.
   if (text.includes('username cannot be null')) {
     return new CommandFailure(`the broker asks for a user: set ${variables}`);
   }

@@ -1,7 +1,13 @@
 // `gantry consume TOPIC --group G` prints messages, one a line. Only what was printed counts as consumed.
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { type ConsumeStatus, PushConsumer, type ReceivedMessage, SimpleConsumer } from '../client/index.ts';
+import {
+  type ConsumeStatus,
+  kindOfRouteWarning,
+  PushConsumer,
+  type ReceivedMessage,
+  SimpleConsumer,
+} from '../client/index.ts';
 import { errorText, RETRY_MS } from '../common/index.ts';
 import { ExitCode, safeText, untilSignal } from '../server/terminal/index.ts';
 import {
@@ -41,10 +47,10 @@ function warningPrinter(topic: string, options: ConsumeOptions): (text: string) 
   let hasTold = false;
   return (text) => {
     quietLogger.warn(text);
-    const lacksServer = /^the route of .* could not be asked for/.test(text);
-    if (hasTold || !(lacksServer || text.includes('no route'))) return;
+    const kind = kindOfRouteWarning(text);
+    if (hasTold || kind === undefined) return;
     hasTold = true;
-    const server = lacksServer ? `a name server answers at ${clientAddress(options.namesrvAddr)} and ` : '';
+    const server = kind === 'no-server' ? `a name server answers at ${clientAddress(options.namesrvAddr)} and ` : '';
     quietLogger.warn(`this command keeps waiting until ${server}a broker has the topic ${topic}; Ctrl-C stops it`);
   };
 }

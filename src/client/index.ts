@@ -7,6 +7,7 @@ export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';
 export { clientSecurity, type SecurityOptions } from './connection/client-security.ts';
+export { kindOfRouteWarning } from './connection/route-warnings.ts';
 export type { ConsumeStatus, MessageListener } from './consumer/consume-service.ts';
 export { PullConsumer } from './consumer/pull-consumer.ts';
 export { PushConsumer, type PushConsumerOptions } from './consumer/push-consumer.ts';

@@ -36,12 +36,29 @@ export const ErrorCode = {
 
 export type ErrorCode = keyof typeof ErrorCode;
 
+/** Tells failures apart that share a released code, so that no branch has to read the message. @internal */
+export type ErrorDetail =
+  | 'connect-failed'
+  | 'connect-timeout'
+  | 'tls-failed'
+  | 'tls-timeout'
+  | 'lookup-failed'
+  | 'jobs-unsupported'
+  | 'group-pulls';
+
+/** Gives an error its detail, which is not enumerable. @internal */
+export function withDetail(error: GantryError, detail: ErrorDetail | undefined): GantryError {
+  return Object.defineProperty(error, 'detail', { value: detail });
+}
+
 /** Reports an operating failure. `code` is stable. If `responseCode` is set, a remoting client is answered with it. */
 export class GantryError extends Error {
   /** The kind of failure. Compare this, since the text of the message may change. */
   readonly code: ErrorCode;
   /** The response code of RocketMQ's protocol, if the failure has one. */
   readonly responseCode: number | undefined;
+  /** @internal */
+  declare readonly detail?: ErrorDetail;
 
   /** Makes an error with this code, for instance for a mock in a test. */
   constructor(code: ErrorCode, message: string, options: { cause?: unknown; responseCode?: number } = {}) {

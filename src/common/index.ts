@@ -46,7 +46,7 @@ export {
 export { coreLimit } from './core-limit.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
-export { attempt, ErrorCode, errorText, GantryError, unlessFailing } from './errors.ts';
+export { attempt, ErrorCode, type ErrorDetail, errorText, GantryError, unlessFailing, withDetail } from './errors.ts';
 export { eventText, eventTimeText } from './event-text.ts';
 export {
   EVENT_KINDS,

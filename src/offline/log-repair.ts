@@ -7,7 +7,14 @@ import { changeFile, copyRange } from './file-changes.ts';
 import type { Journal } from './journal.ts';
 import { requireSettings } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
-import { type Damage, IS_FOLDER, type LogFiles, planReplacements, type StoreReport } from './verify/index.ts';
+import {
+  type Damage,
+  IS_FOLDER,
+  type LogFiles,
+  planReplacements,
+  type StoreReport,
+  UNREADABLE,
+} from './verify/index.ts';
 
 const NAMED_MESSAGES = 10;
 
@@ -23,7 +30,7 @@ export function logObstacle(
   skipDamaged: boolean,
 ): string | undefined {
   const { log } = store;
-  const unreadable = faults.find(({ of, reason }) => of === 'log' && reason.startsWith('it cannot be read'));
+  const unreadable = faults.find(({ of, reason }) => of === 'log' && reason.startsWith(UNREADABLE));
   if (unreadable !== undefined) return `make ${unreadable.file} readable first`;
   const [ofFolder] = log.folderFaults;
   if (ofFolder !== undefined) return `${ofFolder.file}: ${ofFolder.reason}`;

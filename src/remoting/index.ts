@@ -76,7 +76,7 @@ export * from './route.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
 export { GROUP_PAGES, type PagedTable, ServerRequests, TOPIC_PAGES } from './server-requests.ts';
 export { type Credentials, signedFields } from './signing.ts';
-export { type Silence, silenceOf } from './silence.ts';
+export { namesRefusal, type Silence, silenceOf } from './silence.ts';
 export { clientOptionsOf, serverOptionsOf } from './socket-settings.ts';
 export { peerCertificateOf, TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
 export { earlyCloseText, failureText } from './tls-failures.ts';

@@ -1,7 +1,7 @@
 // Opens one outgoing connection: directly or through a SOCKS proxy, with or without TLS, and within a time limit.
 
 import type { Socket } from 'node:net';
-import { GantryError } from '../common/index.ts';
+import { type ErrorDetail, GantryError, withDetail } from '../common/index.ts';
 import { splitAddress } from './address.ts';
 import type { SocketChannel } from './channel.ts';
 import type { ConnectionHub } from './connection-hub.ts';
@@ -63,16 +63,19 @@ export function openConnection(dialer: Dialer, address: string, attempt: Attempt
     proxy === undefined
       ? network.dial({ host, port, onread, allowHalfOpen: true, noDelay: true }, tls, connected)
       : dialSocks(proxy, host, port, tunnelled);
-  const fail = (reason: string, cause?: Error): void => {
+  const fail = (reason: string, cause?: Error, detail: ErrorDetail = 'connect-failed'): void => {
     timer.cancel();
     socket.destroy();
     const error = new GantryError('REMOTING_CONNECT', `cannot connect to ${address}: ${reason}`, { cause });
-    attempt.failed(error);
+    attempt.failed(withDetail(error, detail));
   };
   const timer = hub.clock.after(attempt.timeoutMs, () =>
-    fail(`${isAccepted ? 'the TLS handshake did not end' : 'no answer'} in ${attempt.timeoutMs} ms`),
+    isAccepted
+      ? fail(`the TLS handshake did not end in ${attempt.timeoutMs} ms`, undefined, 'tls-timeout')
+      : fail(`no answer in ${attempt.timeoutMs} ms`, undefined, 'connect-timeout'),
   );
-  const onError = (error: NodeJS.ErrnoException): void => fail(failureText(error), error);
+  const onError = (error: NodeJS.ErrnoException): void =>
+    fail(failureText(error), error, isAccepted ? 'tls-failed' : 'connect-failed');
   socket.once('error', onError);
   if (proxy === undefined) socket.once('connect', accepted);
   return fail;

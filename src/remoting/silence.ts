@@ -1,5 +1,8 @@
-// Tells from the reason for which a server has not answered whether that server runs. Only a refused connection shows
-// that it does not.
+// Tells from the error of a request that got no answer whether the server runs. Only a refused connection shows that it
+// does not.
+
+import { errorText, GantryError } from '../common/index.ts';
+import { WithdrawnError } from './pending-calls.ts';
 
 /**
  * - `absent`: its machine says that nothing listens on the port.
@@ -9,11 +12,16 @@
  */
 export type Silence = 'absent' | 'unreachable' | 'slow' | 'refusing';
 
-/** `reason` is the text of an error of remoting. */
-export function silenceOf(reason: string): Silence {
-  if (/\bECONNREFUSED\b/.test(reason)) return 'absent';
-  if (/did not answer request|TLS handshake did not end|no connection to \S+ within|took longer than/.test(reason)) {
-    return 'slow';
-  }
-  return /cannot connect to|nothing has arrived/.test(reason) && !reason.includes('TLS') ? 'unreachable' : 'refusing';
+export function silenceOf(error: unknown): Silence {
+  if (namesRefusal(errorText(error))) return 'absent';
+  if (!(error instanceof GantryError)) return 'refusing';
+  const { code, detail } = error;
+  if (code === 'REMOTING_TIMEOUT' || detail === 'tls-timeout') return 'slow';
+  const isUnanswered = detail === 'connect-failed' || detail === 'connect-timeout' || error instanceof WithdrawnError;
+  return isUnanswered ? 'unreachable' : 'refusing';
+}
+
+/** Returns whether the text of an error has the operating system's code for a refused connection. */
+export function namesRefusal(reason: string): boolean {
+  return /\bECONNREFUSED\b/.test(reason);
 }

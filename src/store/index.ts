@@ -62,7 +62,7 @@ export { type Placeholder, placeholderBytes, placeholdersFor } from './recovery/
 export { GapFinder, type LostUnit } from './recovery/startup/queue-gaps.ts';
 export { openQueueStores } from './recovery/startup/recover-batch-and-ext.ts';
 export { continueExpiredQueues } from './recovery/startup/recover-queues.ts';
-export type { RecoveryReport } from './recovery/startup/report.ts';
+export { MESSAGES_ARE_GONE, QUEUES_ARE_BUILT, type RecoveryReport } from './recovery/startup/report.ts';
 export { MAX_ENTRY_BYTES } from './replication/dledger/entry-writer.ts';
 export { checkEntry, type Entries, type Ledger } from './replication/dledger/ledger.ts';
 export { logFoldersOf } from './replication/dledger/ledger-folders.ts';

@@ -6,7 +6,13 @@ import type { DiskDependencies } from '../../io/index.ts';
 import { BLANK_BYTES, isFillerAt, Verify } from '../../message/index.ts';
 import { buildTimerInPlace, continueBatchQueues, StoreDirectory, type StoreSettings } from '../../offline/index.ts';
 import { isInternalTopic } from '../../protocol/index.ts';
-import { isLightQueue, MessageStore, writeFirstChecksums } from '../../store/index.ts';
+import {
+  isLightQueue,
+  MESSAGES_ARE_GONE,
+  MessageStore,
+  QUEUES_ARE_BUILT,
+  writeFirstChecksums,
+} from '../../store/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { KEEPS_JAVA_OUT } from './work-directory.ts';
 import { hasAllKeys } from './write-compacted.ts';
@@ -22,7 +28,7 @@ export interface BuiltStore {
 }
 
 /** These warnings of the store's start are normal here: expired queues, missing queues, and the restore's own file. */
-const EXPECTED = ['messages are gone from the log', 'they are built from the log', KEEPS_JAVA_OUT];
+const EXPECTED = [MESSAGES_ARE_GONE, QUEUES_ARE_BUILT, KEEPS_JAVA_OUT];
 
 /**
  * The log already has checksums up to the physical offset `summed`. The store is closed and durable on return.

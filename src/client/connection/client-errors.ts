@@ -24,7 +24,7 @@ export function isQueueGone(error: unknown): boolean {
 
 /**
  * Returns whether an operator has closed the group, the topic or the broker for reading. Access control answers with
- * the same code, but with another text.
+ * the same code, but with another text. The texts are RocketMQ's.
  */
 export function isSuspended(error: unknown): boolean {
   return (
@@ -79,6 +79,7 @@ export function isFromSlave(error: unknown): boolean {
   return error instanceof BrokerError && isSlaveRefusal(error.responseCode, error.remark);
 }
 
+/** Released brokers tell this refusal from others with the same code only by their remark. */
 export function isSlaveRefusal(code: number | undefined, remark: string | undefined): boolean {
   return code === ResponseCode.SYSTEM_BUSY && remark?.includes('this broker is a slave') === true;
 }

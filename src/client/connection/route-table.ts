@@ -13,6 +13,7 @@ import {
 import type { MessageQueue } from '../message/queues.ts';
 import type { NameServers } from './name-servers.ts';
 import type { RepeatedLog } from './repeated-log.ts';
+import { noServerWarning } from './route-warnings.ts';
 
 /** After a broker has lost its master, messages with a sharding key are still assigned to its queues for this long. */
 const KEEP_QUEUES_MS = 30_000;
@@ -109,7 +110,7 @@ export class RouteTable {
     try {
       return await this.require(topic);
     } catch (error) {
-      this.#repeated.warn(`route ${topic}`, `the route of ${topic} could not be asked for: ${errorText(error)}`);
+      this.#repeated.warn(`route ${topic}`, noServerWarning(topic, errorText(error)));
       return false;
     }
   }

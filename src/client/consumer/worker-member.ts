@@ -6,6 +6,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Events } from '../connection/events.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
 import type { OwnProblem } from '../connection/readiness.ts';
+import { noRouteWarning } from '../connection/route-warnings.ts';
 import type { GroupPolicy } from '../fetch/pop-protocol.ts';
 import type { PopSources } from '../fetch/pop-sources.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -60,7 +61,7 @@ export class WorkerMember extends PopMember {
 
   protected override assignSources(): void {
     super.assignSources();
-    for (const topic of this.unroutedTopics()) this.client.warn(`${this.group}: the topic ${topic} has no route yet`);
+    for (const topic of this.unroutedTopics()) this.client.warn(noRouteWarning(this.group, topic));
   }
 
   override consumeDirectly(stored: StoredMessage, brokerName: string): Promise<object> {

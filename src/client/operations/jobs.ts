@@ -1,7 +1,17 @@
 // Lists and changes the jobs of a group on all its masters. A broker answers for a part of its jobs at a time, and this
 // adds the parts up.
 
-import { countOf, countText, errorText, GantryError, groupBy, listText, parseJson, sumBy } from '../../common/index.ts';
+import {
+  countOf,
+  countText,
+  errorText,
+  GantryError,
+  groupBy,
+  listText,
+  parseJson,
+  sumBy,
+  withDetail,
+} from '../../common/index.ts';
 import {
   type BrokerJobs,
   ErrorCounts,
@@ -291,11 +301,12 @@ async function partsOf(
         break;
       }
       if (code === REQUEST_CODE_NOT_SUPPORTED) {
-        throw new GantryError(
+        const error = new GantryError(
           'RESPONSE',
           `${address} runs RocketMQ or an older Gantry, which cannot list or change individual ` +
             (query.fields['state'] === 'dead' ? `dead letters; ${REPLAY_ALL}` : 'jobs'),
         );
+        throw withDetail(error, 'jobs-unsupported');
       }
       const part = parseJson(body) as unknown as BrokerJobs;
       if (versionOf(part) < query.needs) throw tooOld(address, query);
@@ -361,7 +372,7 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
   const pulled = [...new Set(parts.flatMap((part) => part.pulled))];
   const notes = pulled.length === 0 ? [] : [whyNotForPulls(group, pulled)];
   const hasJobs = parts.some(({ pops }) => pops) || counts.running + counts.waiting > 0;
-  if (notes.length > 0 && !hasJobs) throw new GantryError('RESPONSE', notes[0]!);
+  if (notes.length > 0 && !hasJobs) throw withDetail(new GantryError('RESPONSE', notes[0]!), 'group-pulls');
   for (const name of leftOut) notes.push(`${name} is not running, so its jobs are left out`);
   if (parts.some((part) => part.hasHiddenTopics)) notes.push(HIDDEN_TOPICS_NOTE);
   if (parts.some((part) => part.isUnconfirmed)) notes.push(UNCONFIRMED_NOTE);

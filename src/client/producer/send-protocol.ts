@@ -1,7 +1,7 @@
 // Chooses a queue for an encoded message, sends it, and tries another broker after a failure. RocketMQ calls this
 // DefaultMQProducerImpl.
 
-import { errorText, GantryError, getOrCreate, pause } from '../../common/index.ts';
+import { errorText, GantryError, getOrCreate, pause, withDetail } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import {
   cappedRoute,
@@ -402,5 +402,5 @@ function withHistory(error: unknown, failures: readonly string[], tries: number)
   const others = failures.filter((text) => text !== error.message);
   const note = others.length === 0 ? ` (try ${tries})` : ` (try ${tries}; before: ${others.join('; ')})`;
   if (error instanceof BrokerError) return error.withNote(note);
-  return new GantryError(error.code, `${error.message}${note}`, { cause: error.cause });
+  return withDetail(new GantryError(error.code, `${error.message}${note}`, { cause: error.cause }), error.detail);
 }

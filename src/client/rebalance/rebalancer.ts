@@ -9,6 +9,7 @@ import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { RebalancedEvent } from '../connection/events.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
+import { noRouteWarning } from '../connection/route-warnings.ts';
 import { ProcessQueue } from '../fetch/process-queue.ts';
 import { jsonField } from '../message/queue-json.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
@@ -169,7 +170,7 @@ export class Rebalancer {
       all = this.#client.routes.subscribeQueues(topic);
     }
     if (all.length === 0) {
-      if (!isRetryTopic(topic)) this.#warn(topic, `${this.#owner.group}: the topic ${topic} has no route yet`);
+      if (!isRetryTopic(topic)) this.#warn(topic, noRouteWarning(this.#owner.group, topic));
       return isRetryTopic(topic);
     }
     const mine = await this.#share(topic, all);

@@ -10,7 +10,7 @@ import {
   NOT_READ_MS,
   shellWord,
 } from '../../common/index.ts';
-import { expiryFinding, silenceOf } from '../../remoting/index.ts';
+import { expiryFinding } from '../../remoting/index.ts';
 import { byKey, mergeGroups } from './cluster-lag.ts';
 import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
 import { identityFindings } from './identity-checks.ts';
@@ -192,7 +192,7 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
     return {
       id: 'no-report',
       severity: 'error',
-      figures: { reason, state: silenceOf(reason) },
+      figures: { reason, state: member.silence },
       text: `The broker did not return its health report: ${reason}.`,
       advice:
         'If the broker accepts connections but does not answer even with a longer --timeout, it hangs: run ' +
@@ -203,12 +203,12 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
   return {
     id: 'member-missing',
     severity: 'warning',
-    figures: { reason, state: silenceOf(reason) },
+    figures: { reason, state: member.silence },
     text:
       `${isReplica ? 'The controller lists this broker as a replica' : 'This broker left without a graceful shutdown'}, ` +
       `and it does not answer: ${reason}.`,
     advice: adviceFor(
-      reason,
+      member.silence!,
       isReplica
         ? 'If it is gone for good, remove it with "gantry replicas delete".'
         : 'If it is gone for good, the name servers forget it after a day, or at their restart.',
@@ -221,7 +221,7 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
     ({ error, knowsLeader }) => error !== undefined || (sets !== undefined && !knowsLeader),
   );
   const size = Math.max(members.length, ...members.map(({ peers }) => peers.length));
-  const hidden = members.filter(({ error }) => error !== undefined && silenceOf(error) !== 'absent');
+  const hidden = members.filter(({ silence }) => silence !== undefined && silence !== 'absent');
   // A leader needs a quorum, and a controller that is down or knows no leader is no part of it.
   const mayFollow = hidden.length + members.filter(({ knowsLeader }) => knowsLeader).length;
   const mayHaveLeader = members.some(({ isLeader }) => isLeader) || (hidden.length > 0 && mayFollow > size / 2);
@@ -241,7 +241,7 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
       severity: 'error',
       figures: {},
       text: 'The controllers have no leader, so a failed master cannot be replaced, and sends stop if a slave fails.',
-      advice: members.some(({ error }) => error !== undefined && silenceOf(error) === 'absent')
+      advice: members.some(({ silence }) => silence === 'absent')
         ? 'Start the controllers that are down, until a quorum runs.'
         : 'Check the machines of the controllers, and the network between them.',
     };
@@ -252,18 +252,18 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
     voters < size
       ? 'If "gantry controllers" shows it as not a member, add it with "gantry controllers add".'
       : 'Check the network between it and the other controllers.';
-  for (const { address, error } of absent) {
+  for (const { address, error, silence } of absent) {
     // What a controller that can't be asked from here does for its group is unknown.
-    const isOut = error === undefined || silenceOf(error) === 'absent';
+    const isOut = silence === undefined || silence === 'absent';
     const isSpareKnown =
       size > 1 && voters === size && isOut && (hidden.length === 0 || absent.length - hidden.length >= size / 2);
     const state = error === undefined ? 'knows no leader' : `does not answer: ${error}`;
     yield {
       id: 'member-missing',
       severity: 'warning',
-      figures: { address, reason: error, state: error && silenceOf(error) },
+      figures: { address, reason: error, state: silence },
       text: `The controller ${address} ${state}.${isSpareKnown ? ` ${spareText(size, absent.length - hidden.length)}` : ''}`,
-      advice: error === undefined ? ifLeaderless : adviceFor(error, ifGone),
+      advice: silence === undefined ? ifLeaderless : adviceFor(silence, ifGone),
     };
   }
   if (absent.length === 0 && size === 2) yield pairOfVoters('controllers');
@@ -275,14 +275,14 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
  */
 function* nameServerFindings({ members, nameServers }: Survey): Iterable<Finding> {
   const hasJava = members.some(({ table }) => table !== undefined);
-  for (const { address, error: reason, isGiven } of nameServers) {
-    if (reason === undefined || !(isGiven || hasJava)) continue;
+  for (const { address, error: reason, isGiven, silence } of nameServers) {
+    if (silence === undefined || !(isGiven || hasJava)) continue;
     yield {
       id: 'member-missing',
       severity: 'warning',
-      figures: { address, reason, state: silenceOf(reason) },
+      figures: { address, reason, state: silence },
       text: `The name server ${address} does not answer: ${reason}.`,
-      advice: adviceFor(reason, 'If it is gone for good, remove it from the namesrvAddr of all brokers and clients.'),
+      advice: adviceFor(silence, 'If it is gone for good, remove it from the namesrvAddr of all brokers and clients.'),
     };
   }
 }

@@ -2,7 +2,7 @@
 
 import type { Finding } from '../../broker/index.ts';
 import { countOf, shellWord, timeText } from '../../common/index.ts';
-import { MASTER_ID, silenceOf } from '../../remoting/index.ts';
+import { MASTER_ID } from '../../remoting/index.ts';
 import { differingSettings } from './setting-checks.ts';
 import { advertised, isElected, isRefused, type MemberState, nameServersOf, type Survey } from './survey.ts';
 
@@ -33,8 +33,8 @@ function isHeldBack(member: MemberState): boolean {
 }
 
 /** Whether a member that can't be asked from here is a living master for its controller. */
-function isHiddenMaster({ controllers }: Survey, { address, brokerName, error }: MemberState): boolean {
-  if (error === undefined || silenceOf(error) === 'absent') return false;
+function isHiddenMaster({ controllers }: Survey, { address, brokerName, silence }: MemberState): boolean {
+  if (silence === undefined || silence === 'absent') return false;
   return controllers.some(({ sets }) => {
     const set = sets?.[brokerName];
     return (
@@ -44,8 +44,8 @@ function isHiddenMaster({ controllers }: Survey, { address, brokerName, error }:
 }
 
 /** Whether a member refuses the survey, as for a wrong password, and is the master for a name server. */
-function isRefusingMaster({ nameServers }: Survey, { address, error }: MemberState): boolean {
-  if (error === undefined || silenceOf(error) !== 'refusing') return false;
+function isRefusingMaster({ nameServers }: Survey, { address, silence }: MemberState): boolean {
+  if (silence !== 'refusing') return false;
   return nameServers.some(({ routes }) =>
     routes?.brokers.some((one) => one.address === address && one.brokerId === MASTER_ID),
   );

@@ -4,13 +4,13 @@ import type { BrokerReport } from '../../broker/index.ts';
 import type { AdminRequests } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { parseJson } from '../../remoting/index.ts';
+import type { Unanswered } from './silence.ts';
 
 /** A broker's report, or why there is none. A Java broker answers with its table of statistics. */
-export interface Reported {
+export interface Reported extends Unanswered {
   readonly address: string;
   readonly report?: BrokerReport;
   readonly table?: Readonly<Record<string, string>>;
-  readonly error?: string;
 }
 
 /**

@@ -1,7 +1,18 @@
 // Advises on a server that has not answered. The advice for an absent server, to start or to replace it, would harm one
 // that is merely cut off.
 
+import { errorText } from '../../common/index.ts';
 import { type Silence, silenceOf } from '../../remoting/index.ts';
+
+/** Both fields are set if a server has not answered the survey. */
+export interface Unanswered {
+  readonly error?: string;
+  readonly silence?: Silence;
+}
+
+export function unanswered(error: unknown): Required<Unanswered> {
+  return { error: errorText(error), silence: silenceOf(error) };
+}
 
 const ADVICE: Readonly<Record<Exclude<Silence, 'absent'>, string>> = {
   unreachable:
@@ -14,8 +25,7 @@ const ADVICE: Readonly<Record<Exclude<Silence, 'absent'>, string>> = {
 };
 
 /** Returns the advice about a server that has not answered. `ifGone` says how to retire it. */
-export function adviceFor(reason: string, ifGone: string): string {
-  const silence = silenceOf(reason);
+export function adviceFor(silence: Silence, ifGone: string): string {
   if (silence === 'absent') return `Start it. ${ifGone}`;
   return silence === 'unreachable' ? `${ADVICE.unreachable} ${ifGone}` : ADVICE[silence];
 }

@@ -19,6 +19,7 @@ import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
 import { definitionFindings } from './definition-checks.ts';
 import { moveFindings } from './move-checks.ts';
 import { PROMPT_MS, promptReport, type Reported, reportOf } from './reports.ts';
+import { type Unanswered, unanswered } from './silence.ts';
 
 export interface SurveyOptions {
   readonly requests: AdminRequests;
@@ -38,14 +39,13 @@ export interface CertificateState {
   readonly nowMs: number;
 }
 
-export interface NameServerState {
+export interface NameServerState extends Unanswered {
   readonly address: string;
   /** False if only a broker has named the server. Its address may then mean nothing outside that broker's network. */
   readonly isGiven: boolean;
   readonly routes?: Routes;
   readonly settings?: ReadonlyMap<string, string> | undefined;
   readonly certificate?: CertificateState;
-  readonly error?: string;
 }
 
 export interface MemberState extends BrokerPlace, Reported {
@@ -65,7 +65,7 @@ export interface MemberState extends BrokerPlace, Reported {
   readonly deadAddress?: string;
 }
 
-export interface ControllerState {
+export interface ControllerState extends Unanswered {
   readonly address: string;
   /** The name of the group of controllers. */
   readonly group?: string | undefined;
@@ -74,7 +74,6 @@ export interface ControllerState {
   readonly knowsLeader: boolean;
   readonly settings?: ReadonlyMap<string, string> | undefined;
   readonly certificate?: CertificateState;
-  readonly error?: string;
 }
 
 /** What the leading controller knows of a broker group. */
@@ -244,7 +243,7 @@ async function askNameServer(
     return { address, isGiven, routes, ...config };
   } catch (error) {
     failures.push(error);
-    return { address, isGiven, error: errorText(error) };
+    return { address, isGiven, ...unanswered(error) };
   }
 }
 
@@ -285,7 +284,7 @@ async function askMember(requests: AdminRequests, place: BrokerPlace): Promise<M
     return there?.report?.broker.bootMs === own.bootMs ? state : { ...state, deadAddress: own.address };
   } catch (error) {
     const { cluster, brokerName } = place;
-    return { cluster, brokerName, address, settings: new Map(), isMaster: false, error: errorText(error) };
+    return { cluster, brokerName, address, settings: new Map(), isMaster: false, ...unanswered(error) };
   }
 }
 
@@ -365,7 +364,7 @@ async function askController(requests: AdminRequests, address: string): Promise<
     const knowsLeader = Boolean(ext['controllerLeaderAddress']);
     return { address, group: ext['group'], peers, isLeader, knowsLeader, ...config };
   } catch (error) {
-    return { address, peers: [], isLeader: false, knowsLeader: false, error: errorText(error) };
+    return { address, peers: [], isLeader: false, knowsLeader: false, ...unanswered(error) };
   }
 }
 

@@ -10,7 +10,7 @@ export { type Damage, LogCursor } from './log-cursor.ts';
 export { findFolders, LogFiles } from './log-files.ts';
 export { LogTimes } from './log-times.ts';
 export { listQueues, type QueueFiles, type QueueUnit } from './queue-files.ts';
-export { IS_FOLDER, ReadingDisk } from './reading-disk.ts';
+export { IS_FOLDER, ReadingDisk, UNREADABLE } from './reading-disk.ts';
 export { repairStore } from './repair.ts';
 export { fillerBytes, planReplacements } from './replacements.ts';
 export { readBounds, readMarks, type SavedMarks } from './saved-marks.ts';

@@ -4,7 +4,7 @@
 // sends its clients to the others (../proxy.ts). An outage of the masters themselves is no isolation, since it hits all
 // proxies alike. The name servers tell the two apart: most of them are silent too, or they still hear a master.
 
-import { type BaseDependencies, errorText, type Timer, within } from '../../common/index.ts';
+import { type BaseDependencies, type Timer, within } from '../../common/index.ts';
 import { silenceOf } from '../../remoting/index.ts';
 
 export interface ListedMaster {
@@ -136,7 +136,7 @@ export class Isolation {
         this.#slowestMs = Math.max(this.#slowestMs, clock.monotonic() - askedAt);
         return { value };
       },
-      (error: unknown) => (['slow', 'unreachable'].includes(silenceOf(errorText(error))) ? 'silent' : 'failed'),
+      (error: unknown) => (['slow', 'unreachable'].includes(silenceOf(error)) ? 'silent' : 'failed'),
     );
     return within(clock, limitMs, answer, 'silent' as const);
   }

@@ -14,6 +14,7 @@ import {
   lookupOf,
   type NameServerLookup,
   type Timer,
+  withDetail,
 } from '../../common/index.ts';
 import { lookUp } from './look-up.ts';
 import { type LookupNetwork, nodeLookupNetwork } from './lookup-network.ts';
@@ -92,7 +93,8 @@ export class NameServerList implements NameServerSource {
   async known(): Promise<readonly string[]> {
     if (this.#addresses.length === 0) await this.refresh();
     if (this.#addresses.length > 0) return this.#addresses;
-    throw new GantryError('REMOTING_CONNECT', this.error ?? 'no name server is configured');
+    if (this.error === undefined) throw new GantryError('REMOTING_CONNECT', 'no name server is configured');
+    throw withDetail(new GantryError('REMOTING_CONNECT', this.error), 'lookup-failed');
   }
 
   doubt(): void {

@@ -78,6 +78,8 @@ export class Retention {
   readonly counts: RetentionCounts = { files: 0, forcedFiles: 0, queueFiles: 0, indexFiles: 0, lost: new Map() };
   /** Why the last try left an expired file of the log on disk. */
   obstacle: string | undefined;
+  /** Whether `obstacle` says that the file is still needed. Otherwise its removal has failed. @internal */
+  isStillNeeded = false;
   readonly grace: DiskGrace;
   readonly #deps: RetentionDependencies;
   readonly #warnings: RateLimitedWarning;
@@ -394,6 +396,7 @@ export class Retention {
       const amount = `${needed} of its ${floor.countsBytes ? 'bytes' : 'records'}`;
       if (!removal.forced) {
         this.obstacle = `${amount} are still needed by ${floor.name}`;
+        this.isStillNeeded = true;
         this.#warnings.warn(
           `floor ${floor.name}`,
           `${where} is expired and stays: ${amount} are still needed by ${floor.name}`,
@@ -428,6 +431,7 @@ export class Retention {
     const error = await new Promise<GantryError | undefined>((resolve) => fs.removeLater(file.path, resolve));
     if (error !== undefined) {
       this.obstacle = error.message;
+      this.isStillNeeded = false;
       dropped.retryAt = clock.monotonic() + config.redeleteHangedFileInterval;
       this.#warnings.warn(
         'dropped',

@@ -55,6 +55,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
       removedFiles: retention.counts.files,
       forcedFiles: retention.counts.forcedFiles,
       obstacle: retention.obstacle,
+      ...(retention.obstacle !== undefined && { isStillNeeded: retention.isStillNeeded }),
     },
     ...(context.backup && { bucket: context.backup.status }),
     unwritableReason: store.unwritableReason,

@@ -1,7 +1,7 @@
 // Checks whether clients can reach the broker, and how its replicas are doing.
 
 import { bytesText, countOf } from '../../../common/index.ts';
-import { MASTER_ID, silenceOf } from '../../../remoting/index.ts';
+import { MASTER_ID, namesRefusal } from '../../../remoting/index.ts';
 import { STALL_MS } from './store-checks.ts';
 import type { BrokerSnapshot, Finding } from './types.ts';
 
@@ -29,11 +29,10 @@ export function* notRegistered({ network: { nameServers } }: BrokerSnapshot): It
       severity: nameServers.some((other) => other.registered) ? 'warning' : 'error',
       figures: { address, reason },
       text: `The name server ${address} cannot tell clients about this broker: ${reason}.`,
-      advice:
-        silenceOf(reason) === 'absent'
-          ? 'Start that name server, or correct namesrvAddr.'
-          : 'That name server may be running, although this broker cannot register with it. ' +
-            'Check its log, the network from this broker to it, and namesrvAddr.',
+      advice: namesRefusal(reason)
+        ? 'Start that name server, or correct namesrvAddr.'
+        : 'That name server may be running, although this broker cannot register with it. ' +
+          'Check its log, the network from this broker to it, and namesrvAddr.',
     };
   }
 }

@@ -159,7 +159,7 @@ export function* logFolders({ disk, log: { folders = [] } }: BrokerSnapshot): It
   }
 }
 
-export function* filesNotDeleted({ retention: { obstacle } }: BrokerSnapshot): Iterable<Finding> {
+export function* filesNotDeleted({ retention: { isStillNeeded, obstacle } }: BrokerSnapshot): Iterable<Finding> {
   if (obstacle === undefined) return;
   yield {
     id: 'files-not-deleted',
@@ -167,7 +167,7 @@ export function* filesNotDeleted({ retention: { obstacle } }: BrokerSnapshot): I
     watermark: 'minimum',
     figures: { reason: obstacle },
     text: `Disk space is not being freed, because an expired CommitLog file cannot be deleted: ${obstacle}.`,
-    advice: obstacle.includes('needed by')
+    advice: isStillNeeded
       ? 'The broker deletes the file once it is no longer needed. If that takes long, see the other findings.'
       : 'Check the permissions of the folder.',
   };

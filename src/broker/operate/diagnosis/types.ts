@@ -127,6 +127,8 @@ export interface RetentionState {
   readonly forcedFiles: number;
   /** Why an expired file is still there. */
   readonly obstacle: string | undefined;
+  /** @internal */
+  readonly isStillNeeded?: boolean;
 }
 
 export interface Totals {

@@ -115,9 +115,10 @@ function mastersOf(topology: Topology): { masters: string[]; missing: Missing[] 
 /** The page has sentences of its own for these cases, in both languages. */
 function whyUnlisted(error: unknown): JobPage['unlisted'] {
   if (!(error instanceof GantryError) || error.code !== 'RESPONSE') return undefined;
+  // Brokers up to version 0.10.0 tell this case from others with the same code only by their remark.
   if (error.responseCode === ResponseCode.SYSTEM_BUSY && error.message.includes('still counting')) return 'uncounted';
-  if (error.message.includes('runs RocketMQ or an older Gantry')) return 'unsupported';
-  return error.message.includes('does not know its single jobs') ? 'pulls' : undefined;
+  if (error.detail === 'jobs-unsupported') return 'unsupported';
+  return error.detail === 'group-pulls' ? 'pulls' : undefined;
 }
 
 function refuse(error: unknown): never {

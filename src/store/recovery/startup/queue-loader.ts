@@ -44,7 +44,7 @@ import { chooseBackend } from './choose-backend.ts';
 import { SurveyedBackend } from './compare-backends.ts';
 import { QueueEnds } from './recover-queues.ts';
 import { findShortCopies, trimSecondary } from './recover-secondary.ts';
-import { queueProgress } from './report.ts';
+import { QUEUES_ARE_BUILT, queueProgress } from './report.ts';
 import type { SavedStore } from './survey.ts';
 
 interface QueueLoaderOptions extends SavedStore {
@@ -192,7 +192,7 @@ export class QueueLoader {
     this.#keepsDatabase = plan.keep.includes(ROCKSDB);
     this.#keepsFolder = (topic) => plan.keep.includes(FILES) && !(state.filesLackLight && isLightQueue(topic));
     this.#findings.rebuildReason = plan.rebuildReason;
-    if (plan.rebuildReason !== undefined) logger.warn(`${plan.rebuildReason}: they are built from the log`);
+    if (plan.rebuildReason !== undefined) logger.warn(`${plan.rebuildReason}: ${QUEUES_ARE_BUILT}`);
   }
 
   /** Compares the backends on disk. It opens them in temporary stores, which it closes again. */

@@ -17,6 +17,7 @@ import {
 } from '../../derived/consume-queue/index.ts';
 import { eachBound, type QueueBound, type QueueBounds, unitsChecksum, unitsLookedAt } from '../../state-files/index.ts';
 import { lastPhysicalEnd, readUnit } from '../truncation/index.ts';
+import { MESSAGES_ARE_GONE } from './report.ts';
 
 const STEP_UNITS = 3200;
 /** The first read takes this many units (about a page) past the saved end. */
@@ -294,6 +295,6 @@ export function continueExpiredQueues(
     const hasExpired = saved.bound === saved.minOffset || (physicalEnd >= 0 && physicalEnd <= logMinimum);
     if (!queue.isFresh && !(hasExpired && queue.maxPhysicalEnd <= logMinimum)) continue;
     queueStores.continueAt(queue, bound, logMinimum);
-    logger.warn(`${topic} queue ${queueId} was lost; its messages are gone from the log, and it continues at ${bound}`);
+    logger.warn(`${topic} queue ${queueId} was lost; ${MESSAGES_ARE_GONE}, and it continues at ${bound}`);
   }
 }

@@ -129,3 +129,7 @@ export function describeRecovery(report: RecoveryReport): string {
 function megabytes(bytes: number): string {
   return `${(bytes / 1e6).toFixed(bytes < 1e6 ? 2 : 0)} MB`;
 }
+
+/** Two warnings of a start have these words. They are normal after a restore, which leaves them out of its output. */
+export const QUEUES_ARE_BUILT = 'they are built from the log';
+export const MESSAGES_ARE_GONE = 'its messages are gone from the log';
