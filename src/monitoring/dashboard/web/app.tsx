@@ -3,6 +3,7 @@
 import { render } from 'preact';
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import type { Overview, Session } from '../api.ts';
+import { merged } from './merge-problems.ts';
 import { ClusterPage } from './pages/cluster.tsx';
 import { DeadLettersPage } from './pages/dead-letters.tsx';
 import { EventsPage } from './pages/events.tsx';
@@ -16,7 +17,6 @@ import { WaitingPage } from './pages/waiting.tsx';
 import { Card, Failure } from './parts/basics.tsx';
 import { Dialog, Form, InputField } from './parts/forms.tsx';
 import { isNote } from './parts/problems.tsx';
-import { merged } from './problem-words.ts';
 import { get, type Loaded, NO_ANSWER, post, Shared, usePolling } from './requests.ts';
 import { currentRoute, link } from './route.ts';
 import { save, saved } from './saved.ts';

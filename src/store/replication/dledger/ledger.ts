@@ -11,18 +11,8 @@ import {
   type Timer,
   viewOf,
 } from '../../../common/index.ts';
-import { makeDirectoryDurably, StateFile } from '../../../io/index.ts';
-import {
-  BLANK_BYTES,
-  ENTRY_HEAD_BYTES,
-  type EntryHead,
-  frameSizeAt,
-  headBytesAt,
-  RecordOutcome,
-  RecordView,
-  readFrame,
-  Verify,
-} from '../../../message/index.ts';
+import { makeDirectoryDurably } from '../../../io/index.ts';
+import { ENTRY_HEAD_BYTES, type EntryHead, RecordView } from '../../../message/index.ts';
 import { type LogParts, ReservedOffsets } from '../../derived/dispatch/index.ts';
 import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { LogFolders } from '../../log/disks/index.ts';
@@ -30,18 +20,14 @@ import { RawReader } from '../../read/index.ts';
 import type { AckQueue, AdmissionControl, WritePipeline } from '../../write/flush/index.ts';
 import type { MessageAppender } from '../../write/put/index.ts';
 import type { Replication } from '../replica/index.ts';
+import { checkEntry, checkPlace, type Entries, misplaced, wholeEntries } from './entry-checks.ts';
 import type { EntryIndex } from './entry-index.ts';
 import type { EntryWriter } from './entry-writer.ts';
 import { LedgerCheckpoint, type LedgerCheckpointDependencies } from './ledger-checkpoint.ts';
 import { ledgerFolderOf } from './ledger-folders.ts';
+import { PlainLog } from './plain-log.ts';
 
 const CHECKPOINT_MS = 3_000;
-
-/** Holds whole entries in a row, up to and including the index `last`. */
-export interface Entries {
-  readonly bytes: Uint8Array;
-  readonly last: number;
-}
 
 export interface LedgerDependencies extends LogParts, LedgerCheckpointDependencies {
   readonly findings: Findings;
@@ -67,15 +53,13 @@ export class Ledger {
   readonly #record = new RecordView();
   /** The start of the log when `index.begin` was last adjusted to it. */
   #minimum = 0;
-  /** Holds where the plain log ended, once it has expired. The log alone looks like one that never had it. */
-  readonly #expiryFile: StateFile;
-  #plainExpiredTo = 0;
+  readonly #plain: PlainLog;
   #isCutting = false;
   #timer: Timer | undefined;
 
   constructor(deps: LedgerDependencies) {
     this.folder = ledgerFolderOf(deps.config);
-    this.#expiryFile = new StateFile(deps.fs, `${this.folder}/gantry-plain-expired`, 'never');
+    this.#plain = new PlainLog(deps.fs, this.folder, deps.log);
     this.#deps = deps;
     this.#log = deps.log;
     this.#index = deps.writer.index;
@@ -92,7 +76,7 @@ export class Ledger {
     makeDirectoryDurably(fs, `${this.folder}/index`);
     const log = this.#log;
     log.entriesFrom = log.files.findLast((file) => folders.list.older.includes(file.folder))?.end ?? 0;
-    this.#plainExpiredTo = this.#expiryFile.load(Number, (problem) => logger.warn(problem)) ?? 0;
+    this.#plain.load(logger);
     if (log.wrote < log.entriesFrom) {
       log.endFile();
       await this.#deps.replication.settle();
@@ -154,10 +138,7 @@ export class Ledger {
    * @internal
    */
   get plainLog(): 'present' | 'missing' | undefined {
-    const { minimum, entriesFrom } = this.#log;
-    if (minimum < entriesFrom) return 'present';
-    const hasExpired = entriesFrom > 0 || minimum === this.#plainExpiredTo;
-    return !hasExpired && minimum > 0 && this.beginIndex === 0 ? 'missing' : undefined;
+    return this.#plain.state(() => this.beginIndex);
   }
 
   /** Returns the last entry that can be read. */
@@ -228,7 +209,7 @@ export class Ledger {
     for (let at = 0; at < bytes.length; at += record.frameSize) {
       checkEntry(bytes, view, at, record);
       if (record.entryIndex <= this.#index.end) continue;
-      this.#checkPlace(record);
+      checkPlace(record, this.#index, log);
       if (record.frameOffset > log.wrote) log.endFile();
       const chunk = log.reserve(record.frameSize);
       chunk.bytes.set(bytes.subarray(at, at + record.frameSize), chunk.used);
@@ -283,23 +264,6 @@ export class Ledger {
     return Math.max(this.#log.minimum, this.#log.entriesFrom);
   }
 
-  #checkPlace({ entryIndex, entryTerm, frameOffset, frameSize }: RecordView): void {
-    const { end, endTerm } = this.#index;
-    if ((end >= 0 && entryIndex !== end + 1) || entryTerm < endTerm) {
-      throw new GantryError(
-        'MESSAGE',
-        `entry ${entryIndex} of term ${entryTerm} cannot follow ${end} of term ${endTerm}`,
-      );
-    }
-    const { wrote, fileSize } = this.#log;
-    const room = fileSize - (wrote % fileSize);
-    // After a failed write, the leader may have closed its file early, because a longer entry than this one did not
-    // fit.
-    const isInNextFile = frameSize + BLANK_BYTES > room || (room < fileSize && frameOffset === wrote + room);
-    const place = isInNextFile ? wrote + room : wrote;
-    if (frameOffset !== place || !this.#log.fits(frameSize)) throw misplaced(entryIndex, frameOffset, place);
-  }
-
   async #cut(index: number, cut: () => Promise<unknown>): Promise<void> {
     this.#isCutting = true;
     try {
@@ -334,34 +298,6 @@ export class Ledger {
     if (this.#isCutting || this.hasFailed) return;
     this.#forgetExpired();
     await this.#checkpoint.save(this.#index.lastBelow(this.#log.flushed), this.committedIndex);
-    const { entriesFrom, minimum } = this.#log;
-    if (entriesFrom === 0 || minimum < entriesFrom || entriesFrom === this.#plainExpiredTo) return;
-    this.#expiryFile.save(`${entriesFrom}\n`);
-    this.#plainExpiredTo = entriesFrom;
+    this.#plain.saveIfExpired();
   }
-}
-
-/** Reads the entry at `at` into `record`. @throws GantryError MESSAGE if there is no valid entry. */
-export function checkEntry(bytes: Uint8Array, view: DataView, at: number, record: RecordView): void {
-  const outcome = readFrame(bytes, view, at, bytes.length, Verify.STRUCTURE, record);
-  const isEntry = outcome === RecordOutcome.RECORD && record.headBytes > 0;
-  if (isEntry && record.entryIndex >= 0 && Number.isSafeInteger(record.entryIndex + record.entryTerm)) return;
-  const reason = outcome === RecordOutcome.BAD ? record.reason : 'no whole entry';
-  throw new GantryError('MESSAGE', `byte ${at} of the leader's entries: ${reason}`);
-}
-
-function misplaced(index: number, pos: number, here: number | string): GantryError {
-  const advice = 'all members need the same mappedFileSizeCommitLog';
-  return new GantryError('STORE_FILE_SIZE', `the leader has entry ${index} at ${pos}, not at ${here}; ${advice}`);
-}
-
-function wholeEntries(bytes: Uint8Array, length: number, first: number): Entries {
-  const view = viewOf(bytes);
-  let at = 0;
-  let last = first - 1;
-  for (; at + ENTRY_HEAD_BYTES <= length && headBytesAt(view, at) > 0 && at + frameSizeAt(view, at) <= length; last++) {
-    at += frameSizeAt(view, at);
-  }
-  if (at === 0) throw new GantryError('STORE_DAMAGED', `the log has no entry ${first} where its index says`);
-  return { bytes: bytes.subarray(0, at), last };
 }

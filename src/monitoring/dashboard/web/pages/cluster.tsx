@@ -1,9 +1,9 @@
 import type { ClusterPage as Cluster } from '../../api.ts';
+import { merged } from '../merge-problems.ts';
 import { Card, Heading, Progress } from '../parts/basics.tsx';
 import { ClusterMap } from '../parts/cluster-map.tsx';
 import { isNote, Notice } from '../parts/problems.tsx';
 import { Table } from '../parts/table.tsx';
-import { merged } from '../problem-words.ts';
 import { useRead } from '../requests.ts';
 import { duration, type Phrase, t, visible } from '../text.ts';
 

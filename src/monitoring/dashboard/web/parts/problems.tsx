@@ -1,6 +1,7 @@
 import { useContext } from 'preact/hooks';
 import type { JobCounts, Problem } from '../../api.ts';
-import { figuresOf, type MergedProblem, merged, wordsOf } from '../problem-words.ts';
+import { figuresOf, type MergedProblem, merged } from '../merge-problems.ts';
+import { wordsOf } from '../problem-text.ts';
 import { get, Shared, usePolling } from '../requests.ts';
 import { currentRoute, link, type Values } from '../route.ts';
 import { isChinese, type Phrase, t, visible } from '../text.ts';

@@ -2,7 +2,7 @@
 
 import { useRef } from 'preact/hooks';
 import type { BucketView, Mark, Overview } from '../../api.ts';
-import { wordsOf } from '../problem-words.ts';
+import { wordsOf } from '../problem-text.ts';
 import { bytes, count, duration, type Phrase, t, visible } from '../text.ts';
 import { Card } from './basics.tsx';
 

@@ -1,17 +1,6 @@
-// Merges the equal findings of several brokers, and puts a finding into the user's language.
+// Merges the equal findings of several brokers, so that a page shows each problem once.
 
 import type { Problem } from '../api.ts';
-import { CHINESE_PROBLEMS } from './chinese.ts';
-import { CHINESE_FINDINGS } from './chinese-events.ts';
-import { bytes, count, duration, isChinese, visible } from './text.ts';
-
-const percent = (fraction: number) => `${count(100 * fraction)}%`;
-const UNITS: Record<string, (value: number) => string> = {
-  bytes,
-  ms: (ms) => (ms < 1000 ? `${count(ms)} ms` : duration(ms)),
-  used: percent,
-  fullAt: percent,
-};
 
 /** These findings count a group's dead letters in this field. Each broker has its own, so the counts add up. */
 const DEAD_LETTER_COUNTS: Record<string, string> = {
@@ -21,11 +10,11 @@ const DEAD_LETTER_COUNTS: Record<string, string> = {
 
 /**
  * The first of some equal findings. `reports` has all of them, each from another server. If `isTotal` is set, the text
- * and the statistics are about all of those servers together.
+ * and `figures` are about all of those servers together.
  */
 export type MergedProblem = Problem & { identity: string; reports: Problem[]; isTotal?: true };
 
-/** Returns a finding's statistics, with the topic and group that a subject of the form `topic@group` names. */
+/** Returns a finding's `figures`, with the topic and group that a subject of the form `topic@group` names. */
 export function figuresOf({ figures }: Problem): Problem['figures'] {
   const [, topic, group] = /^([^@ ]+)@([^@ ]+)$/.exec(`${figures.subject}`) ?? [];
   return { topic, group, ...figures };
@@ -56,21 +45,4 @@ function withTotal(problem: MergedProblem): MergedProblem {
   const total = reports.reduce((sum, report) => sum + Number(report.figures[name]), 0);
   const text = problem.text.replace(/[\d,]+ dead letters?/, `${total.toLocaleString('en-US')} dead letters`);
   return { ...problem, text, figures: { ...figures, [name]: total }, isTotal: true };
-}
-
-/** Returns what is wrong and what helps. A finding without a Chinese text gets its Chinese name, and no advice. */
-export function wordsOf(problem: Problem): { text: string; advice: string } {
-  const figures = figuresOf(problem);
-  const title = CHINESE_FINDINGS[problem.id];
-  if (!isChinese() || title === undefined) return { text: visible(problem.text), advice: visible(problem.advice) };
-  const shown = (_: string, name: string) => {
-    // The English advice has the command, in which the server has quoted the name for a shell.
-    if (name === 'replay') return /gantry dead-letters replay [^"]*/.exec(problem.advice)?.[0] ?? '';
-    const value = figures[name];
-    return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '');
-  };
-  const names = [figures.group ?? figures.subject, figures.topic].filter(Boolean).join('，');
-  const chinese = CHINESE_PROBLEMS[problem.id]?.map((words) => words.replace(/\{(\w+)\}/g, shown));
-  const [text = names ? `${title}：${names}` : title, advice = ''] = chinese ?? [];
-  return { text: visible(text), advice: visible(advice) };
 }
