@@ -1,4 +1,5 @@
-// Users search for the field's own terms, so no text that the program prints may paraphrase them.
+// Users search for the field's own terms, so no text that the program prints may paraphrase them. Nor may the names and
+// comments of the source use a vocabulary of their own.
 
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -39,10 +40,61 @@ function textsOf(path: string): string[] {
     .filter((text) => text.includes(' '));
 }
 
-const texts = readdirSync('src', { recursive: true, encoding: 'utf8' })
+const sources = readdirSync('src', { recursive: true, encoding: 'utf8' })
   .filter((name) => /\.tsx?$/.test(name) && !/\.(test|d)\./.test(name))
-  .map((name) => `src/${name.replaceAll(sep, '/')}`)
-  .flatMap((path) => textsOf(path).map((text) => ({ path, text })));
+  .map((name) => `src/${name.replaceAll(sep, '/')}`);
+const texts = sources.flatMap((path) => textsOf(path).map((text) => ({ path, text })));
+
+/** Each word that names and comments must not use in a folder, and the term to use for it. */
+const PRIVATE_WORDS: ReadonlyArray<[folder: string, word: RegExp, term: string]> = [
+  ['src', /\bclaim(s|ed|ing|ants?)?\b(?! to be\b)/, 'ownership, lease, reservation or checkpoint position'],
+  ['src', /\bfigures?\b(?! \d)/, 'statistics'],
+  ['src', /\b(un)?mend(s|ed|ing)?\b/, 'repair'],
+  ['src', /\b(un)?sound\b/, 'intact'],
+  ['src', /\banew\b/, 'again'],
+  ['src', /\btenures?\b/, 'writer epoch or term'],
+  ['src', /\bdepos(e|es|ed|ing)\b/, 'fenced or replaced'],
+  ['src/bucket', /\bpieces?\b/, 'log object'],
+  ['src/bucket', /\bdrafts?\b/, 'pending'],
+  ['src/monitoring', /\bvisitors?\b/, 'user'],
+  ['src/monitoring', /\broll\b/, 'topology'],
+  ['src/monitoring', /\bshel(f|ves)\b/, 'message source'],
+  ['src/client', /\bkernels?\b/, 'protocol layer'],
+  ['src/client', /\bmanners?\b/, 'mode'],
+];
+/** Released members and JSON fields keep their names, in the folders that have or use them. */
+const RELEASED_MEMBERS: ReadonlyArray<[folder: RegExp, names: string[]]> = [
+  [/^src/, ['figures']],
+  [/^src\/(remoting|proxy)/, ['Claim', 'Claimant', 'claim', 'claims', 'claimant']],
+  [/^src\/(store|monitoring\/metrics)/, ['mended', 'unmended', 'mendUnit', 'isSound']],
+  [/^src\/bucket\/verify/, ['pieces']],
+  [/^src\/monitoring\/dashboard\/server/, ['visitorIp']],
+];
+const COMMENT = /(?<=^|\s)\/\/ .*|\/\*\*[\s\S]*?\*\//gm;
+const STRING = /'(?:\\.|[^'\\\n])*'|"[^"\n]*"|`(?:\\.|[^`\\])*`/g;
+
+/** Returns a source's comments without the code and paths that they quote, and each of its names as separate words. */
+function vocabularyOf(path: string): string[] {
+  const source = readFileSync(path, 'utf8');
+  const comments = (source.match(COMMENT) ?? []).map((comment) => comment.replace(/`[^`]*`/g, ''));
+  const released = RELEASED_MEMBERS.flatMap(([folder, names]) => (folder.test(path) ? names : []));
+  const names = new Set(`${path} ${source.replace(COMMENT, '').replace(STRING, '')}`.match(/[A-Za-z_]\w*/g));
+  const words = [...names]
+    .filter((name) => !released.includes(name))
+    .map((name) => name.replace(/(?<=[a-z])(?=[A-Z])|_/g, ' '));
+  return [...comments, ...words];
+}
+
+test('names and comments use the standard terms', () => {
+  const wrong = sources.flatMap((path) => {
+    const rules = PRIVATE_WORDS.filter(([folder]) => path.startsWith(`${folder}/`));
+    return vocabularyOf(path).flatMap((text) => {
+      const [, , term] = rules.find(([, word]) => word.test(text.toLowerCase())) ?? [];
+      return term === undefined ? [] : `${path}: write "${term}" in: ${text}`;
+    });
+  });
+  assert.deepEqual(wrong, []);
+});
 
 test('logs, errors, help, findings and descriptions use the standard terms', () => {
   assert.ok(texts.length > 5000);

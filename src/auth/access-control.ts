@@ -13,7 +13,7 @@ import { UserConnections } from './user-connections.ts';
 
 /** A request, whatever its protocol. */
 export interface Attempt {
-  /** The name that the caller claims; empty if none. */
+  /** The name that the caller gives; empty if none. */
   readonly username: string;
   readonly sourceIp: string;
   /** The name of the request in whitelists and in the audit log. */
@@ -65,7 +65,7 @@ export class AccessControl {
     const needs = attempt.needs();
     if (needs.length === 0) return undefined;
     // A request on the authentication whitelist has not proved who its user is. If it needs a permission, its signature
-    // is checked after all. Unlike Gantry, RocketMQ grants the permissions of whatever name the caller claims.
+    // is checked after all. Unlike Gantry, RocketMQ grants the permissions of whatever name the caller gives.
     const unproven = authentication.enabled && isAnonymous ? this.#authenticate(attempt) : undefined;
     return unproven ?? this.refusal(username, needs, sourceIp, request);
   }

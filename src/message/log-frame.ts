@@ -59,7 +59,7 @@ export function readFrame(
   return RecordOutcome.BAD;
 }
 
-/** Returns the length that the first eight bytes of a frame or filler claim. */
+/** Returns the length that the first eight bytes of a frame or filler state. */
 export function frameSizeAt(view: DataView, at: number): number {
   return view.getInt32(isOfLedger(view, at) ? at + EntryAt.SIZE : at);
 }

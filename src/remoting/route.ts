@@ -144,7 +144,7 @@ export function isLogicBroker(brokerName: string): boolean {
 }
 
 /**
- * Reads the queues of a static topic. If several brokers claim a queue, the one with the highest epoch has it. RocketMQ
+ * Reads the queues of a static topic. If several brokers list a queue, the one with the highest epoch has it. RocketMQ
  * calls this topicRouteData2EndpointsForStaticTopic.
  */
 function parseLogicQueues(mappings: unknown): LogicQueue[] {

@@ -1,6 +1,6 @@
 // Decides whether a master may write to a prefix, and where it continues (docs/formats/bucket.md, "One writer").
 //
-//   compare with the newest manifest ─► claim the next epoch ─► compare with the newest manifest again
+//   compare with the newest manifest ─► store the next epoch marker ─► compare with the newest manifest again
 //
 // The first comparison keeps an unrelated store from fencing the rightful writer with its epoch marker. The second one
 // decides, because the previous writer may have added a manifest before the epoch marker was stored.
@@ -80,7 +80,7 @@ const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
 const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
 
 /**
- * Claims the prefix for this master. `fenced` is the id under which it wrote earlier, if another writer has replaced
+ * Makes this master the writer of the prefix. `fenced` is the id under which it wrote earlier, if another writer has replaced
  * it since. `check` throws once the broker is no longer master.
  * @throws Refusal, BucketError, BucketDamage, and errors of the local disk.
  */
@@ -110,7 +110,7 @@ export async function takeOver(
   await bucket.put(`${EPOCHS}${writer}`, Buffer.from(JSON.stringify({ ...marker, term: deps.term() })));
   const found = await look((damage) => logger.warn(`${damage.message}; the backup continues from the manifest before`));
   if (found?.refusal !== undefined) throw found.refusal;
-  // Another master has claimed the same epoch, and has written in it. Readers tell by the epoch whether a fork is newer
+  // Another master has taken the same epoch, and has written in it. Readers tell by the epoch whether a fork is newer
   // than what they know, so this master needs a later one.
   if (found !== undefined && epochOf(found.head.writer) === epochOf(writer)) {
     return await takeOver(deps, fenced, check);
@@ -191,7 +191,7 @@ function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): vo
  * two is in use.
  *
  * - The restored store takes the backup over unless it is a rehearsal, or the original has outlived the restore: it has
- *   stored a manifest since, or it answers a question (claims.ts).
+ *   stored a manifest since, or it answers a question (epoch-markers.ts).
  * - After that, the original is superseded. It takes the backup back only if it has new messages, the bucket has none of
  *   the restored store, and the restored store does not answer. The restore was a rehearsal then, and is superseded.
  *

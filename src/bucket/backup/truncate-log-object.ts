@@ -25,7 +25,7 @@ export interface Window {
   readonly limit: number;
 }
 
-/** A size field that claims more is damaged, since no setting lets a record grow so long. */
+/** A size field with a higher value is corrupt, since no setting lets a record grow so long. */
 const MAX_RECORD_BYTES = 512 * 1024 * 1024;
 const STEP_BYTES = 128 * 1024;
 

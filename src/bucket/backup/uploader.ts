@@ -206,7 +206,7 @@ export class Uploader {
     return this.uploadNow();
   }
 
-  /** Asks the bucket whether this broker is still its writer. @throws Deposed if it is not, and BucketError. */
+  /** Asks the bucket whether this broker is still its writer. @throws Fenced if it is not, and BucketError. */
   async requireLatest(): Promise<void> {
     const writer = this.#term?.writer;
     if (writer === undefined) throw notMaster();
@@ -263,7 +263,7 @@ export class Uploader {
     }
     term.roundAtMs = clock.monotonic() + this.#roundMs;
     const isFirst = writer.manifest === undefined;
-    // Until a writer has stored its first manifest, its predecessor may claim the prefix again. So the first round ends
+    // Until a writer has stored its first manifest, its predecessor may take the prefix back. So the first round ends
     // after half the usual time.
     const endMs = term.roundAtMs - (isFirst ? this.#roundMs / 2 : 0);
     const completeMs = await writer.round(this.#expireBelow, () => clock.monotonic() < endMs);

@@ -26,7 +26,7 @@ const FULL_EVERY_MS = 600_000;
 const CONFIRM_POLLS = 10;
 const CONFIRM_POLL_MS = 20;
 
-/** Another master has claimed a later epoch, or this writer's epoch marker is gone. */
+/** Another master has taken a later epoch, or this writer's epoch marker is gone. */
 export class Fenced extends GantryError {
   constructor(reason: string) {
     super('BUCKET', reason);
@@ -81,7 +81,7 @@ export class Writer {
   /**
    * Brings the bucket up to date, and drops the files of its log below `expireBelow`. Once `goesOn` returns false, the
    * round uploads no more log objects. Returns a time up to which the bucket has everything.
-   * @throws Deposed, BucketError, and errors of the local disk.
+   * @throws Fenced, BucketError, and errors of the local disk.
    */
   async round(expireBelow: number, goesOn: () => boolean): Promise<number> {
     const { bucket, clock, config, store } = this.#deps;
@@ -111,7 +111,7 @@ export class Writer {
   /**
    * Lists the epoch markers, and throws unless this writer's is the highest. `justStored` is the key of a manifest that is
    * removed again if the writer's own epoch marker is gone.
-   * @throws Deposed, BucketError
+   * @throws Fenced, BucketError
    */
   async requireLatest(justStored?: string): Promise<EpochMarkers> {
     const { bucket } = this.#deps;

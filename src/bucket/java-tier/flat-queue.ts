@@ -25,7 +25,7 @@ import type { ListedQueue, Segment } from './tier-list.ts';
 /** These limit one read. Its first record is read even if it is longer. */
 const MAX_RUN_MESSAGES = 1024;
 const MAX_RUN_BYTES = 4 * 1024 * 1024;
-/** A unit that claims a longer record is damaged. */
+/** A unit that names a longer record is corrupt. */
 const MAX_RECORD_BYTES = 256 * 1024 * 1024;
 
 export interface FlatQueueDependencies {

@@ -23,7 +23,7 @@ export function takeWorkerSlot(fs: FileSystem, folder: string, token: string): W
       continue;
     }
     fs.open(`${folder}/${own}`, 'create').close();
-    // Of two processes that claim a number at the same moment, at least one sees the other here, and tries again.
+    // Of two processes that take a number at the same moment, at least one sees the other here, and tries again.
     if (!isHeld(fs, folder, number, own)) return { number, release };
     release();
   }

@@ -1,4 +1,4 @@
-// Decides who owns an address, a broker name and the master's id, when two running brokers claim the same.
+// Decides who owns an address, a broker name and the master's id, when two running brokers register the same one.
 //
 // A broker that has restarted or moved differs from a second candidate only in that its earlier process is gone. So the
 // owner is asked over its connection, and loses what it has if it doesn't answer. Unlike RocketMQ, where the latest
@@ -39,7 +39,7 @@ type Kind = 'address' | 'brokerName' | 'brokerId';
 export type Party = BrokerIdentity & { readonly from: string };
 
 export interface Conflict {
-  /** What both claim. */
+  /** What both have registered. */
   readonly kind: Kind;
   readonly first: Party;
   readonly second: Party;
@@ -139,7 +139,7 @@ export class Ownership {
     return (await Promise.all(others.map((other) => this.#probe(other)))).includes(false);
   }
 
-  /** Ends the claims of a broker that unregisters. Returns false if it was refused, and so has no route to remove. */
+  /** Ends the candidacy of a broker that unregisters. Returns false if it was refused, and so has no route to remove. */
   release(who: BrokerIdentity, channel: Channel): boolean {
     const isIt = (one: Candidate): boolean => one.channel === channel && one.brokerAddr === who.brokerAddr;
     return this.#drop(({ who }) => isIt(who)).every(({ isAdmitted }) => isAdmitted);
@@ -168,7 +168,7 @@ export class Ownership {
     for (const [name, { seenAt }] of this.#newest) if (seenAt < before) this.#newest.delete(name);
   }
 
-  /** Lists the pairs of brokers that claim the same, and have both been seen running since the second came. */
+  /** Lists the pairs of brokers that have registered the same address, name or id, and have both been seen running since the second came. */
   conflicts(): Conflict[] {
     const candidacies = [...this.#candidacies.values()].sort((a, b) => a.firstAt - b.firstAt);
     return candidacies.flatMap((later, at) =>
@@ -248,7 +248,7 @@ export class Ownership {
   }
 }
 
-/** Returns what two registrations both claim, unless they may come from the same process. */
+/** Returns what two registrations both ask for, unless they may come from the same process. */
 function clashOf(a: Candidate, b: Candidate): Kind | undefined {
   const isSameName = a.brokerName === b.brokerName;
   const isSameGroup = isSameName && a.clusterName === b.clusterName && mayShareElectors(a, b);

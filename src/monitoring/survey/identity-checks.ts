@@ -1,4 +1,4 @@
-// Reports two running brokers that claim the same address, name or id, as name servers and controllers have seen them.
+// Reports two running brokers that use the same address, name or id, as name servers and controllers have seen them.
 
 import type { Finding } from '../../broker/index.ts';
 import type { Conflict, Party } from '../../cluster/namesrv/index.ts';

@@ -1,5 +1,5 @@
-// What a broker's registrations say about its claim to its name and address. Gantry's name servers decide by these
-// fields between two brokers that claim the same (namesrv/ownership.ts), and RocketMQ's ignore them.
+// What a broker's registrations say about how long it has owned its name and address. Gantry's name servers decide by these
+// fields between two brokers that use the same name or address (namesrv/ownership.ts), and RocketMQ's ignore them.
 //
 // A Gantry broker adds these header fields to `REGISTER_BROKER`. A refusal has the code `SYSTEM_ERROR`, the reason as
 // its remark, and `gantryRefused=true`.

@@ -1,5 +1,5 @@
 // Under access control, decides which connection gets a reply. A reply names only a client id, which any user can
-// claim, and the correlation id of its request, which only those know who have read the request.
+// use, and the correlation id of its request, which only those know who have read the request.
 
 import type { Caller } from '../../../auth/index.ts';
 import { innerMap, removeInner } from '../../../common/index.ts';
@@ -9,11 +9,11 @@ import type { Rights } from '../../base/rights.ts';
 /** This many of the latest requests are remembered. */
 const MAX_REQUESTS = 50_000;
 const MAX_ID_LENGTH = 128;
-/** A connection may claim this many client ids at a time. */
+/** A connection may register this many client ids at a time. */
 const MAX_CLIENT_IDS = 16;
 
 export class ReplyOwners {
-  /** The connections that have claimed each client id, by a heartbeat or a request. The latest comes last. */
+  /** The connections that have registered each client id, by a heartbeat or a request. The latest comes last. */
   readonly #owners = new Map<string, Map<Channel, Caller>>();
   readonly #idsOf = new WeakMap<Channel, string[]>();
   readonly #requests = new Map<string, { readonly username: string; readonly topic: string }>();
@@ -35,7 +35,7 @@ export class ReplyOwners {
     if (this.#requests.size > MAX_REQUESTS) this.#requests.delete(this.#requests.keys().next().value!);
   }
 
-  /** Returns the connection, or why the reply must not leave. It is undefined if no user has claimed the client id. */
+  /** Returns the connection, or why the reply must not leave. It is undefined if no user has registered the client id. */
   find(rights: Rights, clientId: string, correlationId = ''): Channel | string | undefined {
     const request = this.#requests.get(correlationId);
     const all = [...(this.#owners.get(clientId) ?? [])];

@@ -11,7 +11,7 @@ const SLICE_MS = 50;
 const MAX_OVERDRAFT_MS = 100;
 const MIN_SWEPT = 64;
 
-/** One request's claim on a meter. */
+/** One request's reservation on a meter. */
 export interface Turn {
   readonly member: string;
   readonly messages: number;

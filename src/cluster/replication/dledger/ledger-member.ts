@@ -392,7 +392,7 @@ export class LedgerMember {
     if (this.#election.role !== 'follower') this.#election.stepDown();
   }
 
-  /** A member whose disk fails gives up any claim to lead. */
+  /** A member whose disk fails neither leads nor stands for election. */
   #guarded(work: () => void): void {
     if (this.#isStopped) return;
     try {

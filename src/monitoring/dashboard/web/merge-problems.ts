@@ -15,7 +15,7 @@ const DEAD_LETTER_COUNTS: Record<string, string> = {
 export type MergedProblem = Problem & { identity: string; reports: Problem[]; isTotal?: true };
 
 /** Returns a finding's `figures`, with the topic and group that a subject of the form `topic@group` names. */
-export function figuresOf({ figures }: Problem): Problem['figures'] {
+export function fieldsOf({ figures }: Problem): Problem['figures'] {
   const [, topic, group] = /^([^@ ]+)@([^@ ]+)$/.exec(`${figures.subject}`) ?? [];
   return { topic, group, ...figures };
 }
@@ -27,7 +27,7 @@ export function figuresOf({ figures }: Problem): Problem['figures'] {
 export function merged(problems: Problem[]): MergedProblem[] {
   const result: MergedProblem[] = [];
   for (const problem of problems) {
-    const { group, kind, topic } = figuresOf(problem);
+    const { group, kind, topic } = fieldsOf(problem);
     const about = group === undefined ? problem.text : [group, topic, kind];
     const sameness = JSON.stringify([problem.id, problem.severity, about]);
     const equal = result.filter(({ identity }) => identity.startsWith(sameness));

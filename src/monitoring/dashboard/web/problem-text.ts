@@ -3,7 +3,7 @@
 import type { Problem } from '../api.ts';
 import { CHINESE_PROBLEMS } from './chinese.ts';
 import { CHINESE_FINDINGS } from './chinese-events.ts';
-import { figuresOf } from './merge-problems.ts';
+import { fieldsOf } from './merge-problems.ts';
 import { bytes, count, duration, isChinese, visible } from './text.ts';
 
 const percent = (fraction: number) => `${count(100 * fraction)}%`;
@@ -16,7 +16,7 @@ const UNITS: Record<string, (value: number) => string> = {
 
 /** Returns what is wrong and what helps. A finding without a Chinese text gets its Chinese name, and no advice. */
 export function wordsOf(problem: Problem): { text: string; advice: string } {
-  const figures = figuresOf(problem);
+  const figures = fieldsOf(problem);
   const title = CHINESE_FINDINGS[problem.id];
   if (!isChinese() || title === undefined) return { text: visible(problem.text), advice: visible(problem.advice) };
   const shown = (_: string, name: string) => {

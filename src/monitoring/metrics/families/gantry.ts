@@ -12,15 +12,15 @@ export async function gantryMetrics({ broker, context, groups }: Reading): Promi
   const refusals = { ...Object.fromEntries(context.store.refusalCounters), waitedTooLong: context.stats.putTooLate };
   const by = (label: string, values: Readonly<Record<string, number>>): Point[] =>
     Object.entries(values).map(([name, value]) => [{ [label]: name }, value]);
-  const levels = (figure: 'waiting' | 'overdueMs'): Point[] =>
-    delayLevels.map((state) => [{ level: state.level }, state[figure]]);
+  const levels = (statistic: 'waiting' | 'overdueMs'): Point[] =>
+    delayLevels.map((state) => [{ level: state.level }, state[statistic]]);
   const diagnosis = await diagnoseInTurns(context.clock, broker, groups);
   const findings = summed(diagnosis.map(({ id, severity }) => [{ id, severity }, 1]));
   // Each kind is there from the start, so that a rule sees its first increase. Only a master reports open losses.
-  const losses = (figure: 'openEvents' | 'total'): Point[] =>
+  const losses = (statistic: 'openEvents' | 'total'): Point[] =>
     LOSS_KINDS.map((kind) => {
-      const isReported = figure === 'total' || !isSlaveRole(replication.role);
-      return [{ kind }, (isReported && broker.losses?.find((one) => one.kind === kind)?.[figure]) || 0];
+      const isReported = statistic === 'total' || !isSlaveRole(replication.role);
+      return [{ kind }, (isReported && broker.losses?.find((one) => one.kind === kind)?.[statistic]) || 0];
     });
   const replicas = replication.replicas.map(({ address, behindBytes }): Point => [{ replica: address }, behindBytes]);
   const folders = (key: 'used' | 'totalBytes' | 'files'): Point[] =>

@@ -99,10 +99,10 @@ export function popMetrics({ broker, context, events }: Reading): Family[] {
   const written = records('written', (status) => ({ put_status: putStatusName(status as PutMessageStatus) }));
   const read = records('read', (id) => ({ queue_id: id }));
   const revived = pops.map((pop): Point => [{ ...pop.labels, put_status: 'PUT_OK' }, pop.revived]);
-  const queues = (figure: 'behind' | 'behindMs'): Point[] =>
+  const queues = (statistic: 'behind' | 'behindMs'): Point[] =>
     Array.from({ length: context.config.reviveQueueNum }, (_, id) => [
       { queue_id: id },
-      broker.revive.find(({ queueId }) => queueId === id)?.[figure] ?? 0,
+      broker.revive.find(({ queueId }) => queueId === id)?.[statistic] ?? 0,
     ]);
   return [
     counter('rocketmq_pop_revive_in_message_total', 'Revive records written', written),

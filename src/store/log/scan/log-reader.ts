@@ -66,7 +66,7 @@ export class LogReader {
     return this.start + this.length - this.position;
   }
 
-  /** The length that the bytes at the position claim. It is unchecked, and may exceed the file. */
+  /** The length that the bytes at the position state. It is unchecked, and may exceed the file. */
   get wantedBytes(): number {
     return this.bytesLeft < BLANK_BYTES ? BLANK_BYTES : frameSizeAt(this.view, this.position - this.start);
   }

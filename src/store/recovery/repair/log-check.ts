@@ -17,7 +17,7 @@ import type { QueueCheck } from './queue-check.ts';
 import type { Repairer } from './repairer.ts';
 
 export const STEP_BYTES: number = 16 * BLOCK_BYTES;
-/** A record that claims a larger size counts as damaged. The damage then reaches to the next intact record. */
+/** A record that states a larger size counts as damaged. The damage then reaches to the next intact record. */
 const MAX_RECORD_BYTES = 256 * 1024 * 1024;
 
 export interface LogCheckDependencies {

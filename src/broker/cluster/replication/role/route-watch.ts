@@ -18,7 +18,7 @@ const LASTING_CHECKS = 10;
 const FINDING = 'master-not-routed';
 
 /**
- * Returns the function that ends the watch. `isElected` says that this master has a better claim than any other broker.
+ * Returns the function that ends the watch. `isElected` says that this master was elected, and so takes precedence over any other broker.
  */
 export function watchRoute(deps: RouteWatchDependencies, registration: Registration, isElected: boolean): () => void {
   const { brokerAddress, config, findings, peerClock, reach, role } = deps;

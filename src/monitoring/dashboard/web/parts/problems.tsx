@@ -1,6 +1,6 @@
 import { useContext } from 'preact/hooks';
 import type { JobCounts, Problem } from '../../api.ts';
-import { figuresOf, type MergedProblem, merged } from '../merge-problems.ts';
+import { fieldsOf, type MergedProblem, merged } from '../merge-problems.ts';
 import { wordsOf } from '../problem-text.ts';
 import { get, Shared, usePolling } from '../requests.ts';
 import { currentRoute, link, type Values } from '../route.ts';
@@ -101,7 +101,7 @@ function pageAdvice(problem: Problem, hasJobs: boolean, showsErrors: boolean): s
 /** Selects the jobs whose failures a finding is about, if it is such a finding. */
 function failuresOf(problem: Problem): Values | undefined {
   if (!ABOUT_FAILURES.includes(problem.id)) return undefined;
-  const { group: name, msgId, topic } = figuresOf(problem);
+  const { group: name, msgId, topic } = fieldsOf(problem);
   return problem.figures.group === undefined ? { name, topic } : { name, msgId };
 }
 
