@@ -1,5 +1,5 @@
-// Reads the backup only to see that it is intact: a file's log objects before the file leaves the disk, and everything else
-// slowly in the background. backup-repair.ts handles what they find.
+// Reads the backup only to see that it is intact: a file's log objects before the file leaves the disk, and everything
+// else slowly in the background. backup-repair.ts handles what they find.
 
 import {
   type BaseDependencies,
@@ -20,9 +20,14 @@ import { BucketDamage, type BucketLog, manifestKey } from './format/index.ts';
 import { RetryPause } from './retry-pause.ts';
 import { verifyBucket } from './verify/index.ts';
 
-/** Retention waits for a check only while a log object arrives this often, so a bucket that hangs can't keep a disk full. */
+/**
+ * Retention waits for a check only while a log object arrives this often, so a bucket that hangs can't keep a disk
+ * full.
+ */
 const PROGRESS_MS = 1000;
-/** A file that something else has kept on the disk for this long after its check is checked again. */
+/**
+ * If a file is still on the disk this long after its check, because something else has kept it, it is checked again.
+ */
 const CHECK_LASTS_MS = HOUR_MS;
 /** The scrub reads at least this many objects between two listings of the whole backup. */
 const MIN_READS_PER_LISTING = 30;
@@ -35,7 +40,10 @@ export interface BackupChecksDependencies extends BaseDependencies {
   readonly random: Random;
   /** Returns the catalog, if one is known. */
   catalog(): Catalog | undefined;
-  /** Returns the reader of the log in the bucket, after looking for a newer manifest if its own ends before `end`. */
+  /**
+   * Returns the reader of the log in the bucket, after looking for a newer manifest if the reader's manifest ends
+   * before `end`.
+   */
   log(end: number): Promise<BucketLog>;
 }
 
@@ -61,7 +69,8 @@ export class RemovalCheck implements RetentionFloor {
 
   needed({ start, end }: Pick<Removal, 'start' | 'end'>): number {
     const { catalog, clock } = this.#deps;
-    // A file that the cold tier lacks is kept, or let go, by the cold tier's own floor.
+    // If the cold tier has not indexed the file yet, the cold tier's own RetentionFloor decides whether the file is
+    // kept.
     if (end > (catalog()?.log.to ?? 0)) return 0;
     const { start: checked, to, atMs } = this.#checked;
     return checked === start && to >= end && clock.monotonic() - atMs < CHECK_LASTS_MS ? 0 : end - start;
@@ -109,7 +118,7 @@ export class RemovalCheck implements RetentionFloor {
 }
 
 /**
- * The writer's background pass. It takes turns between a listing, which finds every lost or truncated object, and
+ * The writer's background pass. It alternates between a listing, which finds every lost or truncated object, and
  * reads of whole objects, which find altered bytes.
  */
 export class Scrub {
@@ -117,9 +126,12 @@ export class Scrub {
   readonly #rounds: Rounds;
   /** The scrub reads this many more objects before the next listing. */
   #readsLeft = 0;
-  /** Where the next log object begins. It starts anywhere, so that frequent restarts don't check the same log objects only. */
+  /**
+   * Where the next log object begins. The pass starts at a random place, so that a broker that often restarts does not
+   * always check the same log objects.
+   */
   #nextLogObject: number | undefined;
-  /** The sections that the pass has yet to read. They follow the last log object. */
+  /** The sections that the pass has yet to read. They are read after the last log object. */
   #sections: string[] = [];
 
   constructor(deps: BackupChecksDependencies) {

@@ -1,10 +1,12 @@
 // Finds objects of the backup that are lost or corrupt, and stores them again (docs/reference/cold-tier.md, "Lost and
 // corrupt objects").
 //
-//   a read, the indexer, the check before a file leaves the disk, or the scrub ─► damage ─┬─► a log object: from the disk
-//                                                                                         ├─► a page: from the log objects
-//                                                                                         ├─► a section: from the log objects
-//                                                                                         └─► a manifest or catalog: a new one
+// The damage is found by a read, the indexer, the scrub, or the check before a file leaves the disk. The repair depends
+// on the kind of object:
+//
+//   a log object            is uploaded again from the disk
+//   a page or a section     is rebuilt from the log objects
+//   a manifest or catalog   is replaced by a new version
 //
 // Log objects and pages get their old names and contents again. So any broker may store them, whoever is the writer.
 
@@ -59,7 +61,7 @@ export interface SectionRepair {
 
 export class BackupRepair {
   readonly #deps: BackupRepairDependencies;
-  /** The objects that are known to be damaged, by key. The one that was tried last comes last. */
+  /** The objects that are known to be damaged, by key. They are in the order of their last repair attempts. */
   readonly #damaged = new Map<string, { text: string; isDue: boolean }>();
 
   constructor(deps: BackupRepairDependencies) {
@@ -91,7 +93,7 @@ export class BackupRepair {
     if (oldest !== undefined) oldest.isDue = true;
   }
 
-  /** For a broker that is not the writer, which can't keep the list up to date. */
+  /** Forgets all damage. Call this on a broker that is not the writer, since it can't keep the list up to date. */
   forget(): void {
     this.#damaged.clear();
     this.#deps.findings.withdraw(FINDING);
@@ -119,7 +121,8 @@ export class BackupRepair {
   }
 
   /**
-   * Returns true if a log object or page is intact now, or is not needed any more. A log object needs its bytes on this disk.
+   * Returns true if a log object or page is intact now, or is not needed any more. A log object needs its bytes on this
+   * disk.
    * @throws BucketError, BucketDamage, and errors of the local disk.
    */
   async repairLog(key: string): Promise<boolean> {

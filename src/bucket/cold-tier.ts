@@ -56,7 +56,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   constructor(given: ColdTierDependencies) {
     const { clock, logger, store, uploader } = given;
     // Expiry begins with the PUT of a catalog, and uses the retention times in this broker's topic table. A fenced
-    // master that has not noticed its successor may have an outdated, shorter time, by which a topic would lose messages.
+    // master that has not noticed its successor may have an outdated, shorter time, by which a topic would lose
+    // messages.
     const bucket = intercept(given.bucket, (request, operation) =>
       operation === 'put' ? uploader.requireLatest().then(request) : request(),
     );
@@ -154,7 +155,10 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return range !== undefined && end <= range.to ? 0 : end - start;
   }
 
-  /** Where the catalog can't tell, this returns 0. Readers then come here and wait, instead of skipping messages. */
+  /**
+   * If the catalog does not know where a queue begins, this returns 0. Readers then ask the cold tier and wait, instead
+   * of skipping messages.
+   */
   firstOffset(topic: string, queueId: number): number | undefined {
     const { catalog } = this.#view;
     if (catalog === 'none' || this.#deps.store.compaction?.has(topic)) return undefined;
@@ -242,7 +246,10 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return queue !== undefined && queue.last >= this.#deps.store.deletedBelow(topic) ? queue : undefined;
   }
 
-  /** The bucket's checksums don't find bytes that were corrupt before their upload. As on disk, such a record is skipped. */
+  /**
+   * The bucket's checksums don't find bytes that were corrupt before their upload. As on disk, such a record is
+   * skipped.
+   */
   #isIntact(bytes: Uint8Array): boolean {
     const view = viewOf(bytes);
     if (readRecord(bytes, view, 0, bytes.length, Verify.BODY_CRC, this.#record) === RecordOutcome.RECORD) return true;
@@ -260,7 +267,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return false;
   }
 
-  /** Only the writer keeps a list of damage, because no other broker could repair a section or strike it off. */
+  /** Only the writer keeps a list of damage, because no other broker could repair a section or take it off the list. */
   #noteDamage(damage: BucketDamage): void {
     if (this.#deps.uploader.isWriter) this.#repair.note(damage);
   }

@@ -1,9 +1,9 @@
 // The cold tier's work in the background. Every broker loads the catalog from time to time. The master that writes the
 // backup also indexes finished files, lets old ones expire, and removes the objects that are no longer needed.
 //
-// Each step changes a pending copy of the catalog, and takes effect when that pending catalog is saved. An object is stored before a
-// catalog names it, and is removed only after a newer catalog no longer does. So a stop at any point leaves at most
-// some unused objects, which are removed later.
+// Each step changes a pending copy of the catalog, and takes effect when that pending catalog is saved. An object is
+// stored before a catalog names it, and is removed only after a newer catalog no longer does. So a stop at any point
+// leaves at most some unused objects, which are removed later.
 //
 // Indexing uses spare time until 16 GiB wait for it, or half of the log's space. After that it takes up to half of the
 // broker's time.
@@ -83,15 +83,15 @@ export class ColdUpkeep {
   readonly #warnings: RateLimitedWarning;
   readonly #retry: RetryPause;
   /**
-   * This broker's id as the backup's writer, at the time when it last loaded the catalog. If its id is another one now,
-   * it must load the catalog again before a change, because another master may have been the writer in between.
+   * This broker's id as the backup's writer, at the time when it last loaded the catalog. If the id has changed since,
+   * the broker must load the catalog again before a change, because another master may have been the writer in between.
    */
   #seenBy: string | undefined;
   /** A random part of the names of new sections, so that no attempt overwrites the objects of another. */
   #token: string;
   /** How many bytes had been read from the bucket when the last step began. */
   #bytesReadBefore = Infinity;
-  /** Where the backup's log ended when the last look failed. It is 0 after a success. */
+  /** Where the backup's log ended when the last round of upkeep failed. It is 0 after a success. */
   #failedAtEnd = 0;
   /** The kind of work whose failure the finding reports. */
   #failedWork: Work | undefined;
@@ -150,7 +150,10 @@ export class ColdUpkeep {
     this.#deps.findings.clear('cold-tier-failing');
   }
 
-  /** Ends the finding as soon as the work that failed succeeds, since a look at a long backlog may take hours. */
+  /**
+   * Ends the finding as soon as the work that failed succeeds, since a round of upkeep with a long backlog may take
+   * hours.
+   */
   async #attempt<T>(work: Work, running: Promise<T>): Promise<T> {
     const result = await running.catch((error: unknown) => {
       this.#failedWork = work;
@@ -183,7 +186,8 @@ export class ColdUpkeep {
     if (await repair.repairDue({ saveCatalog, rebuild: (key) => this.#rebuild(catalog, key) })) return true;
     const hasNewFile = manifest.end >= catalog.log.to + manifest.fileSize;
     const isUrgent = hasNewFile ? this.#urgencyOf(catalog, manifest) : undefined;
-    // The files from before a failure go first. A sweep or an expiry that keeps failing must not keep the disk full.
+    // Files that were already waiting when the last round failed are indexed first. A sweep or an expiry that keeps
+    // failing must not keep the disk full.
     const isOverdue = catalog.log.to + manifest.fileSize <= this.#failedAtEnd;
     if (isUrgent !== undefined && (isUrgent() || isOverdue)) {
       return await this.#attempt('index', this.#indexNext(catalog, isUrgent));
@@ -201,7 +205,7 @@ export class ColdUpkeep {
     if (await this.#attempt('expire', this.#expireNext(catalog, manifest))) return true;
     if (isUrgent === undefined) return false;
     await this.#attempt('index', this.#indexNext(catalog, isUrgent));
-    // On such a broker the look never ends, but every kind of step has now succeeded.
+    // On a busy broker a round of upkeep never ends, but every kind of step has now succeeded.
     this.#succeeded();
     return true;
   }
@@ -213,7 +217,10 @@ export class ColdUpkeep {
     return await this.#change(catalog, async (pending) => void pending.sweeps.splice(0));
   }
 
-  /** Truncates the pending catalog at the start of a file. Its sections' numbers are used again, so they get a new token. */
+  /**
+   * Truncates the pending catalog at the start of a file. Its sections' numbers are used again, so they get a new
+   * token.
+   */
   #truncate(pending: Catalog, manifest: Manifest, file: number): Promise<void> {
     const { bucket, sections, store } = this.#deps;
     this.#token = this.#newToken();
@@ -334,8 +341,8 @@ export class ColdUpkeep {
 
   async #expireNext(catalog: Catalog, { fileSize, restored }: Manifest): Promise<boolean> {
     const { bucket, clock, logger, store } = this.#deps;
-    // This broker may turn out to be a rehearsal. The original still needs the topics that were deleted here, and the
-    // files of the timed messages that were delivered here.
+    // This broker's store was restored, and that may turn out to be only a rehearsal. The original broker then still
+    // needs the topics that were deleted here, and the files of the timed messages that were delivered here.
     if (clock.now() < (restored?.atMs ?? -Infinity) + store.config.gantryRetentionGraceHours * HOUR_MS) return false;
     const deps: ExpiryDependencies = {
       ...this.#deps.sections,
@@ -365,7 +372,7 @@ export class ColdUpkeep {
   /** Lets `change` work on a pending copy of the catalog, and saves that pending catalog. */
   async #change(catalog: Catalog, change: (pending: Catalog) => Promise<void>): Promise<true> {
     const { uploader, view } = this.#deps;
-    const pending = catalog.pending();
+    const pending = catalog.copy();
     await change(pending);
     await this.#pause();
     this.#prune(pending);

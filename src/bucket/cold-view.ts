@@ -62,8 +62,9 @@ export class ColdView {
   }
 
   /**
-   * This is `unknown` until the bucket has shown a backup, and readers wait meanwhile, because it may hold or still get
-   * any message. It is `none` only if that is the backup of another store, and this store has never had one.
+   * This is `unknown` until the bucket has shown a backup, and readers wait meanwhile, because the bucket may hold or
+   * still get any message. It is `none` only if the bucket has the backup of another store, and this store has never
+   * had a backup.
    */
   get catalog(): Catalog | 'unknown' | 'none' {
     return this.#catalog;
@@ -87,7 +88,7 @@ export class ColdView {
     // A master that is not the backup's writer can't know that the bucket has the same files. Its range ends at 0,
     // so that it also keeps its files below `from`. It may have to upload those when it takes the backup over.
     const manifest = this.#ownManifest(catalog);
-    // It is about to discard an index that lacks a topic, and may have done so already if a PUT seemed to fail.
+    // The writer is about to discard an index that lacks a topic, and may have done so already if a PUT seemed to fail.
     const isValid =
       manifest !== undefined && ![...catalog.deleted.keys()].some((topic) => this.isUndeleted(catalog, topic));
     return { from, to: isValid ? (forkIn(catalog, manifest) ?? to) : 0 };
@@ -173,8 +174,8 @@ export class ColdView {
   }
 
   /**
-   * Loads the catalog for a reader who can't use the present one. Such readers retry, so they cause only one load a
-   * second. A load is also due if the local log has changed its start, as a new slave's does with its first bytes.
+   * Loads the catalog for a reader that can't use the present catalog. Such readers retry, so they cause only one load
+   * a second. A load is also due if the local log has changed its start, as a new slave's does with its first bytes.
    */
   async refreshIfDue(): Promise<void> {
     const isDue = this.ageMs >= MIN_REFRESH_MS || this.#loadedAtMinimum !== this.#deps.store.watermarks.minimum;
@@ -215,8 +216,9 @@ export class ColdView {
   }
 
   /**
-   * A missing mount or a wrong prefix looks like an empty bucket, and so does one that the master has yet to fill. In
-   * each case the old messages may exist, and consumers must not skip them. `other` is the backup that is there instead.
+   * A missing mount or a wrong prefix looks like an empty bucket, and so does a bucket that the master has yet to fill.
+   * In each case the old messages may exist, and consumers must not skip them. `other` is the backup that is there
+   * instead.
    * @throws MissingBackup if files have left the disk, and their readers must wait.
    */
   #lacksBackup(other: Manifest | undefined): void {
@@ -257,9 +259,9 @@ export class ColdView {
     const divergence = divergenceOf(log.manifest, this.#deps) ?? (this.#deps.isMaster() ? Infinity : this.#matchedTo);
     const unprovenFrom = Math.min(this.#laterFork(log.manifest), divergence);
     if (end <= Math.min(minimum, unprovenFrom)) return end;
-    // The files that have left the disk can't be compared. If the two logs have diverged within them, they are the
-    // bucket's only if a later record is in both logs. The same goes for files on the disk that lie before the bucket's
-    // start: what has expired there may have been the log of a fenced master.
+    // The files that have left the disk can't be compared. If the two logs have diverged within them, those files count
+    // as equal to the bucket's only if a later record is in both logs. The same goes for files on the disk that lie
+    // before the bucket's start: what has expired there may have been the log of a fenced master.
     const { sharedEnd, isProven } = await compareLogs(log, store);
     return Math.min(end, sharedEnd, isProven ? end : Math.min(minimum, unprovenFrom));
   }

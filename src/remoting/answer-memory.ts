@@ -39,7 +39,9 @@ export const MAX_ANSWER_BYTES: number = 8 * 1024 * 1024;
 export const ROOM_BYTES = 'gantryRoomBytes';
 export const LACKED_BYTES = 'gantryLackedBytes';
 
-/** One turn begins long answers of at most this size together, or a single one. Over gRPC, each MB costs milliseconds. */
+/**
+ * One turn begins long answers of at most this size together, or a single one. Over gRPC, each MB costs milliseconds.
+ */
 const MAX_TURN_BYTES = 6 * 1024 * 1024;
 
 /** A request waits at most this long. That is less than the 3 s after which clients give up by default. */
@@ -135,7 +137,10 @@ export class AnswerMemory extends SharedSum {
     return this.#short.size + this.#long.size;
   }
 
-  /** Whether there is far more than the limit allows, as after answers of Java brokers, which come without room. */
+  /**
+   * Whether the answers take far more memory than the limit. That can happen in a proxy, since the answers of Java
+   * brokers arrive without having reserved memory first.
+   */
   get isExhausted(): boolean {
     return this.bytes > 3 * this.limit;
   }

@@ -1,5 +1,5 @@
 // Measures how long a bucket has been silent. A server that hangs gives no error until a request's last attempt has
-// timed out, which takes a minute. Until then, this time is the only sign of the cause.
+// timed out, which takes a minute. Until then, the length of the silence is the only sign of why the backup is behind.
 
 import type { Clock } from '../../common/index.ts';
 import { type Bucket, intercept } from '../target/index.ts';

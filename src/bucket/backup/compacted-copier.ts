@@ -19,13 +19,16 @@ export class CompactedCopier {
   readonly #deps: UploadDependencies;
   readonly #writer: string;
   readonly #check: () => void;
-  /** A copy that is whole, and waits until the log in the bucket has all its messages. */
+  /** A finished copy. It is published only when the log in the bucket has all the messages that the copy contains. */
   #made: { copy: CompactedCopy; logEnd: number } | undefined;
   #isCopying = false;
   #failure: { error: unknown } | undefined;
   #attempts = 0;
   #deletions = 0;
-  /** A topic in the copy has been deleted, and its messages must not come back with a restore. */
+  /**
+   * Whether a topic in the copy has been deleted. The copy must then be replaced, or a restore would bring its messages
+   * back.
+   */
   #isStale = false;
 
   /** `check` throws once the broker is no longer master. */

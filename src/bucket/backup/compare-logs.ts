@@ -9,7 +9,8 @@ import { readLocal, type UploadDependencies } from './source.ts';
 type Store = UploadDependencies['store'];
 
 /**
- * The bucket's log objects up to `sharedEnd` are equal to the local log, or older than all of it.
+ * Compares the bucket's log with the local log. The bucket's log objects up to `sharedEnd` are equal to the local log,
+ * or older than all of it.
  * @throws BucketError, BucketDamage, GantryError IO, REMOVED
  */
 export async function compareLogs(log: BucketLog, store: Store): Promise<Comparison> {
@@ -32,7 +33,7 @@ export function divergenceOf(
   { elections }: Pick<UploadDependencies, 'elections'>,
 ): number | undefined {
   const theirs = withEnds(manifest.elections ?? [], Infinity);
-  // Unlike a Java broker, the writer has listed its own election. So its log has no bytes of a later one.
+  // Unlike a Java broker, the writer has listed its own election. So its log has no bytes from a later election.
   const ours = withEnds(elections?.() ?? [], Infinity).filter(({ epoch }) => epoch <= (theirs.at(-1)?.epoch ?? 0));
   return commonEnd(ours, theirs);
 }

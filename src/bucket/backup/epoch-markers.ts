@@ -1,16 +1,18 @@
-// Reads and writes the folder `epochs/` (docs/formats/bucket.md, "One writer"). It holds the epoch marker of each writer, and
-// the exchange by which a restored store finds out whether the broker that it was restored from is still running.
+// Reads and writes the folder `epochs/` (docs/formats/bucket.md, "One writer"). It holds the epoch marker of each
+// writer, and the exchange by which a restored store finds out whether the broker that it was restored from is still
+// running.
 //
-// A quiet master stores nothing, so its backup looks like that of a lost one. But it lists this folder in every round.
-// So the restored store leaves a question here and waits for longer than a round, and a running master answers it.
+// A quiet master stores nothing, so its backup looks like that of a master that is gone. But it lists this folder in
+// every round. So the restored store leaves a question here and waits for longer than a round, and a running master
+// answers it.
 //
 // A restored store does not ask if `gantryBucketTakeOver` names the epoch, or if it has since copied newer messages of
-// the backup from a master. A store with `isRehearsal` refuses without asking, and so does one whose original has
+// the backup from a master. A store with `isRehearsal` refuses without asking, and so does a store whose original has
 // stored a manifest since the restore.
 //
 // A store whose `writer` is older than the manifest's `restored.epoch` has been superseded, and refuses. The exception
-// is one whose log continues the bucket's with more messages, unless there has been a fork since: it asks in the same
-// way, at most once an hour, and goes on if nobody answers. That supersedes the restored store in turn. For
+// is a store whose log continues the bucket's with more messages, unless there has been a fork since: it asks in the
+// same way, at most once an hour, and goes on if nobody answers. That supersedes the restored store in turn. For
 // `gantryRetentionGraceHours` after `restored.atMs` nothing expires, so the other store finds all that it needs if it
 // returns.
 
@@ -18,8 +20,8 @@ import { EPOCHS, writerOfMarker } from '../format/index.ts';
 import { type Bucket, exists, listAll } from '../target/index.ts';
 
 /**
- * In a key, this prefix is followed by the question's name. These keys sort after all epoch markers, so every listing of
- * epoch markers shows them.
+ * In a key, this prefix is followed by the question's name. These keys sort after all epoch markers, so every listing
+ * of epoch markers shows them.
  */
 const QUESTION = `${EPOCHS}question-`;
 const ANSWER = `${EPOCHS}answer-`;
@@ -47,7 +49,8 @@ export async function readEpochMarkers(bucket: Bucket, writer?: string): Promise
 /** @throws BucketError */
 export async function ask(bucket: Bucket, name: string): Promise<void> {
   await bucket.put(QUESTION + name, Buffer.from('A restored store asks whether a master writes here.\n'));
-  // Where listings are late, this one waits until the question is listed. The time to answer must not begin before.
+  // If the server lists objects late, this listing waits until the question appears. The master's time to answer must
+  // not begin before that.
   await bucket.list(QUESTION + name);
 }
 

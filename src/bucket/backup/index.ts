@@ -1,4 +1,5 @@
 export { compareLogs, divergenceOf } from './compare-logs.ts';
+export { delimitLogObject } from './delimit-log-object.ts';
 export { rebuildPage } from './rebuild-page.ts';
 export {
   type CompactedSource,
@@ -8,5 +9,4 @@ export {
   type UploadSizes,
 } from './source.ts';
 export type { UploadStatus } from './status.ts';
-export { truncateLogObject } from './truncate-log-object.ts';
 export { Uploader } from './uploader.ts';

@@ -10,11 +10,12 @@ import {
   objectBytes,
   unlessDamaged,
 } from '../format/index.ts';
-import { logObjectOf } from './truncate-log-object.ts';
+import { logObjectOf } from './delimit-log-object.ts';
 
 /**
- * Returns the entries for the log below `end`, where a record begins. If that is inside a log object, the writer's disk may
- * lack the records before it, so they are copied into a new log object. If that fails for damage, `keptEnd` is lower.
+ * Returns the entries for the log below `end`, where a record begins. If that is inside a log object, the writer's disk
+ * may lack the records before it, so they are copied into a new log object. If the copy fails because of corruption,
+ * `keptEnd` in the result is lower than `end`.
  * @throws BucketError, BucketDamage
  */
 export async function logObjectsBelow(

@@ -1,9 +1,9 @@
-// Uploads the log in log objects, and keeps the list of them for the next manifest: the entries of the last manifest, and
-// the log objects that were uploaded since.
+// Uploads the log in log objects, and keeps the list of them for the next manifest: the entries of the last manifest,
+// and the log objects that were uploaded since.
 //
-// A log object has up to 16 MiB, unless one record is longer. A quiet broker writes small log objects. Once they are 32, or have
-// 1 MiB together, its next log object begins where the first of them began and replaces them. They are removed a minute
-// later. A reader that misses a log object looks for a newer manifest.
+// A log object has up to 16 MiB, unless one record is longer. A quiet broker writes small log objects. Once there are
+// 32 of them, or they have 1 MiB together, the next log object begins where the first of them began, and replaces them
+// all. The small objects are removed a minute later. A reader that misses a log object looks for a newer manifest.
 
 import { crc32, crc32On, type GantryError, loopShare, nextTurn } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
@@ -19,13 +19,13 @@ import {
   withPauses,
 } from '../format/index.ts';
 import { alignedBytes } from '../target/index.ts';
+import { cutInSteps } from './delimit-log-object.ts';
 import { describePage } from './rebuild-page.ts';
 import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
-import { cutInSteps } from './truncate-log-object.ts';
 
 /** This many log objects are read or sent at a time. They take 32 MiB of memory. */
 const MAX_OBJECTS_AT_ONCE = 2;
-/** Bytes this near the end of the log were written moments ago. Older ones may have been damaged on the disk. */
+/** Bytes this near the end of the log were written moments ago. Older bytes may have been damaged on the disk. */
 const FRESH_BYTES = 64 * 1024 * 1024;
 
 /** The upload waits this long for a repair of damaged bytes. After that, backing up the later messages matters more. */
@@ -56,7 +56,10 @@ export class PendingLog {
   end: number;
   gaps: Manifest['gaps'];
   log: readonly Entry[];
-  /** The local log has been read up to here. If the local log is truncated below this offset, this pending log is invalid. */
+  /**
+   * The local log has been read up to here. If the local log is truncated below this offset, this pending log is
+   * invalid.
+   */
   readTo: number;
   readonly #deps: UploadDependencies;
   readonly #sizes: UploadSizes;
@@ -92,7 +95,9 @@ export class PendingLog {
     });
   }
 
-  /** Uploads the confirmed bytes below `wanted`, which is the end of a record. `goesOn` is asked after each log object. */
+  /**
+   * Uploads the confirmed bytes below `wanted`, which is the end of a record. `goesOn` is asked after each log object.
+   */
   async uploadTo(wanted: number, goesOn: () => boolean): Promise<void> {
     const limit = Math.min(wanted, this.#deps.store.watermarks.confirmed);
     const from = this.end;
@@ -130,8 +135,8 @@ export class PendingLog {
   }
 
   /**
-   * Uploads several log objects at a time. `limitAt` returns how far the log object that begins at `at` may reach, or `at` to end
-   * the upload.
+   * Uploads several log objects at a time. `limitAt` returns how far the log object that begins at `at` may reach, or
+   * `at` to end the upload.
    */
   async #upload(limitAt: (at: number) => number): Promise<void> {
     this.#skipRemoved();
@@ -178,8 +183,8 @@ export class PendingLog {
   }
 
   /**
-   * Reads the log object that follows `at`. If it is time to merge the small log objects, the new log object begins where the first of
-   * them does.
+   * Reads the log object that follows `at`. If it is time to merge the small log objects, the new log object begins
+   * where the first of them does.
    */
   async #prepare(at: number, logLimit: number, small: Small): Promise<Prepared> {
     const { clock, logger, store } = this.#deps;
@@ -204,8 +209,8 @@ export class PendingLog {
         length = cut;
         continue;
       }
-      // If the local bytes have changed since the small log objects were uploaded, the uploaded log objects are the better copy,
-      // so don't merge them.
+      // If the local bytes have changed since the small log objects were uploaded, the uploaded log objects are the
+      // better copy, so don't merge them.
       if (start < at && (cut.end < at || crc32On(0, bytes.subarray(0, at - start)) !== small.crc)) {
         return this.#prepare(at, logLimit, NO_SMALL);
       }

@@ -43,7 +43,7 @@ export async function packTable(name: string, isProgress: boolean, bytes: Uint8A
 }
 
 export class PendingTables {
-  /** The copy whose progress the log in the bucket covers. */
+  /** The newest copy of the tables whose offsets all lie within the log that the bucket has. */
   progress: TableCopy;
   readonly #deps: UploadDependencies;
   readonly #check: () => void;
@@ -91,7 +91,7 @@ export class PendingTables {
     this.#waiting ??= this.#newest;
   }
 
-  /** Forgets the copies that may describe bytes that were cut from the log after a failed write. */
+  /** Forgets the copies that may describe bytes that were dropped from the log after a failed write. */
   logCut(): void {
     this.#cuts++;
     this.#waiting = undefined;

@@ -1,5 +1,5 @@
-// Makes a lost page again from the objects that it listed. Their names give their ranges and writers, and their contents
-// give the rest. The page's checksum, which its parent has, shows whether the result is right.
+// Makes a lost page again from the objects that it listed. Their names give their ranges and writers, and their
+// contents give the rest. The page's checksum, which its parent has, shows whether the result is right.
 
 import { crc32 } from '../../common/index.ts';
 import {
@@ -19,11 +19,13 @@ import {
   scanBlocks,
 } from '../format/index.ts';
 import { type Bucket, listAll } from '../target/index.ts';
-import { logObjectOf } from './truncate-log-object.ts';
+import { logObjectOf } from './delimit-log-object.ts';
 
 type Listed = NonNullable<ReturnType<typeof rangeOfKey>> & { readonly key: string; readonly size: number };
 
-/** Returns the page's object, or undefined if the bucket's objects don't add up to it. @throws BucketError, BucketDamage */
+/**
+ * Returns the page's object, or undefined if the bucket's objects don't add up to it. @throws BucketError, BucketDamage
+ */
 export async function rebuildPage({ bucket, manifest }: BucketLog, page: Page): Promise<Uint8Array | undefined> {
   const { fileSize } = manifest;
   const folders = page.level > 1 ? [PAGES] : [];
@@ -39,7 +41,8 @@ export async function rebuildPage({ bucket, manifest }: BucketLog, page: Page): 
       }
     }
   }
-  // Where objects begin at one place, a later writer has replaced an earlier one, or a merged log object the small ones.
+  // Several objects can begin at the same offset: a later writer's object replaces an earlier writer's, and a merged
+  // log object replaces the small objects.
   listed.sort((a, b) => a.start - b.start || b.writer.localeCompare(a.writer) || b.end - a.end);
   const entries: Entry[] = [];
   for (const object of listed) {

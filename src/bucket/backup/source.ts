@@ -37,8 +37,8 @@ export interface UploadSizes {
 }
 
 export const DEFAULT_SIZES: UploadSizes = {
-  // A reader of one topic needs a GET for each log object. If a hundredth of the messages are its own, and they have 1 KiB,
-  // this size brings it more than 100 of them.
+  // A reader of one topic needs a GET for each log object. If the topic has a hundredth of all messages, of 1 KiB each,
+  // one GET of this size still brings more than 100 of them.
   logObjectBytes: 16 * 1024 * 1024,
   smallBytes: 1024 * 1024,
   smallLogObjects: 32,

@@ -6,8 +6,8 @@ import { listAll } from '../target/index.ts';
 import type { UploadDependencies } from './source.ts';
 
 /**
- * A log object that was merged into a larger one is kept this long, and for this many more manifests, because readers may
- * use an older manifest.
+ * A log object that was merged into a larger one is kept this long, and for this many more manifests, because readers
+ * may use an older manifest.
  */
 const REPLACED_MS = 60_000;
 const REPLACED_MANIFESTS = 2;
@@ -21,10 +21,10 @@ export class Sweeper {
   #replaced: Array<{ key: string; sequence: number; atMs: number }> = [];
   /** The log objects and pages below this physical offset have been removed. */
   #expiredTo = 0;
-  /** The folder of a copy of the compaction logs. All older copies have been removed. */
+  /** All copies of the compaction logs that are older than the copy in this folder have been removed. */
   #onlyCompacted: string | undefined;
   #thinnedAtMs: number;
-  /** The key of a full manifest. Of the manifests before it, those that are not full have been removed. */
+  /** Before the full manifest with this key, all manifests that are not full have been removed. */
   #thinnedFrom: string | undefined;
 
   constructor(deps: UploadDependencies, check: () => void) {

@@ -17,11 +17,11 @@
 //   decided which log is the truth. Else it refuses.
 // - a log that has nothing in common with its own ─► refuses.
 //
-// If the logs have no record in common, the `elections` of both show where they diverge. A log object that reaches beyond
-// that place is copied up to it.
+// If the logs have no record in common, the `elections` of both show where they diverge. A log object that reaches
+// beyond that place is copied up to it.
 //
-// `gantryBucketTakeOver` overrules a refusal for all but the second case. After a fork, the log objects of the other history
-// stay until they expire, and so does the last manifest that names them.
+// `gantryBucketTakeOver` overrules a refusal for all but the second case. After a fork, the log objects of the other
+// history stay until they expire, and so does the last manifest that names them.
 
 import { bytesText, durationText, GantryError, HOUR_MS, timeText, viewOf, waitFor } from '../../common/index.ts';
 import { BLANK_BYTES, frameSizeAt, isFillerAt } from '../../message/index.ts';
@@ -80,8 +80,8 @@ const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
 const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
 
 /**
- * Makes this master the writer of the prefix. `fenced` is the id under which it wrote earlier, if another writer has replaced
- * it since. `check` throws once the broker is no longer master.
+ * Makes this master the writer of the prefix. `fenced` is the id under which it wrote earlier, if another writer has
+ * replaced it since. `check` throws once the broker is no longer master.
  * @throws Refusal, BucketError, BucketDamage, and errors of the local disk.
  */
 export async function takeOver(
@@ -100,8 +100,8 @@ export async function takeOver(
   const note = readStoreNote(deps.fs, store.config.storePathRootDir, deps.logger);
   const restoredEnd = first && note && (await chooseAfterRestore(deps, note, first, check));
   if (first?.refusal !== undefined) throw first.refusal;
-  // The manifest's epoch is considered too, in case somebody has removed the epoch markers. A new backup continues from the
-  // store's last epoch, so that a gantryBucketTakeOver that was left in the settings never matches again.
+  // The manifest's epoch is considered too, in case somebody has removed the epoch markers. A new backup continues from
+  // the store's last epoch, so that a gantryBucketTakeOver that was left in the settings never matches again.
   const writers = [(await readEpochMarkers(bucket)).latest, (first?.head ?? note)?.writer];
   const epochs = writers.map((id) => (id === undefined ? 0 : epochOf(id)));
   const writer = writerId(Math.max(...epochs) + 1, random.fraction());
@@ -111,7 +111,7 @@ export async function takeOver(
   const found = await look((damage) => logger.warn(`${damage.message}; the backup continues from the manifest before`));
   if (found?.refusal !== undefined) throw found.refusal;
   // Another master has taken the same epoch, and has written in it. Readers tell by the epoch whether a fork is newer
-  // than what they know, so this master needs a later one.
+  // than what they know, so this master needs a later epoch.
   if (found !== undefined && epochOf(found.head.writer) === epochOf(writer)) {
     return await takeOver(deps, fenced, check);
   }
@@ -192,8 +192,8 @@ function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): vo
  *
  * - The restored store takes the backup over unless it is a rehearsal, or the original has outlived the restore: it has
  *   stored a manifest since, or it answers a question (epoch-markers.ts).
- * - After that, the original is superseded. It takes the backup back only if it has new messages, the bucket has none of
- *   the restored store, and the restored store does not answer. The restore was a rehearsal then, and is superseded.
+ * - After that, the original is superseded. It takes the backup back only if it has new messages, the bucket has none
+ *   of the restored store, and the restored store does not answer. The restore was a rehearsal then, and is superseded.
  *
  * Returns where the restored log ended, if this store supersedes the other one now.
  * @throws Refusal, BucketError
@@ -222,9 +222,10 @@ async function chooseAfterRestore(
   if (isMember) return undefined;
   if (restored !== undefined) {
     if (refusal !== undefined) throw refusal;
-    // A successor's manifest may be this store's own first one, if the broker ended before it had noted that.
+    // A manifest that seems to be a successor's may be this store's own first manifest, if the broker stopped before it
+    // had noted that manifest.
     const isOutlived = successor === undefined && manifestKey(head) < (restored.manifest ?? '');
-    // An answer holds only for the writer that was asked. Under a later one, the store asks again.
+    // An answer holds only for the writer that was asked. If the bucket has a later writer, the store asks again.
     if (!isOutlived && !(await isWriterRunning(deps, head, `${restored.atMs}-${epoch}`, check))) return end;
     throw new Refusal(
       'this store was restored from that backup, and the original master was still running after the restore',
@@ -232,7 +233,8 @@ async function chooseAfterRestore(
     );
   }
   const taken = `another broker took the backup over after a restore, at ${timeText(successor?.atMs ?? head.timeMs)}`;
-  // If the backup has dropped messages since, an operator has chosen the other store, and they may be the ones here.
+  // If the backup has dropped messages since, an operator has chosen the other store, and the dropped messages may be
+  // the new messages of this store.
   const isOverruled = head.forks.some((fork) => fork.epoch > epochOf(writer));
   const isInUse =
     refusal === undefined && !isOverruled && keptEnd === head.end && store.watermarks.confirmed > head.end;
@@ -249,7 +251,9 @@ async function chooseAfterRestore(
   );
 }
 
-/** Skips the filler at an offset, if there is one. Two logs can have the same filler although their next records differ. */
+/**
+ * Skips the filler at an offset, if there is one. Two logs can have the same filler although their next records differ.
+ */
 async function afterFiller(store: UploadDependencies['store'], offset: number): Promise<number> {
   const { minimum, committed } = store.watermarks;
   if (offset < minimum || offset + BLANK_BYTES > committed) return offset;

@@ -1,6 +1,6 @@
 // Keeps a bucket up to date with the log and the tables of a master. It runs a round (writer.ts) at fixed intervals,
-// and uploads full log objects in between. The broker never waits for it: if the bucket fails, the uploader falls behind,
-// reports the cause, and tries again.
+// and uploads full log objects in between. The broker never waits for it: if the bucket fails, the uploader falls
+// behind, reports the cause, and tries again.
 
 import {
   BackOffs,
@@ -52,9 +52,9 @@ const ADVICE = {
 /** The uploader's state from when the broker becomes master until it ceases to be. */
 interface MasterTerm {
   writer?: Writer | undefined;
-  /** The id under which this master wrote until another one took over. */
+  /** The id under which this master wrote until another master took over. */
   fenced?: string | undefined;
-  /** How often that has happened since the last committed manifest. */
+  /** How often another master has taken over since the last committed manifest. */
   timesFenced?: number;
   timer?: Timer | undefined;
   isSweeping?: boolean;
@@ -221,7 +221,8 @@ export class Uploader {
     const { clock } = this.#deps;
     term.timer?.cancel();
     term.timer = clock.after(delayMs, () => this.#wake(term));
-    // A caller waits for this round, so the process must not end before it. `soon` keeps it alive; a timer does not.
+    // If a caller waits for this round, the process must not exit before it. `soon` keeps the process alive, and a
+    // timer does not.
     if (term.waiting.length > 0) clock.soon(() => this.#wake(term));
   }
 

@@ -3,13 +3,13 @@
 //   copy the tables ─► upload the log up to there ─► sync the local log ─► store the manifest ─► check for a successor
 //
 // A manifest is "committed" once it is stored and the check after it has found no successor. Every later writer is then
-// sure to see it. Full log objects are uploaded between the rounds too. A round in which nothing has changed only checks for
-// a successor.
+// sure to see it. Full log objects are uploaded between the rounds too. A round in which nothing has changed only
+// checks for a successor.
 //
 // It uploads confirmed bytes only, and names them in a manifest only once they are synced on its own disk. So a power
 // failure takes nothing from its log that the bucket has. It also checks for a successor before it stores a catalog of
-// the cold tier. If the listing lacks its own epoch marker, somebody has emptied the prefix: it takes that manifest back,
-// warns, and begins again as a new writer (take-over.ts).
+// the cold tier. If the listing lacks its own epoch marker, somebody has emptied the prefix: it takes that manifest
+// back, warns, and begins again as a new writer (take-over.ts).
 
 import { GantryError, pause } from '../../common/index.ts';
 import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../format/index.ts';
@@ -109,8 +109,8 @@ export class Writer {
   }
 
   /**
-   * Lists the epoch markers, and throws unless this writer's is the highest. `justStored` is the key of a manifest that is
-   * removed again if the writer's own epoch marker is gone.
+   * Lists the epoch markers, and throws unless this writer's is the highest. `justStored` is the key of a manifest that
+   * is removed again if the writer's own epoch marker is gone.
    * @throws Fenced, BucketError
    */
   async requireLatest(justStored?: string): Promise<EpochMarkers> {
@@ -119,7 +119,8 @@ export class Writer {
     const { latest = '' } = markers;
     if (latest > this.id) throw new Fenced(`the writer ${latest} has taken over`);
     if (latest >= this.id) return markers;
-    // If the prefix was emptied, the manifest names log objects that are gone, and no later writer may continue from it.
+    // If the prefix was emptied, the manifest names log objects that are gone, and no later writer may continue from
+    // it.
     if (justStored !== undefined) await bucket.delete(justStored);
     throw new Fenced('somebody has removed objects of the backup');
   }
@@ -127,7 +128,7 @@ export class Writer {
   async #expire(wanted: number): Promise<void> {
     const { bucket, store } = this.#deps;
     const { log } = this;
-    // A log that begins late, or has a gap, needs a copy of the compaction logs too.
+    // A log that does not begin at 0, or has a gap, needs a copy of the compaction logs too.
     const needed = Math.max(Math.min(wanted, log.end), log.start, log.gaps.at(-1)?.[1] ?? 0);
     const below = Math.min(wanted, log.end, this.compacted.allow(needed, log.end));
     const start = below - (below % store.config.mappedFileSizeCommitLog);

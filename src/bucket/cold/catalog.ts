@@ -122,7 +122,7 @@ export function extendChain(chain: Chain, token: string, to: number, newest: num
   return sectionKey(chain, chain.end++);
 }
 
-/** Readers share a catalog, so it is never changed once it is saved. A writer changes a `pending`. */
+/** Readers share a catalog, so it is never changed once it is saved. A writer changes a `copy`. */
 export class Catalog {
   /** This is 0 for a catalog that was never saved. */
   number = 0;
@@ -135,8 +135,8 @@ export class Catalog {
   nextId: number;
   /**
    * The first number of a new chain of a repacked topic. It is above the numbers of all chains that have ended. If a
-   * topic's next chain used those again, readers would find the old sections in their caches, and a late removal of
-   * the old sections would hit the new ones.
+   * topic's next chain used those again, readers would find the old sections in their caches, and a late removal of the
+   * old sections would remove the new sections.
    */
   nextPack: number;
   readonly log: Chain;
@@ -144,7 +144,7 @@ export class Catalog {
   readonly topics: Map<string, Map<number, ColdQueue>> = new Map();
   sweeps: Sweep[];
   readonly deleted: Map<string, Deletion>;
-  /** This is false for the catalog of an earlier version, which has left out deleted topics without a trace. */
+  /** This is false for the catalog of an earlier version, which left deleted topics out without recording that. */
   readonly listsDeletions: boolean;
   /** The retention times in ms, by topic (repack/grace.ts). */
   kept: ReadonlyMap<string, Limit>;
@@ -210,11 +210,14 @@ export class Catalog {
     throw failure;
   }
 
-  pending(): Catalog {
+  copy(): Catalog {
     return Object.assign(new Catalog(this.#saved()), { number: this.number + 1 });
   }
 
-  /** Stores a pending catalog as the newest catalog. @throws BucketError, and GantryError BUCKET if another writer was faster. */
+  /**
+   * Stores a pending catalog as the newest catalog. @throws BucketError, and GantryError BUCKET if another writer was
+   * faster.
+   */
   async save(bucket: Bucket): Promise<void> {
     const key = CATALOGS + digits(this.number);
     const isNew = await bucket.put(key, encodeDocument(this.#saved()), { ifAbsent: true });

@@ -7,7 +7,9 @@ import { Section, type SectionDependencies } from './section.ts';
 
 export interface ForkDependencies extends SectionDependencies {
   deletedBelow(topic: string): number;
-  /** Adds the records of a topic's section that lie below a physical offset to the pending catalog, as a new section. */
+  /**
+   * Adds the records of a topic's section that lie below a physical offset to the pending catalog, as a new section.
+   */
   repack(topic: string, section: Section, below: number): Promise<void>;
 }
 
@@ -18,8 +20,8 @@ export function forkIn(catalog: Catalog, manifest: Manifest): number | undefined
 }
 
 /**
- * Truncates the pending catalog at `file`, the start of a file, from which the log is then indexed again. If that file is gone
- * from the log, the repacked topics have the only copy of its records before the fork, and keep them.
+ * Truncates the pending catalog at `file`, the start of a file, from which the log is then indexed again. If that file
+ * is gone from the log, the repacked topics have the only copy of its records before the fork, and keep them.
  */
 export async function followFork(
   deps: ForkDependencies,
@@ -47,8 +49,8 @@ export async function followFork(
   for (const queue of pending.queues()) {
     queue.end = Math.max(queue.packedEnd, directory?.runOf(queue).end ?? 0);
     if (queue.last < at) continue;
-    // The place of a queue's last record costs GETs, so an upper bound stands in for it. That won't do if the topic was
-    // deleted before `at`, because the place tells whether the queue is older than the deletion.
+    // The place of a queue's last record costs GETs, so an upper bound stands in for it. The bound is not enough if the
+    // topic was deleted before `at`, because only the exact place tells whether the queue is older than the deletion.
     const deletedAt = deps.deletedBelow(queue.topic);
     const exact = deletedAt > 0 && deletedAt < at ? await lastPosition(deps, pending, queue) : undefined;
     queue.last = exact ?? at - 1;

@@ -27,7 +27,10 @@ import type { SpareBuffers } from './spare-buffers.ts';
 /** A section ends with the log object that brings it to this length. Each section costs a reader two GETs. */
 const SECTION_BYTES = 128 * 1024 * 1024;
 const GET_BYTES = 2 * 1024 * 1024;
-/** While another file is waiting, this many GETs are made at a time. One alone can be too slow for a distant bucket. */
+/**
+ * While another file is waiting, this many GETs are made at a time. A single GET at a time can be too slow for a
+ * distant bucket.
+ */
 const HURRIED_GETS = 4;
 /** Other work may get a turn after this many records. */
 const STEP_RECORDS = 256;
@@ -50,7 +53,9 @@ export interface IndexerDependencies {
   readonly pause: () => Promise<void>;
 }
 
-/** Describes what follows the sections that are rebuilt. */
+/**
+ * Describes the first intact section after the sections that are rebuilt, so that the new sections end where it begins.
+ */
 interface Repeat {
   /** The physical offset and the number of the next section. */
   readonly to: number;
@@ -75,12 +80,12 @@ export async function indexNextFile(deps: IndexerDependencies, pending: Catalog)
 }
 
 /**
- * Indexes a part of the log once more, from where `past` ends. It begins no queue.
+ * Indexes a part of the log once more, from where `past` ends. It adds no new queue to the catalog.
  * @throws BucketError, BucketDamage
  */
 export async function reindexRange(deps: IndexerDependencies, past: Catalog, repeat: Repeat): Promise<void> {
   const { to, end } = repeat;
-  // If the records need fewer sections than before, empty ones take the other numbers.
+  // If the records need fewer sections than before, empty sections take the other numbers.
   while (past.log.to < to || past.log.end < end) await new FileIndexer(deps, past, repeat).run();
   if (past.log.end > end) throw new GantryError('BUCKET', `the log up to ${to} no longer fits into its old sections`);
 }
@@ -156,7 +161,8 @@ class FileIndexer {
     if (!(error instanceof BucketDamage)) throw error;
     if (mayRepair && (await this.#deps.repair(error))) return await this.#fetch(from, to, logObjectEnd, false);
     // If the disk still has the file, that is the only intact copy, and throwing keeps the file from being removed. If
-    // the file has left the disk, its messages are lost either way, and indexing continues after the damaged log object.
+    // the file has left the disk, its messages are lost either way, and indexing continues after the damaged log
+    // object.
     if (from >= localMinimum || this.#repeat !== undefined) throw error;
     logger.error(
       `${error.message}, and its file has left the disk: the messages from ${from} to ${logObjectEnd} are lost`,
@@ -164,7 +170,9 @@ class FileIndexer {
     return undefined;
   }
 
-  /** Goes through a log object in parts. Each part begins with the first record that the part before did not hold whole. */
+  /**
+   * Goes through a log object in parts. Each part begins with the first record that the part before did not hold whole.
+   */
   async #scan(start: number, end: number): Promise<void> {
     const reader = this.#reader;
     const partBytes = this.#gets * GET_BYTES;
@@ -178,7 +186,8 @@ class FileIndexer {
         if (this.#builder.isFull) await this.#endSection(reader.position);
         goesOn = this.#scanSome(bytes, from, to === end);
       }
-      // A part without a whole record begins with a very long one, or with damage. Both need the rest of the log object.
+      // A part without a whole record begins with a very long record, or with corrupt bytes. Both need the rest of the
+      // log object.
       length = reader.position > from ? partBytes : end - start;
     }
   }

@@ -1,5 +1,5 @@
-// Rebuilds lost or corrupt sections of the log from its log objects. The new sections get the old numbers and a new token,
-// because readers may have cached parts of the old ones.
+// Rebuilds lost or corrupt sections of the log from its log objects. The new sections get the old numbers and a new
+// token, because readers may have cached parts of the old ones.
 
 import { unlessDamaged } from '../format/index.ts';
 import { type Catalog, sectionKey } from './catalog.ts';
@@ -30,7 +30,7 @@ export async function rebuildSection(
   const first = before === undefined ? chain.first : before.number + 1;
   const end = after?.number ?? chain.end;
   // The indexer works on a copy of the catalog as it was after the section before.
-  const past = pending.pending();
+  const past = pending.copy();
   Object.assign(past.log, { end: first, to: before?.head.to ?? chain.from, newest: before?.head.newest ?? 0 });
   past.log.tokens = chain.tokens.filter(([from]) => from < first);
   const directory = await before?.directory();

@@ -23,7 +23,7 @@ import { SpareBuffers } from './spare-buffers.ts';
 /** A section ends once it has this many units or keys. That bounds the memory for making and reading it. */
 const MAX_UNITS = 128 * 1024;
 const MAX_KEYS = 512 * 1024;
-/** Smaller log objects of the log share a window, so that the head stays short. */
+/** Log objects that are smaller than this share a window, so that the section's head stays short. */
 const MIN_WINDOW_BYTES = 1024 * 1024;
 /** The records of a repacked topic are fetched this many bytes at a time. */
 const PACKED_WINDOW_BYTES = 2 * 1024 * 1024;
@@ -81,8 +81,9 @@ export class SectionBuilder {
   #newest = 0;
 
   /**
-   * With `holdsRecords` the records go into the section. Otherwise they stay in the log's log objects. Builders that are used
-   * one after the other may share `buffers`. The object that one returns is then overwritten when the next finishes.
+   * With `holdsRecords` the records go into the section. Otherwise they stay in the log objects. Builders that are used
+   * one after the other may share `buffers`. The bytes that one builder returns are then overwritten when the next
+   * builder finishes.
    */
   constructor(from: number, holdsRecords: boolean, buffers: SpareBuffers = new SpareBuffers()) {
     this.#buffers = buffers;
@@ -166,7 +167,7 @@ export class SectionBuilder {
     this.#keys.view.setUint32(at + 4, this.#units.length / UNIT_BYTES - 1);
   }
 
-  /** Notes that a log object of the log ends at this physical offset. */
+  /** Notes that a log object ends at this physical offset. */
   endLogObject(position: number): void {
     this.#endWindow(position - this.from, MIN_WINDOW_BYTES);
   }

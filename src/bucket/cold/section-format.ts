@@ -1,5 +1,5 @@
 // The bytes of a section, which is the index of a stretch of the log (docs/formats/cold-tier.md). A section of a
-// repacked topic also holds the records. The whole is stored in blocks with checksums, as a log object of the log is.
+// repacked topic also holds the records. The whole is stored in blocks with checksums, as a log object is.
 //
 //   [ length ][ head, JSON ][ slots ][ directory ][ keys ][ units ][ records ]
 
@@ -29,7 +29,7 @@ export interface SectionHead {
   readonly queues: number;
   readonly keys: number;
   readonly units: number;
-  /** The length of the records that the object holds. It is 0 if the records are stored in the log's log objects. */
+  /** The length of the records that the object holds. It is 0 if the records are stored in the log objects. */
   readonly recordBytes: number;
   /** The records are fetched in windows. These are the ends of the windows, as positions like those of `Units.at`. */
   readonly windows: readonly number[];

@@ -25,7 +25,7 @@ const MAX_DAMAGED_PROBES = 16;
 export interface SectionDependencies {
   readonly bucket: Bucket;
   readonly cache: ByteCache;
-  /** Reads the physical offsets [from, to) from the log's log objects. */
+  /** Reads the physical offsets [from, to) from the log objects. */
   readLog(from: number, to: number): Promise<Uint8Array>;
   /** Is told of damage that a search has stepped over. */
   onDamage?(damage: BucketDamage): void;
@@ -96,8 +96,8 @@ export class Section {
    * Returns the first section of a chain for which `passes` is true, or undefined. `passes` must be true for all later
    * sections too. The search begins at the number `guess` and widens its steps, so a good guess saves most of the GETs.
    *
-   * It steps over damaged sections, and fails only if one of them may be the answer. That is so for one right before the
-   * result, unless `isFirst` tells from the result alone that no earlier section passes.
+   * It steps over damaged sections, and fails only if one of them may be the answer. A damaged section right before the
+   * result may be the answer, unless `isFirst` tells from the result alone that no earlier section passes.
    */
   static async first(
     deps: SectionDependencies,

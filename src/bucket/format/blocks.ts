@@ -1,4 +1,5 @@
-// The layout of a log object's object. A checksum follows each block, so any part can be fetched and checked with one GET.
+// The layout of a log object or a section in the bucket. A checksum follows each block, so any part can be fetched and
+// checked with one GET.
 //
 //   [ block 0, 32 KiB ][ checksum ][ block 1, 32 KiB ][ checksum ] … [ last block, shorter ][ checksum ]
 //

@@ -96,8 +96,8 @@ export class BucketLog {
       try {
         return await this.#scanWith(manifest, next, to, takeNext, options);
       } catch (error) {
-        // The writer removes log objects that it has merged, so a missing log object is looked up in a newer manifest. If that
-        // manifest names the same log object, the log object is really lost.
+        // The writer removes log objects that it has merged, so a missing log object is looked up in a newer manifest.
+        // If that manifest names the same log object, that object is really lost.
         if (!(error instanceof BucketDamage && error.isMissing) || error.key === missed) throw error;
         missed = error.key;
         if (this.#manifest === manifest) await this.refresh();

@@ -3,7 +3,9 @@
 import { GantryError } from '../../common/index.ts';
 import { type Bucket, type ByteRange, faultOf } from '../target/index.ts';
 
-/** The bucket answers, but an object is missing, cut or altered. Unlike with a `BucketError`, a retry won't help. */
+/**
+ * The bucket answers, but an object is missing, truncated or altered. Unlike with a `BucketError`, a retry won't help.
+ */
 export class BucketDamage extends GantryError {
   readonly key: string;
   readonly isMissing: boolean;

@@ -92,7 +92,10 @@ export interface Manifest extends ManifestName {
   readonly elections?: readonly Epoch[] | undefined;
   /** The previous writer's manifest that this writer continued, and the offset up to which it kept that log. */
   readonly parent?: { readonly key: string; readonly end: number } | undefined;
-  /** When a restored store or its original last took the backup from the other, and where the restored log ended. */
+  /**
+   * When the backup last passed between a restored store and the store that it was restored from, and where the
+   * restored log ended.
+   */
   readonly restored?: { readonly epoch: number; readonly end: number; readonly atMs?: number } | undefined;
   /** This is mappedFileSizeCommitLog. */
   readonly fileSize: number;
@@ -111,9 +114,13 @@ export interface Manifest extends ManifestName {
   /** The entries are in the order of the log. The first may begin before `start`. */
   readonly log: readonly Entry[];
   readonly tables: readonly TableRef[];
-  /** Where the log ended when the tables of progress were copied. It is never above `end`. */
+  /**
+   * Where the log ended when the tables of progress, such as consumer offsets, were copied. It is never above `end`.
+   */
   readonly progressAt: number;
-  /** All that the broker had confirmed by this time is here. It is 0 until the first upload has caught up. */
+  /**
+   * The bucket has everything that the broker had confirmed by this time. It is 0 until the first upload has caught up.
+   */
   readonly completeMs: number;
   /**
    * The writer's gantryBucketMaxLagMillis. A running writer answers a restored store's question within this time

@@ -130,9 +130,9 @@ export class JavaTier implements OlderMessages {
   }
 
   /**
-   * Takes the master's list if this store has none, as on a new replica. A list of its own stays, because each Java
-   * broker may have written a tier of its own. The master's deletions apply to either list, since its store forgets
-   * them once their part of the log has expired.
+   * Takes the master's list if this store has none, as on a new replica. A store that has its own list keeps it,
+   * because each Java broker may have written a tier of its own. The master's deletions apply to either list, since its
+   * store forgets them once their part of the log has expired.
    * @throws FieldError, GantryError IO, DISK_FULL
    */
   async adopt(copy: JsonObject): Promise<void> {
@@ -273,7 +273,7 @@ export class JavaTier implements OlderMessages {
     });
   }
 
-  /** A topic that is created again begins at offset 0, and must not get the messages of the deleted one. */
+  /** A topic that is created again begins at offset 0, and must not get the messages of the deleted topic. */
   #forget(topic: string): void {
     if (!this.#topics.delete(topic)) return;
     this.#deleted.set(topic, this.#idOf(topic));

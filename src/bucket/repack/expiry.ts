@@ -1,8 +1,9 @@
-// Decides what has expired in the bucket, and takes it out of a pending copy of the cold tier's catalog. sweep.ts removes the
-// objects only after that catalog is saved. docs/formats/cold-tier.md explains catalogs, sections and chains.
+// Decides what has expired in the bucket, and takes it out of a pending copy of the cold tier's catalog. sweep.ts
+// removes the objects only after that catalog is saved. docs/formats/cold-tier.md explains catalogs, sections and
+// chains.
 //
-//   log     ··· expired ···│······· shared log objects, for gantryBucketReservedHours ·······│··· also on disk ···│
-//   topic   │·· repacked ··│                                   a topic that is kept longer
+//   log     ··· expired ···│··· shared log objects, for gantryBucketReservedHours ···│··· also on disk ···│
+//   topic   │·· repacked ··│    (a topic that is kept longer)
 //
 // Nothing expires that is still on the master's disk, since the bucket is its backup.
 

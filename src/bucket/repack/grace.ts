@@ -1,5 +1,6 @@
-// A shorter retention takes effect in the bucket only after a grace period, so that a slip can be undone. The times that
-// are in force are a part of the catalog. So the period outlasts a restart, a failover and a restore with other settings.
+// A shorter retention takes effect in the bucket only after a grace period, so that a mistake can be undone. The times
+// that are in force are a part of the catalog. So the period outlasts a restart, a failover and a restore with other
+// settings.
 
 import { durationText, type Findings, timeText } from '../../common/index.ts';
 import { type Limit, nextLimit } from '../../store/index.ts';

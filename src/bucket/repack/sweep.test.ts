@@ -22,14 +22,14 @@ const sectionsOf = ({ objects }: MemoryBucket): string[] =>
 
 test("a deposed writer's sweep spares the sections of a topic that was repacked anew", async () => {
   const bucket = new MemoryBucket();
-  const fenced = Catalog.empty('id', 1, 0).pending();
+  const fenced = Catalog.empty('id', 1, 0).copy();
   const old = await repack(bucket, fenced, 'T');
   fenced.prune(() => 1, 0, 0);
   await fenced.save(bucket);
-  const next = (await Catalog.load(bucket))!.pending();
+  const next = (await Catalog.load(bucket))!.copy();
   next.sweeps = [];
   await next.save(bucket);
-  const anew = await repack(bucket, next.pending(), 'T');
+  const anew = await repack(bucket, next.copy(), 'T');
   assert.notEqual(anew, old);
   await sweep(bucket, fenced, goOn);
   assert.deepEqual(sectionsOf(bucket), [anew]);
@@ -38,10 +38,10 @@ test("a deposed writer's sweep spares the sections of a topic that was repacked 
 test('the sections of an attempt that was never saved are removed with the next file of the log', async () => {
   const bucket = new MemoryBucket();
   bucket.pageObjects = 2;
-  const catalog = Catalog.empty('id', 1, 0).pending();
+  const catalog = Catalog.empty('id', 1, 0).copy();
   const kept: string[] = [];
   for (let n = 0; n < 20; n++) kept.push(await repack(bucket, catalog, 'B'));
-  const failed = catalog.pending();
+  const failed = catalog.copy();
   for (const topic of ['A', 'C', 'C', 'C']) await repack(bucket, failed, topic);
   catalog.shorten(catalog.log, 0, 0);
   await catalog.save(bucket);

@@ -31,7 +31,8 @@ export interface BuiltStore {
 const EXPECTED = [MESSAGES_ARE_GONE, QUEUES_ARE_BUILT, KEEPS_JAVA_OUT];
 
 /**
- * The log already has checksums up to the physical offset `summed`. The store is closed and durable on return.
+ * Builds the store's derived files. The log already has checksums up to the physical offset `summed`. The store is
+ * closed and durable on return.
  * @throws GantryError STORE_DAMAGED, IO, DISK_FULL, CONFIG_UNSUPPORTED
  */
 export async function buildStore(
@@ -58,7 +59,8 @@ export async function buildStore(
     gantryLocalReservedBytes: 0,
     cleanFileForciblyEnable: false,
     gantryCheckBytesPerSecond: 0,
-    // A record that was corrupt before its upload must not stop the restore. It is named, and the bucket keeps its bytes.
+    // A record that was corrupt before its upload must not stop the restore. It is named, and the bucket keeps its
+    // bytes.
     gantryDamagedRecord: settings.gantryDamagedRecord === 'cut' ? ('cut' as const) : ('skip' as const),
   };
   const store = await MessageStore.open(config, {

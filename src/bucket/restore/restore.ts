@@ -60,7 +60,7 @@ export interface Restored extends BuiltStore {
 const PATIENCE_MS = 300_000;
 
 /**
- * Nobody else may use `root` meanwhile.
+ * Restores a store from the bucket. Nobody else may use `root` meanwhile.
  * @throws GantryError BUCKET, REMOVED, CONFIG_VALUE, CONFIG_UNSUPPORTED, STORE_DAMAGED, IO, DISK_FULL
  */
 export async function restoreStore(
@@ -92,7 +92,7 @@ export async function restoreStore(
     const fetch = new LogFetch(plan, work, { fs, logger, progress, saveEveryBytes, rangeBytes });
     let summed = from;
     await fetch.run(async () => {
-      // Without checksums to make, the records are left to the store's start.
+      // If no checksums have to be made, the records are checked only by the store's start.
       if (!settings.store.gantrySelfRepair) return;
       // The check reads the files from `from` on in every attempt, so it keeps no state that a kill could corrupt. Its
       // progress is shown only when that of the fetch has ended.
@@ -123,7 +123,8 @@ export async function restoreStore(
 
 /**
  * Returns the physical offset from which the log consists of DLedger entries, if it has any. The manifest says 0 if its
- * writer had nothing of the plain log before them, but the bucket may still have that. So the files' first bytes decide.
+ * writer had nothing of the plain log before them, but the bucket may still have that. So the files' first bytes
+ * decide.
  */
 async function firstEntryFile({ end, from, log, newest }: RestorePlan): Promise<number | undefined> {
   const { entriesFrom, fileSize } = newest;

@@ -35,7 +35,8 @@ export interface RestoreState {
   /** The folders of the log. */
   readonly folders: string;
   /**
-   * Sums up the plan and the settings. A later attempt continues the step `building` only if its recipe is the same.
+   * A summary of the plan and the settings. A later attempt continues the step `building` only if its recipe is the
+   * same.
    */
   readonly recipe: string;
 }
@@ -57,7 +58,10 @@ export class WorkDirectory {
   readonly #blocker: string;
   #state: RestoreState | undefined;
 
-  /** Changes nothing. @throws GantryError CONFIG_VALUE if the directory holds anything but an unfinished restore. */
+  /**
+   * Examines the directory, and changes nothing. @throws GantryError CONFIG_VALUE if the directory holds anything but
+   * an unfinished restore.
+   */
   constructor(fs: FileSystem, settings: StoreSettings, entriesFrom: number | undefined) {
     this.#fs = fs;
     this.#settings = settings;

@@ -73,7 +73,7 @@ export class AdaptedBucket implements Bucket {
     this.#server.close();
   }
 
-  /** These puts run one at a time, so that those of one client never outbid each other. */
+  /** These puts run one at a time, so that the ballots of one client never outbid each other. */
   #putByBallots(key: string, body: Uint8Array | readonly Uint8Array[]): Promise<boolean> {
     return this.#ballots.run(() => putByBallots(this, key, body, uniqueName(this.#deps.random)));
   }

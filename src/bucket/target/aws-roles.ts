@@ -19,7 +19,7 @@ export interface AwsOptions {
   readonly endpoint: string | undefined;
 }
 
-/** For a profile that assumes a role, runs a program or uses single sign-on. */
+/** Returns the credentials of a profile that assumes a role, runs a program or uses single sign-on. */
 export function awsProfile(
   files: { profile: string; filepath: string; configFilepath: string },
   options: AwsOptions,
@@ -29,7 +29,9 @@ export function awsProfile(
   );
 }
 
-/** Returns undefined unless EKS or ECS has given this container a role. The library reads the other variables itself. */
+/**
+ * Returns undefined unless EKS or ECS has given this container a role. The library reads the other variables itself.
+ */
 export function awsContainerRole(options: AwsOptions): CredentialsService | undefined {
   const { env } = options;
   if (env['AWS_WEB_IDENTITY_TOKEN_FILE']) {
@@ -58,7 +60,7 @@ function clientOf({ env, region: ofBucket, endpoint }: AwsOptions) {
   };
 }
 
-/** Each fetch makes a new provider, because an old one would answer from its cache. */
+/** Each fetch makes a new provider, because an old provider would answer from its cache. */
 function service(name: string, providerOf: (aws: Library) => Provider): CredentialsService {
   const fetch = async (): Promise<S3Credentials> => {
     const aws = await import('@aws-sdk/credential-providers').catch((error: NodeJS.ErrnoException) => {

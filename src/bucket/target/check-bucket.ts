@@ -12,7 +12,7 @@ export interface BucketCheck {
   readonly text: string;
 }
 
-/** An object of this size reaches a server's disks. Some keep smaller ones with their names. */
+/** An object of this size reaches a server's disks. Some servers keep smaller objects together with their metadata. */
 const OBJECT_BYTES = 1024 ** 2;
 const RANGE = { start: 1001, length: 40_000 };
 

@@ -15,7 +15,10 @@ import { quoted } from './s3-answers.ts';
 
 interface MetadataService {
   readonly endpoint: string;
-  /** If it ends with a slash, it gives the name of the role, which is then appended. */
+  /**
+   * The path of the credentials. If it ends with a slash, a GET of it returns the name of the role, which is then
+   * appended.
+   */
   readonly path: string;
   /** Where a PUT gets a session token, and the header that carries it. */
   readonly session?: readonly [path: string, header: string];

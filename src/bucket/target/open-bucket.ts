@@ -15,7 +15,10 @@ export interface BucketDependencies extends DirectoryBucketDependencies {
   readonly logger?: Logger | undefined;
 }
 
-/** Makes no request. @throws GantryError CONFIG_VALUE for an address that can't be used. */
+/**
+ * Returns the bucket at an address, without making any request. @throws GantryError CONFIG_VALUE for an address that
+ * can't be used.
+ */
 export function openBucket(url: string, access: BucketAccess, deps: BucketDependencies): Bucket {
   if (url.startsWith('s3://')) {
     const address = s3AddressOf(url, access, deps.env);

@@ -69,7 +69,7 @@ export class S3Client {
   readonly #connections: HttpConnections;
   /** The pauses between two attempts, which `close` ends. */
   readonly #pauses: Waiter;
-  /** These three are learnt from the server's answers. */
+  /** The next three fields are learnt from the server's answers. */
   #pagesByMarker = false;
   #needsChecksum = false;
   #confirmsEncryption: boolean | undefined;

@@ -40,7 +40,7 @@ export class CredentialsSource {
   readonly #region: string;
   readonly #deps: CredentialsDependencies;
   #loaded: Loaded | undefined;
-  /** These two times are monotonic. A refusal by the bucket causes no new attempt before the second. */
+  /** These two times are monotonic. A refusal by the bucket causes no new attempt before the second of them. */
   #renewAtMs = Number.NEGATIVE_INFINITY;
   #quietUntilMs = Number.NEGATIVE_INFINITY;
   #failures = 0;
@@ -61,7 +61,10 @@ export class CredentialsSource {
     return `from ${this.#loaded.name}${expired}${this.problem === undefined ? '' : ` (not renewed: ${this.problem})`}`;
   }
 
-  /** Returns undefined if there never were any. It waits for a service only if the present ones have expired. */
+  /**
+   * Returns the credentials, or undefined if there never were any. It waits for a service only if the present
+   * credentials have expired.
+   */
   async current(): Promise<S3Credentials | undefined> {
     const { clock } = this.#deps;
     if (clock.monotonic() >= this.#renewAtMs) this.#renew();
@@ -122,7 +125,10 @@ export class CredentialsSource {
     this.#quietUntilMs = Math.min(this.#renewAtMs, clock.monotonic() + BackOffs.PATIENT.maxMs);
   }
 
-  /** Returns the first source that is set up. A failure of that one never leads on to another identity. */
+  /**
+   * Returns the first source that is set up. If that source fails, no other source is tried, since it could give
+   * another identity.
+   */
   #choose(): Loaded | CredentialsService {
     const { credentialsFile, credentialsEndpoint: endpoint, instanceRole: cloud } = this.#access;
     const { env, fs } = this.#deps;

@@ -12,7 +12,7 @@ const TAG_BYTES = 16;
 const MIN_KEY_LENGTH = 32;
 
 export class SecretsKey {
-  /** The first seals, and each may open. Each has 32 bytes for the cipher, and 32 for making nonces. */
+  /** The first key seals, and any key may open. Each key has 32 bytes for the cipher, and 32 for making nonces. */
   readonly #keys: readonly Buffer[];
 
   /** @throws GantryError CONFIG_VALUE */
@@ -30,7 +30,9 @@ export class SecretsKey {
     }
   }
 
-  /** The nonce is derived from name and content, so an unchanged table gives the same bytes and is not uploaded again. */
+  /**
+   * The nonce is derived from name and content, so an unchanged table gives the same bytes and is not uploaded again.
+   */
   seal(name: string, bytes: Uint8Array): Uint8Array {
     const key = this.#keys[0]!;
     const nonce = createHmac('sha256', key.subarray(32))

@@ -3,7 +3,7 @@
 
 import { GantryError } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
-import { truncateLogObject } from '../backup/index.ts';
+import { delimitLogObject } from '../backup/index.ts';
 import {
   BucketDamage,
   BucketLog,
@@ -139,7 +139,8 @@ class Verification {
     const { fileSize } = this.#manifest;
     const key = logObjectKey(logObject, fileSize);
     this.#logObjects++;
-    // A log object that the listing lacks may have been merged since. Reading its range shows whether it is really lost.
+    // A log object that the listing lacks may have been merged since. Reading its range shows whether it is really
+    // lost.
     if (!this.#options.quick || (await this.#listedSize(key)) !== objectBytes(logObject.stored)) {
       const bytes = await this.#attempt(
         () => this.#log.read(logObject.start, logObject.start + logObject.stored),
@@ -148,7 +149,7 @@ class Verification {
       const fileEnd = logObject.start - (logObject.start % fileSize) + fileSize;
       const cut =
         bytes &&
-        truncateLogObject(
+        delimitLogObject(
           { bytes, start: logObject.start, fileEnd, limit: logObject.start + logObject.stored },
           Verify.BODY_CRC,
         );
@@ -200,7 +201,7 @@ class Verification {
     }
   }
 
-  /** Notes damage, unless the entry has expired or was cut off since the check began. */
+  /** Notes damage, unless the entry has expired or was truncated since the check began. */
   async #attempt<T>(read: () => Promise<T>, entry?: Entry): Promise<T | undefined> {
     try {
       return await read();

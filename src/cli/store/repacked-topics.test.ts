@@ -7,7 +7,7 @@ import { repackedTopicsText } from './repacked-topics.ts';
 test('the topics whose older messages a restore leaves in the bucket are named', async () => {
   const bucket = new MemoryBucket();
   assert.equal(await repackedTopicsText(bucket, 'ours'), undefined);
-  const catalog = Catalog.empty('ours', 1, 0).pending();
+  const catalog = Catalog.empty('ours', 1, 0).copy();
   for (let n = 0; n < 12; n++) catalog.packs.set(`T${n}`, { ...catalog.log, folder: `cold/topics/T${n}/` });
   await catalog.save(bucket);
   assert.match((await repackedTopicsText(bucket, 'ours'))!, /of T0, T1, .*T9 and 2 other topics .* not restored/);

@@ -106,7 +106,7 @@ const REQUEST_TIMEOUT_MS = 5000;
  */
 export class AdminClient extends Closable {
   #running = false;
-  /** With the time limit 0, that of the client's settings holds. */
+  /** A time limit of 0 means that the time limit of the client's settings applies. */
   readonly #requests = new AdminRequests(async (address, code, ext, body, timeoutMs) => {
     const response = await this.client.invokeBroker(address, code, ext, body, timeoutMs || undefined);
     if (response.code === ResponseCode.SUCCESS && response.remark?.includes(NOT_REPLICATED)) {
@@ -363,7 +363,10 @@ export class AdminClient extends Closable {
     return changeJobs(await this.#jobScope(group), action, checked);
   }
 
-  /** A group whose master is being elected may have jobs. One that is down may have been retired, and gives a warning. */
+  /**
+   * A broker group whose master is being elected may have jobs, so the call fails. A broker group that is down may have
+   * been retired, and causes only a warning.
+   */
   async #jobScope(group: string): Promise<JobScope> {
     const { leftOut, masters } = await this.#finder.scope({});
     const [leaderless] = withoutMaster({ ...NO_ROUTES, brokers: (await this.#view.routes()).brokers });
@@ -514,8 +517,8 @@ export class AdminClient extends Closable {
 
   #check<T extends object>(what: string, given: T, rules: Rules<T>): T {
     const { warn } = this.client;
-    // `names.map(admin.createTopic, admin)` passes an index and the array. Another value, such as the name of a cluster,
-    // is refused, because the call would change all clusters without it.
+    // `names.map(admin.createTopic, admin)` passes an index and the array. Another value, such as the name of a
+    // cluster, is refused, because the call would change all clusters without it.
     const rule = typeof given === 'number' || Array.isArray(given) ? is.harmless(is.object) : is.orUnset(is.object);
     return checkFields(checkArgument(what, given, rule, warn) ?? ({} as T), rules, { what, warn });
   }

@@ -42,8 +42,8 @@ export class BrokerFinder {
   }
 
   /**
-   * Returns the broker groups in a topic's route. One that is down may have been retired, so it causes only a warning.
-   * Queries may be polled, so by default that is not repeated within a minute.
+   * Returns the broker groups in a topic's route. A group that is down may have been retired, so it causes only a
+   * warning. Queries may be polled, so by default the warning is not repeated within a minute.
    */
   async brokersOf(topic: string, warn: Warn = this.#client.warn): Promise<TopicRoute['brokerDatas']> {
     const { brokerDatas } = await this.route(topic);

@@ -18,8 +18,8 @@ export interface ReplayOptions extends ClientOptions {
   group: string;
   /**
    * The messages are sent to this topic, where all its groups get them. By default only the group gets them:
-   * through its retry topic, or through their own topic if no other group reads that. A group that reads no retry topic,
-   * such as one that pulls in order, needs this option if it shares its topic.
+   * through its retry topic, or through their own topic if no other group reads that. A group that reads no retry
+   * topic, such as one that pulls in order, needs this option if it shares its topic.
    */
   topic?: string;
   /** At most this many are sent. By default, all that are there at the start are sent. */
@@ -83,7 +83,7 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
       const [message] = await consumer.poll(POLL_MS, 1);
       if (message === undefined) break;
       if (message.queueOffset >= ends.get(queueKey(message.queue))!) {
-        // It came after the start and is left for the next call.
+        // This dead letter arrived after the replay began, and is left for the next call.
         consumer.pause([message.queue]);
         consumer.seek(message.queue, message.queueOffset);
         continue;

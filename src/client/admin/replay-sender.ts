@@ -27,7 +27,7 @@ export class ReplaySender {
   readonly #protocol: SendProtocol;
   /** The key is the name of a broker, and a topic. */
   readonly #targets = new Map<string, Promise<ReplayTarget>>();
-  /** The queues of dead letters for which a warning has named the place to go back to. */
+  /** The dead-letter queues for which a warning has already said how to rewind the replay. */
   readonly #warnedOf = new Set<string>();
 
   constructor(client: ClientInstance, group: string) {
@@ -60,7 +60,10 @@ export class ReplaySender {
     };
   }
 
-  /** A send creates a misspelt topic, and the dead letters count as replayed. The warning says how to undo the latter. */
+  /**
+   * If the topic's name is misspelt, the send creates that topic, and the dead letters count as replayed. So a warning
+   * says how to replay them once more.
+   */
   async #sendToNamed(message: ReceivedMessage, topic: string): Promise<SendResult> {
     const result = await this.#sendTo(message, topic);
     const { queue, queueOffset } = message;

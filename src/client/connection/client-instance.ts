@@ -2,7 +2,7 @@
 // RocketMQ calls this MQClientInstance.
 //
 // Routes are refreshed and heartbeats are sent every 30 s; master-watch.ts notices a failover sooner. Consumer offsets
-// are saved every 5 s. Queues are shared out again every 20 s, every second after a failure, and immediately when a
+// are saved every 5 s. Queues are rebalanced every 20 s, every second after a failure, and immediately when a
 // broker says that a group has changed.
 
 import {
@@ -262,8 +262,8 @@ export class ClientInstance {
   }
 
   /**
-   * Works like `removeConsumer`, and asks the brokers to answer the group's waiting pops. Returns the addresses of those
-   * that have shown that they can't. @internal
+   * Works like `removeConsumer`, and asks the brokers to answer the group's waiting pops. Returns the addresses of
+   * those that have shown that they can't. @internal
    */
   async removePoppingConsumer(group: string): Promise<string[]> {
     this.#consumers.delete(group);
@@ -323,8 +323,9 @@ export class ClientInstance {
   }
 
   /**
-   * Sees a master's answer. One that its replicas do not follow may have been replaced without knowing it, and a slave has
-   * been. So the name servers are asked as after a failure, even if the request is not repeated. @internal
+   * Examines a master's answer. A master whose replicas do not confirm a send may have been replaced without knowing
+   * it, and a broker that answers as a slave has been replaced. So the name servers are asked as after a failure, even
+   * if the request is not repeated. @internal
    */
   noteAnswer(address: string, { code, remark }: RemotingResponse): void {
     const lacksReplicas = code === ResponseCode.FLUSH_SLAVE_TIMEOUT || code === ResponseCode.SLAVE_NOT_AVAILABLE;
@@ -369,7 +370,7 @@ export class ClientInstance {
     return this.invokeBroker(address, RequestCode.HEART_BEAT, null, this.#heartbeatData(), timeoutMs);
   }
 
-  /** Shares out the queues of all consumers again. Resolves after a round that began at or after this call. */
+  /** Rebalances the queues of all consumers. Resolves after a round that began at or after this call. */
   rebalanceNow(): Promise<void> {
     return this.#rebalances.run();
   }
@@ -480,7 +481,7 @@ export class ClientInstance {
       address,
       server: this.#nameServers?.addresses.includes(address) ? 'nameServer' : 'broker',
     } as const;
-    // To the application, a connection and its replacements are one.
+    // To the application, a connection and its replacements count as one connection.
     let isReplaced = false;
     channel.onReplaced?.((_successor, release) => {
       isReplaced = true;

@@ -43,7 +43,7 @@ export const CLOSABLE_RULES: Rules<ClosableOptions> = {
   telemetry: is.boolean,
 };
 
-/** Beside a shared instance these options are not read, so no value of theirs is wrong. */
+/** If a shared instance is given, these options are not read, so any value is accepted for them. */
 const UNREAD_RULES = Object.fromEntries(Object.keys(CLIENT_RULES).map((name) => [name, is.anything]));
 
 /** Returns the checked options of a constructor. @throws GantryError CONFIG_VALUE */

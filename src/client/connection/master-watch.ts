@@ -135,7 +135,7 @@ export class MasterWatch {
       const route = await nameServers.topicRoute(topic);
       if (route === undefined) return routes.putLast(topic);
       // A name server that has just started knows only some of the brokers. So a master that is missing there is kept
-      // as long as it answers. One that is listed as a slave answers too, but has lost its role.
+      // as long as it answers. A master that is listed as a slave answers too, but has lost its role.
       const listed = new Set(route.brokerDatas.flatMap(({ brokerAddrs }) => Object.values(brokerAddrs)));
       const missing = routes.mastersLostBy(topic, route).filter((address) => !listed.has(address));
       const alive = await Promise.all(missing.map(answers));

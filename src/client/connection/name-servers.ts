@@ -1,5 +1,5 @@
-// Asks one name server until it fails, then the next one. Every broker registers with all of them, so any one will do,
-// unless it is cut off from the brokers. The client then turns to one that knows better.
+// Asks one name server until it fails, then the next one. Every broker registers with all of them, so any name server
+// will do, unless it is cut off from the brokers. The client then turns to a name server that has newer routes.
 
 import {
   type Clock,
@@ -33,7 +33,7 @@ const UNKNOWN_COUNT = 840;
 const HEDGE_MS = 500;
 /** When a server says that it is cut off, the others have this long to answer. */
 const OTHERS_MS = 1000;
-/** If none of them was better off, they are not asked again for this long. */
+/** If the other name servers are cut off too, they are not asked again for this long. */
 const ALL_CUT_OFF_MS = 3000;
 
 export class NameServers {
@@ -151,7 +151,9 @@ export class NameServers {
     return parseTopicRoute(parseJson(response.body));
   }
 
-  /** Returns a route of another server for which `isBetter` holds, if there is one. That server is asked from then on. */
+  /**
+   * Returns a route of another server for which `isBetter` holds, if there is one. That server is asked from then on.
+   */
   betterRoute(topic: string, isBetter: (route: TopicRoute) => boolean): Promise<TopicRoute | undefined> {
     return this.#turnToOther(topic, ({ body, code }) => {
       const route = code === ResponseCode.SUCCESS ? parseTopicRoute(parseJson(body)) : undefined;

@@ -102,7 +102,8 @@ export class ReadinessCheck {
     const addresses = await this.#attempt('no-route', `${topic} has no route`, async () => {
       const found = (await needs.brokersOf!(topic)).filter((address) => address !== undefined);
       if (found.length > 0) return found;
-      // A service that sends to its own topic gets no request, and so sends nothing, before it is ready.
+      // A missing topic that a send would create must not block readiness: a service gets no request, and so sends
+      // nothing, before it is ready.
       const isMissing = this.#client.routes.get(topic) === undefined;
       const creators = ((isMissing && (await needs.creators?.())) || []).filter((address) => address !== undefined);
       if (creators.length === 0) throw new Error('the topic does not exist, or none of its brokers is running');

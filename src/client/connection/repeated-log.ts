@@ -1,5 +1,5 @@
-// The client's warnings. While a broker is away, the same one would come every second. To the rate limit this adds that
-// a changed text is logged at once, and that a repeated one says how often it was suppressed.
+// The client's warnings. While a broker is away, the same warning would come every second, so its rate is limited. A
+// changed text is logged at once, and a repeated text says how often it was suppressed.
 
 import { type Clock, type Logger, RateLimitedWarning } from '../../common/index.ts';
 

@@ -95,7 +95,8 @@ export class RouteTable {
     if (!outages?.size) return publish;
     const kept = new Map([...outages].filter(([, { since }]) => this.#clock.monotonic() - since < KEEP_QUEUES_MS));
     if (kept.size === 0) return publish;
-    // Only the brokers whose time is over leave the list from before the outages, so it keeps its order.
+    // The list of queues from before the outages loses only the brokers that have been away for too long, and so keeps
+    // its order.
     const [first] = kept.values();
     return first!.queues.filter(({ brokerName }) => kept.has(brokerName) || !outages.has(brokerName));
   }
@@ -216,7 +217,7 @@ export class RouteTable {
 
   /**
    * Moves a topic to the end of the table, so that `topicsCovering` prefers other topics. It is called when the name
-   * server has no route for this one.
+   * server has no route for this topic.
    */
   putLast(topic: string): void {
     const known = this.#routes.get(topic);

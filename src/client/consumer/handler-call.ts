@@ -23,9 +23,9 @@ export class HandlerCall {
   reason: Error | undefined;
   isAbandoned = false;
   hasSucceeded = false;
-  /** Whether it goes on under the lease of its message's retry. */
+  /** Whether the call has outlasted its lease, and continues under the lease of its message's retry. */
   hasOutlastedLease = false;
-  // An AbortController costs more than an empty handler, so it is made only for one that reads its signal.
+  // An AbortController costs more than an empty handler, so it is made only for a handler that reads its signal.
   #controller: AbortController | undefined;
 
   constructor(queue: MessageQueue) {
@@ -71,7 +71,7 @@ export class CallContext {
     return this.#call.signal;
   }
 
-  /** Programs from before the context had a signal may keep one of their own here. */
+  /** A program that was written before the context had a signal may store its own value in this field. */
   set signal(value: HandlerSignal) {
     Object.defineProperty(this, 'signal', { value, writable: true, enumerable: true, configurable: true });
   }

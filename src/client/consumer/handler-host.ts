@@ -1,4 +1,5 @@
-// Holds what a Worker and a PushConsumer have around their handler: its options, traces, retries and the end of its calls.
+// Does what a Worker and a PushConsumer both need to run a handler: it holds the handler's options, traces its calls,
+// plans retries, and ends the calls at a close.
 
 import { endsWithin, errorText, type FailStop, MINUTE_MS } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -21,7 +22,7 @@ import { StallWatch } from './stall-watch.ts';
 const DEFAULT_MAX_RECONSUME_TIMES = 16;
 /** For an ordered consumer, a `maxReconsumeTimes` of -1 means this many retries. */
 const ENDLESS_RECONSUME_TIMES = 0x7fff_ffff;
-/** A handler whose signal the close has aborted gets this long to return. */
+/** After `close` has aborted a handler's signal, the handler gets this long to return. */
 const ABORT_WAIT_MS = 1000;
 
 export interface HandlerMode {

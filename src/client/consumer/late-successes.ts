@@ -1,5 +1,6 @@
-// A handler may succeed after its lease has expired. The broker then skips the message's retry, unless that has been
-// popped. Usually it is this very consumer that has popped it, so it recognises the retry, and does not run it.
+// A handler may succeed after its lease has expired. The broker then skips the message's retry, unless the retry has
+// been popped already. Usually the same consumer has popped it, so this class lets the consumer recognise the retry and
+// not run it.
 
 import { createHash } from 'node:crypto';
 import { setNewest } from '../../common/index.ts';
@@ -14,7 +15,9 @@ export class LateSuccesses {
     setNewest(this.#outcomes, idOf(message, message.reconsumeTimes + 1), hasSucceeded, MAX_REMEMBERED);
   }
 
-  /** Returns the outcome of a message's previous attempt, if that was here and has outlasted its lease. */
+  /**
+   * Returns the outcome of a message's previous attempt, if that attempt ran in this consumer and outlasted its lease.
+   */
   take(message: ReceivedMessage): Promise<boolean> | undefined {
     if (this.#outcomes.size === 0 || message.reconsumeTimes === 0) return undefined;
     const id = idOf(message, message.reconsumeTimes);

@@ -1,5 +1,5 @@
-// Holds the messages of one `for await` loop over a SimpleConsumer. The loop's body is the handler: its message is leased
-// until the body settles it or ends.
+// Holds the messages of one `for await` loop over a SimpleConsumer. The loop's body is the handler: its message is
+// leased until the body settles it or ends.
 
 import { endsWithin, type Timer } from '../../common/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -11,7 +11,7 @@ export class MessageLoop {
   readonly #leases: Leases;
   #inHand: Lease[] = [];
   #current: Lease | undefined;
-  /** True during the loop turn in which the body got its message. */
+  /** True during the turn of the event loop in which the body got its message. */
   #hasJustBegun = false;
   #bodyEnded: (() => void) | undefined;
   #surplusTimer: Timer | undefined;
@@ -42,12 +42,16 @@ export class MessageLoop {
     if (!keepsAll) this.#surplusTimer = clock.after(START_WITHIN_MS, () => this.#giveBackRest());
   }
 
-  /** Returns the message for the next run of the body. The last one, if it is not settled, comes again. */
+  /**
+   * Returns the message for the next run of the body. If the body has not settled its previous message, that message is
+   * delivered again later.
+   */
   next(): ReceivedMessage | undefined {
     const { clock } = this.#client;
     if (this.#isPostponed) this.#giveBackRest();
     this.#endBody();
-    // After a blocked event loop, the rest may be with another member already.
+    // After a blocked event loop, the leases of the remaining messages may have expired, and another member may have
+    // them.
     if (this.#inHand[0] !== undefined && this.#inHand[0].expiresAt <= clock.monotonic()) {
       for (const lease of this.#inHand.splice(0)) void this.#leases.release(lease);
     }
@@ -87,7 +91,8 @@ export class MessageLoop {
   /** Gives back what was not handed out, and waits at most `timeoutMs` for the body. */
   async close(timeoutMs: number): Promise<void> {
     this.#giveBackRest();
-    // A close in the turn in which the body began comes from the body, which must not wait for itself.
+    // If `close` is called in the same turn in which the body began, the body itself has called it, and must not wait
+    // for its own end.
     if (this.#current !== undefined && !this.#hasJustBegun) {
       const ended = new Promise<void>((resolve) => {
         this.#bodyEnded = resolve;

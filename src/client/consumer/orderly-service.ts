@@ -191,7 +191,9 @@ export class OrderlyService {
     return taken.locked && this.#clock.monotonic() - taken.lastLockAt <= LOCK_LIVE_MS;
   }
 
-  /** Makes one listener call for a queue. The next one comes after the other queues' calls, or after a pause. */
+  /**
+   * Makes one listener call for a queue. The queue's next call comes after the other queues' calls, or after a pause.
+   */
   async #turn(taken: ProcessQueue): Promise<void> {
     if (taken.dropped || taken.count === 0) {
       taken.scheduled = false;
@@ -235,7 +237,8 @@ export class OrderlyService {
     // An interruption is no failure.
     if (!ok && call.reason !== undefined) return MIN_SUSPEND_MS;
     this.calls.count(taken.queue.topic, ok ? messages.length : 0, ok ? 0 : messages.length);
-    // A pause in the context stands where a concurrent listener has its delay level.
+    // For an ordered listener, the pause that it has set in its context plays the role of a concurrent listener's delay
+    // level.
     const level = context.suspendCurrentQueueTimeMillis === -1 ? 0 : 1;
     const plans = ok ? [] : messages.map((message) => this.#options.retries.plan(message, failure, level));
     const done = ok ? messages : await this.#sendBackExhausted(messages, plans);

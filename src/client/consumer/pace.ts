@@ -1,20 +1,24 @@
-// Keeps a consumer from starving its own leases, which are renewed only while the event loop turns. It lets the loop
-// turn between handlers that compute as they start. Those that compute after an `await` can resume one after the other
-// without a turn, so fewer may run while they together block the loop for long. A limit does nothing for one handler
-// that blocks alone. Node does not say whose code has blocked the loop, so a block is attributed to the handlers that
-// end with it or soon after it. The others were waiting.
+// Keeps handlers that use much CPU time from blocking the event loop, because leases are renewed only while the loop
+// runs. If handlers compute as they start, the loop gets a turn between their starts. Handlers that compute after an
+// `await` can resume one after the other without such a turn. If they together block the loop for long, the number of
+// running handlers is limited. Such a limit would not help against a single handler that blocks. Node does not say
+// whose code has blocked the loop, so a block is attributed to the handlers that end with it or soon after it. The
+// others were waiting.
 
 import { type Clock, durationText, type Timer } from '../../common/index.ts';
 
 /** After handlers have been started for this long, timers and sockets get a turn. */
 const SLICE_MS = 20;
-/** While starts block the loop for this long, a second message would only wait, and is left to other members. */
+/**
+ * While the start of a handler blocks the loop for this long, no second message is fetched. It would only wait, so it
+ * is left to other members.
+ */
 const SLOW_START_MS = 500;
 const TICK_MS = 250;
-/** The loop may stand still for this part of a lease. A renewal is due after a third. */
+/** The event loop may be blocked for this fraction of a lease. A renewal is due after a third of the lease. */
 const LAG_SHARE = 1 / 6;
 const MIN_LAG_MS = 2000;
-/** A limit ends when no tick has been missed for at least this long. */
+/** The limit on running handlers ends when the event loop has missed no tick for at least this long. */
 const MIN_CALM_MS = 3000;
 /** A block is attributed to the handlers that end within this time. */
 const ATTRIBUTION_MS = 3000;
@@ -47,7 +51,10 @@ export class Pace {
   #calmMs = MIN_CALM_MS;
   #block: Block | undefined;
   #running = 0;
-  /** Since the last tick: the most handlers that have run at once, those that have ended, and the time of starts. */
+  /**
+   * Since the last tick: the most handlers that have run at once, those that have ended, and the time spent in starting
+   * handlers.
+   */
   #peak = 0;
   #ended = 0;
   #startsMs = 0;
@@ -82,7 +89,10 @@ export class Pace {
     this.#ticker = this.#clock.every(TICK_MS, () => this.#tick());
   }
 
-  /** Each handler that has run without a lag allows one more. */
+  /**
+   * Is called when a handler has ended. If the event loop was not blocked meanwhile, the limit on running handlers
+   * rises by one.
+   */
   ended(beganAt: number): void {
     this.#running--;
     if (this.#isLimited && beganAt >= this.#limitedAt) this.limit++;
@@ -142,7 +152,8 @@ export class Pace {
     this.limit = limit;
     this.#limitedAt = endedAt;
     this.#block = undefined;
-    // Handlers that first wait and then compute must get as far as their computation before a calm loop proves anything.
+    // Handlers that first wait and then compute must get as far as their computation before an unblocked event loop
+    // shows that they are harmless.
     this.#calmMs = Math.min(this.#leaseMs, Math.max(MIN_CALM_MS, 2 * waitedMs));
   }
 }

@@ -69,21 +69,27 @@ export interface PopServiceOptions extends PopLimits, ListenerOptions {
  */
 const RETRY_SECONDS = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 const ORDERED_RETRY_MS = 1000;
-/** Handlers that end within this time would mostly wait for pops, so each such call lets one more message be prefetched. */
+/**
+ * If handlers end within this time, the consumer would spend most of its time waiting for pops. So each such call lets
+ * one more message be prefetched.
+ */
 const QUICK_CALL_MS = 10;
 const MAX_PREFETCH = 128;
 /** A kill costs each prefetched message an attempt, so nothing is prefetched with fewer retries than this. */
 const MIN_RETRIES_TO_PREFETCH = 3;
 /** The close waits this long for ordered handlers that have passed their time limit, and may never return. */
 const OVERDUE_WAIT_MS = 10_000;
-/** A last attempt after a crash has this long to crash again, before another such attempt may begin. */
+/**
+ * If a message's previous attempt ended in a crash, its last attempt runs alone for this long before another such
+ * attempt may begin.
+ */
 const PROBATION_MS = 10_000;
 /** A broker takes some seconds to deliver the message of an expired lease again. */
 const RETURN_WAIT_MS = 10_000;
 
 interface Task {
   readonly from: PopSource;
-  /** A lease that has expired is replaced if its message returns while the handler runs. */
+  /** The leases of the task's messages. An expired lease is replaced if its message returns while the handler runs. */
   readonly leases: Lease[];
   readonly call: HandlerCall;
   /** On the monotonic clock. */
@@ -103,7 +109,10 @@ export class PopService {
   readonly #successors = new Map<string, Task[]>();
   /** Ordered handlers that have lost their slot, but still run. */
   readonly #overdue = new Underway();
-  /** Running tasks whose lease has expired. Each timer gives up the wait for the message's return. */
+  /**
+   * Running tasks whose lease has expired. Each has a timer, which ends the wait for the broker to deliver the message
+   * again.
+   */
   readonly #unleased = new Map<Task, Timer>();
   readonly #pace: Pace;
   readonly #late = new LateSuccesses();
@@ -174,7 +183,10 @@ export class PopService {
     return isOpen && this.#lateReports === 0 ? slots * this.#options.batchSize + this.#prefetch : 0;
   }
 
-  /** Without order, a message whose lease has run out may well return to this consumer, so its handler is left alone for a while. */
+  /**
+   * Without order, a message whose lease has run out may well return to this consumer, so its handler is left alone for
+   * a while.
+   */
   #lost(lease: Lease, reason: string, cause: LossCause): void {
     const task = [...this.#running].find(({ leases }) => leases.includes(lease));
     if (task === undefined) return;
@@ -217,7 +229,10 @@ export class PopService {
     this.#unleased.delete(task);
   }
 
-  /** A handler that reads its signal may now return without having done its work, so only the success of another counts. */
+  /**
+   * Aborts a handler whose lease is lost. A handler that reads its signal may then return without having done its work,
+   * so a late success counts only if the handler has ignored its signal.
+   */
   #abandon({ call }: Task, lease: Lease, reason: string): void {
     call.abandon(reason);
     if (call.hasSignal || !this.#countsLateSuccess) return;
@@ -228,7 +243,7 @@ export class PopService {
 
   #demand({ pops, waiting }: PopSource, share: number): PopDemand | undefined {
     const { order, popBatchNums = MAX_POP_MESSAGES, popInvisibleTime, popThresholdForQueue } = this.#options;
-    // Several pops at once must not carry a source far past its limit.
+    // Concurrent pops must not fetch far more messages than the source's limit allows.
     if (waiting + pops * popBatchNums > (popThresholdForQueue ?? Number.POSITIVE_INFINITY)) return undefined;
     const maxMessages = Math.min(share, popBatchNums);
     return { maxMessages, invisibleMs: popInvisibleTime, inOrder: order !== undefined, isLeased: true };
@@ -264,7 +279,8 @@ export class PopService {
     const suspects: Lease[] = [];
     for (const lease of leases) {
       const { reconsumeTimes, lastError } = lease.message;
-      // A broker that knows leases keeps the error of a failure, so without one the last attempt has ended in a crash.
+      // A broker that knows leases keeps the error of a failure, so a retry without an error shows that the previous
+      // attempt has ended in a crash.
       const hasCrashed = knowsLeases && reconsumeTimes > 0 && lastError === undefined;
       // Messages without tries left become dead letters. RocketMQ's client acknowledges them instead, which loses them.
       if (reconsumeTimes > maxReconsumeTimes) {
@@ -285,8 +301,9 @@ export class PopService {
   }
 
   /**
-   * A message that crashes its process costs an attempt of each one that runs beside it. So their last attempts are
-   * staggered, and only the culprit becomes a dead letter. The others are back at the broker before one begins.
+   * A message that crashes its process costs an attempt of every message that runs beside it. So their last attempts
+   * are staggered, and only the culprit becomes a dead letter. Before such a last attempt begins, the other messages
+   * are given back to the broker.
    */
   #admitOneOf(from: PopSource, leases: Lease[]): void {
     const poppedAt = this.#options.clock.monotonic();
@@ -331,7 +348,10 @@ export class PopService {
     if (leases[0]!.renewal !== undefined) void this.#awaitReport();
   }
 
-  /** The lease may have expired. Then the broker must hear that its message never began before this pops it again. */
+  /**
+   * The lease may have expired. In that case the broker must learn that the message never reached a handler, before
+   * this consumer pops it again.
+   */
   async #awaitReport(): Promise<void> {
     this.#lateReports++;
     await endsWithin(this.#client.clock, RETRY_MS, new Promise<void>((resolve) => this.#leases.afterRequests(resolve)));
@@ -372,7 +392,10 @@ export class PopService {
     return order === 'queue' ? queueKey(queue) : `${topic} ${properties.get(PropertyName.SHARDING_KEY) ?? msgId}`;
   }
 
-  /** The broker keeps the order, except that it delivers a message again after a lost lease. That one has to wait here. */
+  /**
+   * The broker keeps the order, except that it delivers a message again after a lost lease. Such a message has to wait
+   * here until its earlier handler has ended.
+   */
   #takesTurn(key: string, task: Task): boolean {
     const waiting = this.#successors.get(key);
     if (waiting === undefined) this.#successors.set(key, []);

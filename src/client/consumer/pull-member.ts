@@ -33,7 +33,7 @@ export class PullMember extends QueueMember {
   readonly #telemetry: Telemetry;
   readonly #autoCommit: boolean;
   readonly #thresholdForAll: number;
-  /** The queues that `assign` has chosen. It is undefined if the group shares the queues. */
+  /** The queues that `assign` has chosen. It is undefined if the group rebalances the queues. */
   #fixed: readonly MessageQueue[] | undefined;
   /** The next offset to return, for each queue that has returned messages. */
   readonly #positions = new Map<string, { queue: MessageQueue; offset: number }>();
@@ -152,7 +152,7 @@ export class PullMember extends QueueMember {
   }
 
   override heartbeatData(): ConsumerData {
-    // Chosen queues are not shared, so brokers need not know the subscription.
+    // Queues from `assign` take no part in a rebalance, so brokers need not know the subscription.
     return this.#fixed === undefined ? super.heartbeatData() : { ...super.heartbeatData(), subscriptionDataSet: [] };
   }
 

@@ -79,12 +79,13 @@ export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLim
   maxReconsumeTimes?: number;
   /**
    * A failed message is tried again after this many ms, or after what this function returns for the message and its
-   * error. A Java broker rounds the delay up to one of its levels. By default the delays are 10 s, 30 s, 1 min and so on.
+   * error. A Java broker rounds the delay up to one of its levels. By default the delays are 10 s, 30 s, 1 min and so
+   * on.
    */
   retryDelayMs?: RetryDelay;
   /**
-   * The event `stalled` reports a handler that has run, or a message that has blocked an ordered queue, for this many ms.
-   * The default is 60000.
+   * The event `stalled` reports a handler that has run, or a message that has blocked an ordered queue, for this many
+   * ms. The default is 60000.
    */
   stalledAfterMs?: number;
   /** An ordered consumer tries a failed message again after this many ms, from 10 to 30000. The default is 1000. */
@@ -250,7 +251,7 @@ export class PushConsumer extends Closable<'rebalanced' | 'handlerFailed' | 'sta
 
 /**
  * Returns the options with a listener of our own that wraps the program's function. `markListener` can then rename the
- * wrapper. Beside a listener, a `handler` is taken for a field of the program's own.
+ * wrapper. If a listener is given too, the option `handler` is assumed to be the program's own field, and is ignored.
  * @throws GantryError CONFIG_VALUE
  */
 function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptions): PushConsumerOptions {

@@ -2,7 +2,7 @@
 //
 //   Rebalancer -> PullLoop -> ProcessQueue -> ConsumeService or OrderlyService -> listener -> OffsetStore
 //
-// With `clientRebalance=false` a broker shares the queues out, and PopService pops from some of them.
+// With `clientRebalance=false` a broker assigns the queues, and PopService pops from some of them.
 
 import { type Clock, endsWithin, MINUTE_MS } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
@@ -141,8 +141,8 @@ export class PushMember extends QueueMember {
   }
 
   override async rebalance(): Promise<boolean> {
-    // Unlike in RocketMQ, a paused member takes part. Otherwise it would keep queues that belong to others now, and
-    // overwrite their progress with its old offsets.
+    // Unlike in RocketMQ, a paused member takes part in the rebalance. Otherwise it would keep queues that belong to
+    // others now, and overwrite their progress with its old offsets.
     if (!this.isRunning()) return true;
     this.#pop?.sources.retain(new Set(this.topics()));
     return super.rebalance();
@@ -172,7 +172,7 @@ export class PushMember extends QueueMember {
     return this.#paused || (this.#orderly !== undefined && !taken.locked && this.messageModel === 'CLUSTERING');
   }
 
-  /** Without the queue's lock, a reset is for the member that has it. */
+  /** If this member lacks the queue's lock, a reset of the offset is meant for the member that has the lock. */
   override async foreignOffset(taken: ProcessQueue): Promise<number | undefined> {
     return this.lockQueue === undefined || taken.locked ? super.foreignOffset(taken) : undefined;
   }

@@ -102,8 +102,9 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   }
 
   /**
-   * Unlike in RocketMQ, `consumeFromWhere` applies to a broadcasting member only when it first reads a topic. In a queue
-   * that it finds later, it begins with what was stored since then. A broker does the same for a group that shares.
+   * Unlike in RocketMQ, `consumeFromWhere` applies to a broadcasting member only when it first reads a topic. In a
+   * queue that it finds later, it begins with what was stored since then. A broker does the same for a group that does
+   * not broadcast.
    */
   async initialOffset(queue: MessageQueue): Promise<number> {
     const { client, store, from } = this;

@@ -48,8 +48,8 @@ export class RetryPlanner {
   }
 
   /**
-   * The error's own decision comes first, then what the listener has set in its context, then the option. A `delayLevel`
-   * other than 0 stands for such a setting, and a negative one gives up.
+   * The error's own decision comes first, then what the listener has set in its context, then the option. A
+   * `delayLevel` other than 0 means that the listener has set it, and a negative level makes the message a dead letter.
    */
   plan(message: ReceivedMessage, { error }: Failure, delayLevel: number): RetryPlan {
     const { drops, events, maxReconsumeTimes } = this.#options;

@@ -40,8 +40,8 @@ export interface SimpleConsumerOptions extends ClosableOptions {
 /** The options of `receive` and `messages`. */
 export interface ReceiveOptions extends Abortable {
   /**
-   * At most this many messages are taken from the broker in one request, from 1 to 32. The default is 16, or in a loop as
-   * many of those as its body can start soon.
+   * At most this many messages are taken from the broker in one request, from 1 to 32. The default is 16, or in a loop
+   * as many of those as its body can start soon.
    */
   maxMessages?: number | undefined;
   /** The messages stay invisible to the group for this many ms. The default is the consumer's option of this name. */
@@ -170,8 +170,8 @@ export class SimpleConsumer extends Closable {
 
   /**
    * Yields messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. A
-   * message stays invisible until the body ends or changes that time. The loop keeps going while brokers are unreachable or
-   * the group is suspended. When the program leaves the loop, messages that were taken from the
+   * message stays invisible until the body ends or changes that time. The loop keeps going while brokers are
+   * unreachable or the group is suspended. When the program leaves the loop, messages that were taken from the
    * broker and not handed out are given back.
    * @throws GantryError CLIENT_STATE (not started, or no topic), CONFIG_VALUE; BrokerError when a broker refuses
    * permanently
@@ -225,7 +225,7 @@ export class SimpleConsumer extends Closable {
    * await consumer.changeInvisibleDuration(message, 120_000);
    */
   async changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
-    // The message gets a new handle, so a copy of it won't do.
+    // The message gets a new handle, so the caller must pass the received object and not a copy.
     checkArgument('message', message, RECEIVED_ITSELF, undefined, 'MESSAGE');
     const ms = checkArgument(
       'invisibleDurationMs',

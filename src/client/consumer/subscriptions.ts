@@ -41,7 +41,7 @@ export class Subscriptions {
     return this.#byTopic.delete(topic);
   }
 
-  /** Returns the entry of a topic, with the announced version. */
+  /** Returns the subscription to a topic, with the announced version. */
   get(topic: string): SubscriptionData | undefined {
     const data = this.#byTopic.get(topic);
     return data === undefined ? undefined : { ...data, subVersion: this.#announced.get(topic) ?? 0 };

@@ -39,11 +39,11 @@ export interface Change {
   /** It is undefined for something new. */
   readonly before: Definition | undefined;
   readonly fields: Definition;
-  /** A new topic or group takes its remaining settings from this broker. */
+  /** A new topic or group takes the settings that the definition doesn't name from this broker. */
   readonly model: BrokerDefinitions | undefined;
 }
 
-/** Returns no change if the broker has all of `wanted` that it can keep. */
+/** Returns no change if the broker has all of `wanted` that it supports. */
 export function changesFor(
   broker: BrokerDefinitions,
   kind: Kind,
@@ -59,7 +59,7 @@ export function changesFor(
     : [{ broker, kind, name, before, fields, model }];
 }
 
-/** Says what the broker can't keep of a definition, if there is anything. */
+/** Says what the broker does not support of a definition, if there is anything. */
 export function lossesAt(broker: BrokerDefinitions, kind: Kind, name: string, wanted: Definition): string[] {
   const { brokerName, product } = broker;
   const lacking = unkept(broker, kind, name);
@@ -94,7 +94,7 @@ export function holderOf(broker: BrokerDefinitions, kind: 'topics' | 'groups', n
   return { address, brokerName, cluster: settings.get('brokerClusterName') ?? '', before: stored[kind].get(name) };
 }
 
-/** The model's attributes are among the change's fields already, as far as the broker can keep them. */
+/** The attributes of the model broker are among the change's fields already, as far as the broker can keep them. */
 function storedForm({ broker, fields, model, name }: Change, kind: 'topics' | 'groups') {
   const named = Object.entries(kind === 'topics' ? TOPIC_FIELDS : GROUP_FIELDS).filter(([field]) => field in fields);
   return {

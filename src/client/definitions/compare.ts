@@ -32,7 +32,7 @@ export function namesIn(brokers: readonly BrokerDefinitions[], kind: Kind): stri
   return [...new Set(brokers.flatMap((broker) => [...broker[kind].keys()]))].sort();
 }
 
-/** Returns the brokers that have a definition. Those that can keep most of it come first. */
+/** Returns the brokers that have a definition. The brokers whose product supports most of its fields come first. */
 export function holdersOf(brokers: readonly BrokerDefinitions[], kind: Kind, name: string): BrokerDefinitions[] {
   const all = brokers.filter((broker) => broker[kind].has(name));
   // The copy that a move has left behind has no permissions, and may be out of date.

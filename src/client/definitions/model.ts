@@ -92,14 +92,14 @@ export function isTrial({ settings }: BrokerDefinitions): boolean {
   return settings.get('gantryTrialBroker') === 'true';
 }
 
-/** If a broker can't keep a definition at all, this returns what it lacks. */
+/** If a broker does not support this kind of definition at all, this returns the feature that it lacks. */
 export function unkept({ lacks, settings }: BrokerDefinitions, kind: Kind, name: string): string | undefined {
   if (lacks.includes(kind)) return kind;
   const knowsUsers = checksUsers(settings) || !lacks.includes('users');
   return kind === 'quotas' && name.startsWith('User:') && !knowsUsers ? 'quotas of users' : undefined;
 }
 
-/** Returns as much of a definition as a product can keep. */
+/** Returns as much of a definition as a product, such as RocketMQ 4.9, supports. */
 export function fitted(definition: Definition, product: Product): Definition {
   if (product === 'Gantry') return definition;
   const shared = only(definition, (field) => field !== 'handlerMinutes' && !field.startsWith(`${ATTRIBUTE}gantry.`));

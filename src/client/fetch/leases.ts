@@ -102,7 +102,10 @@ export class Leases {
     );
   }
 
-  /** Works like `giveBack`, for a message that never reached a handler. That is worth saying even of a lost lease. */
+  /**
+   * Works like `giveBack`, for a message that never reached a handler. The broker is told so even if the lease is lost,
+   * so that the delivery does not count as an attempt.
+   */
   giveBackUnstarted(lease: Lease): void {
     if (lease.renewal !== undefined) {
       this.#requests.add(this.release(lease).then(() => this.giveBackUnstarted(lease)));
@@ -131,7 +134,7 @@ export class Leases {
         return await request(leftMs <= 0 ? settings.requestTimeoutMs : Math.max(MIN_TIMEOUT_MS, Math.ceil(leftMs / 2)));
       } catch (error) {
         const now = clock.monotonic();
-        // A broker that is down gives the message to nobody else.
+        // A broker that is down can't give the message to another member, so the lease is extended.
         if (isNobodyServing(error)) lease.expiresAt = Math.max(lease.expiresAt, now + BROKER_GRACE_MS);
         const wouldEndAt = now + REPEAT_MS + MIN_TIMEOUT_MS;
         if (!isTemporary(error) || wouldEndAt >= Math.min(lease.expiresAt, this.#repeatsUntil)) throw error;
@@ -206,9 +209,11 @@ export class Leases {
       lease.renewAt = sentAt + this.#durationMs / 3;
       lease.expiresAt = sentAt + this.#durationMs;
     } catch (error) {
-      // A refusal may be lifted, and takes nothing from the time that was granted.
+      // A refusal may be temporary, and the lease stays valid for the time that was already granted. So the renewal is
+      // repeated.
       lease.renewAt = clock.monotonic() + MIN_TIMEOUT_MS;
-      // Attempts end before the lease does. So one that ends later has timed out because the event loop was blocked.
+      // A renewal's time limit ends before the lease does. So a renewal that fails later than that was delayed by a
+      // blocked event loop.
       const wasBlocked = clock.monotonic() > lease.expiresAt;
       if (lease.renewAt + REPEAT_MS >= lease.expiresAt) {
         this.#lose(lease, errorText(error), wasBlocked ? 'late' : 'failed');

@@ -64,13 +64,15 @@ export interface PopResult {
   order?: PopOrder | undefined;
   /** Whether the group is set to be ordered. It is undefined unless the broker knows leases. */
   isGroupOrderly?: boolean | undefined;
-  /** A Gantry broker tells this to a consumer that leases, from release 0.7 on. */
+  /** The group's retry settings. A Gantry broker sends them to a consumer that leases, from release 0.7 on. */
   groupPolicy?: GroupPolicy | undefined;
 }
 
 export interface GroupPolicy {
   readonly retries: number;
-  /** The last one is repeated. They are undefined if the group has none of its own. */
+  /**
+   * The delays of the retries, of which the last is repeated. This is undefined if the group has no delays of its own.
+   */
   readonly delaysMs: readonly number[] | undefined;
 }
 
@@ -159,7 +161,8 @@ export class PopProtocol {
 
   /**
    * Leaves the group, and waits for the answers to open pops, so that their messages can be given back. A Gantry broker
-   * ends long polls at that point, but an answer may still wait for its disk or the network. Other brokers are not awaited.
+   * ends long polls at that point, but an answer may still wait for its disk or the network. Other brokers are not
+   * awaited.
    */
   async leaveGroup(): Promise<void> {
     const { clock } = this.#client;
@@ -203,7 +206,7 @@ export class PopProtocol {
     ]);
   }
 
-  /** Java's proxy and RocketMQ 5.1.0 refuse batches, so the messages of a refused one go singly. */
+  /** Java's proxy and RocketMQ 5.1.0 refuse batches, so the messages of a refused batch are acknowledged one by one. */
   async #ackBatch(batch: BatchAcks, timeoutMs: number | undefined): Promise<void> {
     const { messages } = batch;
     const queue = queueOf(messages[0]!, handleOf(messages[0]!));
@@ -315,7 +318,8 @@ export class PopProtocol {
       gantryState: request.state,
       gantryLease: request.isLeased || undefined,
     };
-    // A late answer is better than none, whose messages would lose an attempt, while their lease can still be renewed.
+    // A pop with leases waits longer for its answer. If it timed out, its messages would lose an attempt, whereas the
+    // leases in a late answer can still be renewed.
     const answerMs = request.isLeased ? LEASED_ANSWER_MS : ANSWER_MS;
     const answer = this.#client.invokeBroker(address, RequestCode.POP_MESSAGE, header, null, request.pollMs + answerMs);
     this.#open.set(answer, address);

@@ -1,9 +1,9 @@
 // Pops from several queues or brokers, and takes only as many messages as their consumer has room for.
 //
-// A source whose last answer was full has a backlog. Such sources take turns, with pops that don't wait and that reserve
-// their room. Each of the other sources has one long poll, which reserves nothing, since it may stay empty. So more can
-// arrive than there is room for, and the consumer then gives the surplus back. A consumer avoids that by demanding
-// pops that never wait (receive-calls.ts).
+// A source whose last answer was full has a backlog. Such sources take turns, with pops that don't wait and that
+// reserve their room. Each of the other sources has one long poll, which reserves nothing, since it may stay empty. So
+// more can arrive than there is room for, and the consumer then gives the surplus back. A consumer avoids that by
+// demanding pops that never wait (receive-calls.ts).
 
 import type { Timer } from '../../common/index.ts';
 import { errorText, RETRY_MS, type Waiter } from '../../common/index.ts';
@@ -25,7 +25,7 @@ const ORDERED_POLL_MS = 2000;
  */
 const AT_ONCE_MS = 20;
 const AT_ONCE_PAUSE_MS = 50;
-/** A consumer that has had no room for this long says so, and repeats that. */
+/** A consumer that has had no room for this long sends its brokers a notice, and repeats the notice every NOTICE_MS. */
 const FIRST_NOTICE_MS = 50;
 const NOTICE_MS = 10_000;
 const BROKER_FLOW_CONTROL_MS = 20;
@@ -38,7 +38,7 @@ const MAX_RESERVATION_MS = 3000;
 /** A queue, or all queues of a topic on one broker. RocketMQ calls this PopProcessQueue. */
 export interface PopSource {
   readonly queue: MessageQueue;
-  /** A source is replaced with its filter, so that the new one need not wait for a long poll with the old one. */
+  /** The filter. When it changes, the source is replaced, so that no pop waits for a long poll with the old filter. */
   readonly expression: string | undefined;
   dropped: boolean;
   /** The number of messages that are not consumed yet. */
@@ -52,8 +52,9 @@ export interface PopSource {
   hasBacklog: boolean;
   /** How long its next pop reserves its room. */
   reservationMs: number;
-  /** Whether its last answer had no message, and whether a pop under way has outlasted its reservation. */
+  /** Whether the last answer had no message. */
   wasEmpty: boolean;
+  /** Whether a pop under way has outlasted its reservation. */
   isOverdue: boolean;
   /** Whether its broker has shown that it knows the notice that a consumer has no room. */
   takesNotices: boolean;
@@ -66,7 +67,7 @@ export interface PopSource {
 /** What a consumer wants of one pop. */
 export interface PopDemand extends Pick<PopRequest, 'inOrder' | 'invisibleMs' | 'isLeased' | 'maxMessages'> {
   readonly maxPollMs?: number;
-  /** Is called when the pop has brought no message. A consumer that has this reports the error itself. */
+  /** Is called when the pop has brought no message. A consumer that defines this callback reports errors itself. */
   missed?(error?: unknown): void;
 }
 
@@ -79,9 +80,12 @@ export interface PopSourcesOptions {
   subscription(topic: string): SubscriptionData | undefined;
   /** Returns how many more messages the consumer can start soon. */
   room(): number;
-  /** With this, `room` counts calls, of which each takes the answer of one pop. */
+  /** If true, `room` counts waiting `receive` calls instead of messages. Each call takes the answer of one pop. */
   readonly servesCalls?: boolean;
-  /** Says why there is no room. Without this, long polls stay open meanwhile. */
+  /**
+   * Says why there is no room. Without this callback, no notice is sent, and long polls stay open while there is no
+   * room.
+   */
   state?(): 'busy' | 'paused';
   /** `share` is the source's part of the room. With undefined, the source is left out for now. */
   demand(source: PopSource, share: number): PopDemand | undefined;
@@ -151,7 +155,7 @@ export class PopSources {
     });
   }
 
-  /** Ends the pauses of sources. They take turns, so that what has piled up in them does not come all at once. */
+  /** Ends the pauses of sources. The sources then take turns, so that their backlog does not come all at once. */
   pollAgain(sources: readonly PopSource[]): void {
     for (const source of sources) {
       source.pause = undefined;
@@ -191,7 +195,10 @@ export class PopSources {
     }
   }
 
-  /** The first notice ends the long polls, and the later ones tell `doctor` why nobody asks. */
+  /**
+   * Tells the brokers that the consumer has no room. The first notice ends the long polls, and later notices let
+   * `doctor` explain why the consumer doesn't pop.
+   */
   #sendNotices(isFirst = true): void {
     const { initMode, protocol } = this.#options;
     const notice = {
@@ -210,7 +217,10 @@ export class PopSources {
     this.#noticeTimer = this.#client.clock.after(NOTICE_MS, () => this.#sendNotices(false));
   }
 
-  /** Messages may have piled up in every source whose long poll a notice has ended, so those take turns again. */
+  /**
+   * Stops the notices. A source whose long poll was ended by a notice may have a backlog by now, so such sources take
+   * turns.
+   */
   #cancelNotices(): void {
     if (this.#noticeTimer === undefined) return;
     this.#noticeTimer.cancel();
@@ -263,7 +273,8 @@ export class PopSources {
     // A Java broker would hand out successors together with their predecessor, and count an attempt for each.
     const isUnconfirmed = order !== undefined && source.order === undefined;
     const maxMessages = isUnconfirmed ? 1 : demand.maxMessages;
-    // The poll of a consumer whose loop is blocked ends before its leases do, or it would take their retries unseen.
+    // A poll lasts at most half the invisible time. If the consumer's event loop is blocked, the poll thus ends before
+    // the leases expire, and cannot pop the retries of those messages for a consumer that doesn't run.
     const usualMs = isUnconfirmed ? ORDERED_POLL_MS : Math.min(POLL_MS, demand.invisibleMs >> 1);
     const pollMs = hasBacklog ? 0 : (demand.maxPollMs ?? usualMs);
     const began = clock.monotonic();
@@ -303,7 +314,8 @@ export class PopSources {
       held = 0;
       this.fillSoon();
     };
-    // The idle topics of a stalled broker would each hold up the other brokers, and probably for no message.
+    // An idle topic on a stalled broker reserves nothing. Otherwise each such topic would delay the pops at other
+    // brokers, although it probably has no message.
     const isSkipped = this.#options.servesCalls && source.wasEmpty && this.#isStalled(source.queue.brokerName);
     const timer = this.#client.clock.after(isSkipped ? 0 : source.reservationMs, () => {
       source.isOverdue = true;
@@ -331,7 +343,10 @@ export class PopSources {
   }
 }
 
-/** Calls can't hold a surplus, so they wait for a broker that answers slowly, but not again for one that was silent. */
+/**
+ * Returns how long the next pop reserves its room. `receive` calls can't keep surplus messages, so the reservation
+ * grows for a broker that answers slowly, but not for a broker that did not answer.
+ */
 function reservationAfter(tookMs: number, isAnswered: boolean): number {
   if (!isAnswered && tookMs >= RESERVATION_MS) return 0;
   return Math.min(MAX_RESERVATION_MS, Math.max(RESERVATION_MS, 2 * tookMs));

@@ -75,11 +75,11 @@ const FLOW_CONTROL_MS = 50;
 const RESET_CHECK_MS = 1000;
 const MIB = 1024 * 1024;
 
-/** What the loop of one queue remembers while it doesn't pull. */
+/** The state of a queue's pull loop while the loop is paused or its buffer is full. */
 interface Idle {
   /** The monotonic time of the last pull, or of the last check for a reset. */
   askedAt: number;
-  /** The last foreign offset that turned out not to be a reset. */
+  /** The last offset that somebody else had saved at the broker, and that turned out not to be a reset. */
   harmless: number | undefined;
 }
 

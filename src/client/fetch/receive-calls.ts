@@ -105,7 +105,8 @@ export class ReceiveCalls {
   }
 
   #demand(source: PopSource): PopDemand | undefined {
-    // A call does not end empty on the word of a watch, whose answer may be on its way.
+    // A call whose time is up pops a watched source once more before it returns empty, since the watch's answer may be
+    // on its way.
     const isWatched = this.#watches.has(source);
     const calls = [...this.#calls.values()].filter(
       ({ exhausted, isOver }) => !exhausted.has(source) && (isOver || !isWatched),

@@ -1,17 +1,23 @@
 // Waits for messages at empty sources without taking any. A long poll can't be cancelled, so one at each source would
 // take messages after another source has ended the call. A NOTIFICATION only says that there is something to pop.
 //
-// It is merely a hint: however a watch ends, the source is popped again, and that pop reports errors. Pops take turns, so
-// those of idle sources would delay a message. A watch therefore repeats its notification while a call is open.
+// It is merely a hint: however a watch ends, the source is popped again, and that pop reports errors. Pops take turns,
+// so those of idle sources would delay a message. A watch therefore repeats its notification while a call is open.
 
 import type { Clock } from '../../common/index.ts';
 import type { PopSource, PopSourcesOptions } from './pop-sources.ts';
 
-/** A Java broker notifies only one member of a group. If that one is busy, the others find the message within this time. */
+/**
+ * A Java broker notifies only one member of a group. If that member is busy, the others find the message within this
+ * time.
+ */
 const NOTIFICATION_MS = 1000;
 /** A source whose server refuses notifications, as the proxy of 0.7.0 does, is polled at this interval. */
 const POLL_INTERVAL_MS = 200;
-/** Both times are at least this long for each source of the consumer, which bounds the requests of an idle one. */
+/**
+ * The two intervals above are at least this many ms times the number of sources, which bounds the request rate of an
+ * idle consumer.
+ */
 const MS_PER_SOURCE = 50;
 /** A broker may announce messages that a pop can't take. Such watches begin at least this far apart. */
 const MIN_INTERVAL_MS = 50;

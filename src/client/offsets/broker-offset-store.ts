@@ -50,7 +50,8 @@ export class BrokerOffsetStore extends OffsetStore {
     };
     const response = await this.#client.invokeBroker(address, RequestCode.QUERY_CONSUMER_OFFSET, header);
     if (response.code === ResponseCode.QUERY_NOT_FOUND) {
-      // Only Gantry up to 0.7.0 answers so. It has not checked whether the queue was added after the group began.
+      // Only Gantry up to 0.7.0 sends this field here. Such a broker has not checked whether the queue was added after
+      // the group began.
       const isUnchecked = taking?.beginsByTime && response.ext[BEGAN_MS_AGO] !== undefined;
       return isUnchecked ? this.fetch(queue, { wantsNewOnly: false }) : undefined;
     }

@@ -103,10 +103,12 @@ export class LocalOffsetStore extends OffsetStore {
   /** @throws GantryError CONFIG_FILE when the file or its `.bak` exists, but neither can be read. */
   #load(): void {
     if (this.#loaded) return;
-    // A worker without a file of its own begins where the first one is, since earlier versions shared that file.
+    // A worker without a file of its own starts from the first worker's file, since all workers shared that file in
+    // earlier versions.
     const hasOwn = [this.path, `${this.path}.bak`].some((path) => this.#fs.stat(path) !== undefined);
     const path = hasOwn ? this.path : `${this.#folder}/offsets.json`;
-    // The marks of an earlier version would not fit the offsets that are saved from now on.
+    // `gantryLogMarks`, which an earlier version wrote, is dropped, since it would not match the offsets that are saved
+    // from now on.
     loadSaved(this.#fs, this.#logger, path, ({ offsetTable, gantryLogMarks: _, gantrySince, ...others }) => {
       this.#since = numbersIn(gantrySince);
       for (const [queue, value] of queueEntries(offsetTable)) {

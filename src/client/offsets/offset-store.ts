@@ -7,10 +7,10 @@ import { OffsetTable } from './offset-table.ts';
 /** An offset is that of the next message to consume. */
 export abstract class OffsetStore extends OffsetTable {
   /**
-   * Returns the saved offset, or undefined if there is none. Rejects when it cannot be read, or when the queue that the
-   * member is `taking` is held by one that is closing. With `wantsNewOnly`, a
-   * Gantry broker answers with the first message since the group began if it has no offset. With `beginsByTime`, a
-   * broker does not answer 0 merely because the queue is young.
+   * Returns the saved offset, or undefined if there is none. Rejects when it cannot be read, or when the member is
+   * `taking` over a queue that a closing member still holds. With `wantsNewOnly`, a Gantry broker answers with the
+   * first message since the group began if it has no offset. With `beginsByTime`, a broker does not answer 0 merely
+   * because the queue is young.
    */
   abstract fetch(
     queue: MessageQueue,

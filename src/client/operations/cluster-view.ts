@@ -1,5 +1,5 @@
-// Gives operations one view of a cluster, merged from all its name servers. They don't copy from each other, so one that
-// has just started knows nothing, and one that is cut off knows the past.
+// Gives operations one view of a cluster, merged from all its name servers. They don't copy from each other, so one
+// that has just started knows nothing, and one that is cut off knows the past.
 
 import { type Clock, GantryError, type JsonObject, parseJson, splitEntries, within } from '../../common/index.ts';
 import { type ExtFields, type Invoke, parseTopicRoute, ResponseCode, type TopicRoute } from '../../remoting/index.ts';
@@ -27,9 +27,12 @@ const MAX_DISCOVERED = 64;
 
 export class ClusterView {
   readonly #deps: ViewDependencies;
-  /** These have been waited for in vain. They are still asked, but hold up no useful answer until they reply. */
+  /**
+   * The name servers whose last query timed out. They are still asked, but until they reply again, no query waits for
+   * them once it has a useful answer.
+   */
   readonly #silent = new Set<string>();
-  /** The queries under way, each with the monotonic time since which its name server has owed an answer. */
+  /** The queries under way, each with the monotonic time since which its name server has left a query unanswered. */
   readonly #pending = new Set<{ readonly address: string; readonly atMs: number }>();
   /** The name servers that only the brokers have named. */
   #discovered: readonly string[] = [];
@@ -54,12 +57,15 @@ export class ClusterView {
     return this.#addresses();
   }
 
-  /** A name server that the user has not given may serve further clusters, so only these count there. */
+  /**
+   * Returns the clusters to consider at a name server, or undefined for all. A name server that only the brokers have
+   * named may also serve clusters that the user has not asked about.
+   */
   clustersAt(nameServer: string): readonly string[] | undefined {
     return this.#discovered.includes(nameServer) ? this.#clusters : undefined;
   }
 
-  /** Leaves out those that have let the latest query wait. */
+  /** Returns the name servers that have answered their latest query, or all if none has. */
   async responsiveNameServers(): Promise<readonly string[]> {
     const all = await this.allNameServers();
     const responsive = all.filter((address) => !this.#silent.has(address));
@@ -117,7 +123,10 @@ export class ClusterView {
     return ({ cluster }) => this.clustersAt(nameServer)?.includes(cluster) ?? true;
   }
 
-  /** Returns the answers in the order of the list. An empty one is quick to give, so it shortens the wait less. */
+  /**
+   * Asks all name servers, and returns the answers in the order of the list. The first answer limits the wait for the
+   * others. An empty answer shortens that wait less than a useful answer does.
+   */
   async #askAll<T>(ask: (address: string) => Promise<T>, isUseful: (answer: T) => boolean): Promise<T[]> {
     const { clock } = this.#deps;
     const addresses = await this.#addresses();
@@ -165,7 +174,8 @@ export class ClusterView {
       return splitEntries(list).filter((entry) => /^[^/]+:\d+$/.test(entry));
     };
     const listed = await within(clock, OTHERS_MS, Promise.any(brokers.slice(0, MAX_ASKED_BROKERS).map(listOf)), []);
-    // The two lists may spell one server differently, so that of the brokers is used only if it is longer.
+    // The user's list and the brokers' list may spell the same server differently, so the brokers' list is used only if
+    // it is longer.
     if (listed.length <= given.length) return;
     // An address from the brokers' network may mean nothing here, or the name server of another cluster.
     const ifOurs = async (address: string): Promise<string[]> => {

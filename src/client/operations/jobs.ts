@@ -43,7 +43,7 @@ export const UNCONFIRMED_NOTE: string =
   "a slave has not confirmed the group's offsets, because it lags, or runs RocketMQ or an older Gantry. If it " +
   'becomes master before it has copied them, the changed jobs may run again';
 
-/** The group, and the masters to ask. One that lacks the group is passed over. */
+/** The group, and the masters to ask. A master that lacks the group is skipped. */
 export interface JobScope {
   readonly requests: AdminRequests;
   readonly masters: readonly string[];
@@ -64,7 +64,10 @@ export interface JobListOptions extends JobSelection {
 export interface JobActionOptions extends JobSelection {
   /** Only counts what the action would do. */
   dryRun?: boolean | undefined;
-  /** Also changes the jobs that a simple consumer has received. One that it is still working on may then run twice. */
+  /**
+   * Also changes the jobs that a simple consumer has received. A job that the consumer is still working on may then run
+   * twice.
+   */
   withHeld?: boolean | undefined;
   /** Changes at most this many of the selected jobs, so that a fix can be tried on a few. */
   limit?: number | undefined;
@@ -215,7 +218,9 @@ async function runAction(
   }
 }
 
-/** A broker goes on with a request whose answer nobody waits for, so the count of the earlier answers is only a minimum. */
+/**
+ * A broker goes on with a request whose answer nobody waits for, so the count of the earlier answers is only a minimum.
+ */
 function progressText(changed: number, error: GantryError): string {
   const mayHaveMore = isNetworkError(error) && error.code !== 'REMOTING_CONNECT';
   if (changed === 0)
@@ -231,8 +236,8 @@ interface Query {
   /** The names as they were given. */
   readonly names: Record<keyof JobNames, string[]>;
   /**
-   * It is 2 if version 0.9.0 would ignore a part of the request, and so take more jobs than it means. It is 3 if version
-   * 0.10.0 would too, and otherwise 1.
+   * It is 2 if version 0.9.0 would ignore a part of the request, and so take more jobs than it means. It is 3 if
+   * version 0.10.0 would too, and otherwise 1.
    */
   needs: number;
 }
@@ -498,8 +503,8 @@ export function readyRemark(ready: number): string {
 }
 
 /**
- * Replays the next part of one broker's dead letters. The dashboard uses this for its own selections, and for a user who
- * has a right on the dead-letter topic instead of the group.
+ * Replays the next part of one broker's dead letters. The dashboard uses this for its own selections, and for a user
+ * who has a right on the dead-letter topic instead of the group.
  */
 export async function replaySomeLetters(
   requests: JobScope['requests'],

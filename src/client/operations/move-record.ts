@@ -24,7 +24,10 @@ export interface MoveRecord {
   /** Name servers don't copy from each other. Where they differ, the highest revision holds. */
   readonly revision: number;
   readonly stage: MoveStage;
-  /** The broker to which the topic went, and the placement before that. Both stay on the way back. */
+  /**
+   * The broker to which the topic was moved, and the placement before the move. Neither changes when the move is
+   * undone.
+   */
   readonly to: string;
   readonly before: Placement;
   readonly isBack: boolean;
@@ -35,13 +38,16 @@ export interface MoveRecord {
   readonly ignore: readonly string[];
   /** The move has suspended these groups on a target, to keep their order. */
   readonly held: ReadonlyArray<{ readonly brokerName: string; readonly group: string }>;
-  /** The fingerprints of the definitions when they were copied, by broker and subject. */
+  /** The fingerprints of the definitions at the time of their copying, by broker and by definition. */
   readonly prints: Readonly<Record<string, Readonly<Record<string, string>>>>;
   /** For each source that is out of the route, the sum of its queues' end offsets at that time. */
   readonly ends: Readonly<Record<string, number>>;
 }
 
-/** Returns the records by topic. One that can't be read is null. @throws GantryError if no name server answers. */
+/**
+ * Returns the move records by topic. A record that can't be read is null. @throws GantryError if no name server
+ * answers.
+ */
 export async function readMoves(
   requests: AdminRequests,
   nameServers: readonly string[],
@@ -75,7 +81,9 @@ export async function saveMove(
   );
 }
 
-/** A new topic of the same name must not find the record of a deleted one. Removing it needs the right to move topics. */
+/**
+ * A new topic of the same name must not find the record of a deleted one. Removing it needs the right to move topics.
+ */
 export async function forgetMove(
   requests: AdminRequests,
   nameServers: readonly string[],

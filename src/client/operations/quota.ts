@@ -26,8 +26,8 @@ export async function deleteQuota(requests: AdminRequests, address: string, reso
 }
 
 /**
- * Reads a quota back after a change, since a misspelt name limits nobody. A broker that does not tell is left out. One
- * that runs version 0.10.0 or earlier returns all its quotas.
+ * Reads a quota back after a change, to warn of a misspelt name, which would limit nobody. A broker that does not
+ * answer is left out. A broker that runs version 0.10.0 or earlier returns all its quotas.
  */
 export async function reviewQuota(
   requests: AdminRequests,

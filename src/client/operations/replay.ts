@@ -48,7 +48,8 @@ export async function planReplay(
   const { isPopped, refusal, topic } = await facts.targetOf(origin);
   if (isPopped) return { isPopped };
   if (topic !== undefined) return { topic };
-  // If the broker can't tell, the dead letter can: that of a group that pops names the retry topic that it came from.
+  // The dead letter shows whether its group pops: it then names the retry topic that it came from, and the replay goes
+  // there.
   if (refusal === undefined) return { topic: origin === last ? retryTopic(group) : last };
   if (await facts.isOnlyReader(origin)) return { topic: origin };
   return {
@@ -66,7 +67,8 @@ export async function applyReplay<Sent extends { queue: { brokerName: string }; 
   const key = dead.properties.get(PropertyName.SHARDING_KEY);
   if (isRetryTopic(topic)) return await send(copy);
   const sent = await send(copy, key === undefined ? undefined : (queues) => selectByShardingKey(queues, key));
-  // A broker that takes a copy for a repeated send answers with the original's position, before the dead letter.
+  // If the broker's de-duplication mistakes the replay for a repeated send, the answer has the original's position,
+  // which is before the dead letter.
   const isThere = sent.queue.brokerName === dead.queue.brokerName;
   if (!isThere || decodeOffsetMessageId(sent.offsetMsgId).offset > dead.physicalOffset) return sent;
   throw new GantryError('RESPONSE', `send de-duplication dropped the replay of message ${dead.msgId}; try again later`);
@@ -88,7 +90,10 @@ export function deadLetterCopy(message: ReceivedMessage, topic: string): Encoded
   return copyOf(message, topic, properties);
 }
 
-/** Has the broker store a dead letter in the retry topic of its group's pops. `ask` adds the group, and finds the broker. */
+/**
+ * Has the broker store a dead letter in the retry topic of its group's pops. `ask` adds the group, and finds the
+ * broker.
+ */
 export function replayForPops<Answer>(
   { msgId, physicalOffset: offset }: ReceivedMessage,
   ask: (code: number, fields: ExtFields) => Answer,

@@ -14,7 +14,9 @@ export type Stored = Readonly<Record<string, unknown>>;
 export interface Start {
   readonly address: string;
   readonly before?: Stored | undefined;
-  /** Without `before`, the settings that a change does not name come from this. */
+  /**
+   * The definition on another broker. If `before` is missing, it supplies the settings that the change does not name.
+   */
   readonly model?: Stored | undefined;
 }
 
@@ -74,7 +76,10 @@ export async function topicsIfKnown(
   return new Map(Object.entries(tables?.['topicConfigTable'] ?? {}));
 }
 
-/** Joins inherited attributes and changes (`+name=value`, `-name`). Something new accepts only additions. */
+/**
+ * Joins inherited attributes and changes (`+name=value`, `-name`). A topic or group that is being created accepts only
+ * additions.
+ */
 export function withInherited({ model }: Start, changes: readonly string[]): string[] {
   const inherited = attributesOf(model);
   const own = changes.filter((change) => {

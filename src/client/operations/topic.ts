@@ -51,7 +51,10 @@ export async function planTopic(
   return { changes, risks: [...risks, ...(await topicRisks(scope.requests, changes, all, nowMs))] };
 }
 
-/** A change that does not name a trial broker reaches it only while the topic is in use there. */
+/**
+ * Returns whether a change that names no broker applies to this broker. A trial broker gets such a change only while
+ * the topic is in use there.
+ */
 export async function takesUnnamed(requests: AdminRequests, { address, before }: Holder): Promise<boolean> {
   return Boolean(before?.['perm']) || !(await requests.isTrial(address));
 }

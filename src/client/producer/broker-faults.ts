@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../common/index.ts';
 
-/** After a send of at least `took` ms its broker is avoided for `out` ms. */
+/** After a send that took at least `took` ms, the producer avoids that broker for `out` ms. */
 const OUT_MS: ReadonlyArray<readonly [took: number, out: number]> = [
   [15_000, 30_000],
   [5000, 10_000],

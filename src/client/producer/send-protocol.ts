@@ -155,7 +155,7 @@ export class SendProtocol {
           ? isLinkDown(error) || isNobodyServing(error)
           : i < tries && isLinkDown(error);
         if (mayPass && rest > 2 * RECONNECT_MS) {
-          // Nothing was sent, so this is no try, and only the send's own time-out ends the wait.
+          // Nothing was sent, so this does not count as an attempt, and only the send's own time-out ends the wait.
           unreachable++;
           if (clock.monotonic() - began < RECONNECT_MS) this.#pauseSendsTo(queue.brokerName);
           if (chosen === undefined) queues = this.#knownQueues(topic, false) ?? queues;
@@ -165,7 +165,8 @@ export class SendProtocol {
         const others = rest > 0 && isQueueGone(error) ? await this.#queuesWithout(queue, queues) : [];
         const rechosen = others.length > 0 ? selector?.(others) : undefined;
         if (others.length > 0 && (rechosen === undefined || queueKey(rechosen) !== queueKey(queue))) {
-          // Nothing was stored, so this is no try. It can't repeat for ever, since the list gets shorter each time.
+          // Nothing was stored, so this does not count as an attempt. The loop still ends, since the list gets shorter
+          // each time.
           queues = others;
           chosen = rechosen;
           i--;
@@ -221,8 +222,8 @@ export class SendProtocol {
   }
 
   /**
-   * Returns those of `queues` that are left after a broker has said that it has no queue `gone`. The name server may not
-   * have heard of the change yet, so its answer alone is not enough.
+   * Returns those of `queues` that are left after a broker has said that it has no queue `gone`. The name server may
+   * not have heard of the change yet, so its answer alone is not enough.
    */
   async #queuesWithout(gone: MessageQueue, queues: readonly MessageQueue[]): Promise<MessageQueue[]> {
     const { routes } = this.#client;

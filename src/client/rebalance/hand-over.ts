@@ -1,6 +1,7 @@
-// Lets a pulling consumer that is closing hand over its idle queues while it waits for long handlers. It leaves its group
-// early, and keeps the others out of its busy queues: an ordered consumer by its locks, and a concurrent one by a hold,
-// which only a Gantry broker knows. Without either, it stays a member until its handlers have ended.
+// Lets a pulling consumer that is closing hand over its idle queues while it waits for long handlers. It leaves its
+// group early, and keeps the others out of its busy queues: an ordered consumer by its locks, and a concurrent one by
+// asking the broker to hold the queues, which only Gantry supports. Without either, it stays a member until its
+// handlers have ended.
 
 import { endsWithin } from '../../common/index.ts';
 import { RequestCode } from '../../remoting/index.ts';

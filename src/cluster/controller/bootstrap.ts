@@ -63,7 +63,7 @@ export class Bootstrap {
 }
 
 /**
- * The log says who the members are, so other settings only cause a warning.
+ * The Raft log decides who the members are. If the list of peers in the settings differs, that only causes a warning.
  * @throws GantryError CONFIG_VALUE if the newcomers have formed a group of their own while this controller was away.
  */
 export async function checkMembers(deps: Dependencies, members: Members): Promise<void> {

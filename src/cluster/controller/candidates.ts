@@ -1,9 +1,10 @@
 // Decides who may become the master of a replica set.
 //
 // The members of the sync state set and the eligible replicas have every acknowledged message, and "in sync" below
-// means both. That holds only while a broker keeps running, since a restarted one may be on a restored disk. A restarted
-// broker says so in its heartbeats until it has caught up with a master. During that time it can be elected only after
-// its log has been compared with the others'. This is unlike RocketMQ, which elects the first member that returns.
+// means both. That holds only while a broker keeps running, since a restarted one may be on a restored disk. A
+// restarted broker says so in its heartbeats until it has caught up with a master. During that time it can be elected
+// only after its log has been compared with the others'. This is unlike RocketMQ, which elects the first member that
+// returns.
 
 import { isFarSlower } from '../../common/index.ts';
 import { electable, yieldAfterMs } from './eligible.ts';
@@ -18,7 +19,7 @@ export class Candidates {
   /** The latest heartbeats of the living replicas, the best one first. */
   readonly #alive: BrokerHeartbeat[];
   readonly #inSync: BrokerHeartbeat[];
-  /** The least `gantryLacksBefore` among the living. */
+  /** The lowest offset at which the log of a living replica begins, according to `gantryLacksBefore`. */
   readonly #oldest: number;
   /** The living replicas that lack old messages of the last master. */
   readonly #partial: ReadonlySet<BrokerHeartbeat>;
@@ -29,7 +30,8 @@ export class Candidates {
     this.#electable = electable(set);
     const heard = set.replicas.flatMap(({ id, address }) => {
       const heartbeat = liveness.latest(set.brokerName, id);
-      // A process at another address has lost this id to a clone, and may lack what the clone has acknowledged.
+      // If the heartbeat comes from another address than the registered one, a clone has taken over this id. The sender
+      // may then lack messages that the clone has acknowledged.
       return heartbeat?.brokerAddr === address ? heartbeat : [];
     });
     this.#oldest = Math.min(...heard.map(({ gantryLacksBefore }) => gantryLacksBefore ?? Number.POSITIVE_INFINITY));
@@ -56,19 +58,27 @@ export class Candidates {
     return (this.incomplete ?? this.partial) === undefined ? this.#best?.brokerId : undefined;
   }
 
-  /** Returns the replica that would be elected for its log, if it lacks its snapshot. */
+  /**
+   * Returns the replica with the best log, if it is passed over only because it has no snapshot of the primary state
+   * yet.
+   */
   get incomplete(): number | undefined {
     const best = this.#best;
     return best !== undefined && isIncomplete(best) ? best.brokerId : undefined;
   }
 
-  /** Returns the replica that would be elected for its log, if it lacks old messages of the last master. */
+  /**
+   * Returns the replica with the best log, if it is passed over only because it lacks old messages of the last master.
+   */
   get partial(): number | undefined {
     const best = this.#best;
     return best !== undefined && this.#partial.has(best) ? best.brokerId : undefined;
   }
 
-  /** A replica with the old messages takes the place of one without, if its log is as new. It may have restarted. */
+  /**
+   * A replica that has the old messages is preferred to a replica that lacks them, if its log is equally new. That
+   * holds even if it has restarted.
+   */
   get #best(): BrokerHeartbeat | undefined {
     const newest = this.#newest;
     if (newest === undefined || !this.#partial.has(newest)) return newest;
@@ -88,18 +98,19 @@ export class Candidates {
     const hasWaited = this.#inSync.some(isWaitOver);
     if (!hasWaited && this.absent.length > 0) return undefined;
     if (!this.#asksAll) {
-      // A member can come to lack its snapshot after it has joined the set, and only a master can give it one. So it
-      // counts as absent once a complete member has waited.
+      // A member can lose its snapshot of the primary state after it has joined the set, and only a master can give it
+      // a new snapshot. So once a member that has a snapshot has waited long enough, the other member counts as absent.
       const complete = this.#inSync.filter((one) => !isIncomplete(one));
       return complete.some(isWaitOver) ? complete[0] : this.#inSync[0];
     }
-    // A replica without its snapshot has acknowledged nothing. Once the wait is over, it counts no more than an absent one.
+    // A replica without its snapshot has acknowledged nothing. Once the wait is over, it is treated like an absent
+    // replica.
     return this.#alive.find((one) => !(hasWaited && isIncomplete(one) && !this.#inSync.includes(one)));
   }
 
   /**
    * Returns the first of these replicas that has the old messages too, and is not leaving. With allAckInSyncStateSet, a
-   * longer log has only messages that nobody has acknowledged or read, so it counts for less.
+   * longer log has only messages that nobody has acknowledged or read, so the length of the log matters less.
    */
   #firstOf(current: readonly BrokerHeartbeat[]): BrokerHeartbeat | undefined {
     const isAllAck = current.every(({ gantryMinInSync }) => gantryMinInSync !== undefined);
@@ -142,8 +153,9 @@ export class Candidates {
   }
 
   /**
-   * Returns the replica that takes over from a living master whose disk is full, has failed, or hangs. It must have all
-   * that the master may have acknowledged. Unless enough replicas are better off to take sends, the roles stay.
+   * Returns the replica that takes over from a living master whose disk is full, has failed, or hangs. That replica
+   * must have every message that the master may have acknowledged. The roles change only if enough replicas have
+   * healthy disks to accept sends.
    */
   get relief(): number | undefined {
     const master = this.#alive.find(({ brokerId }) => brokerId === this.#set.masterBrokerId);
@@ -160,8 +172,9 @@ export class Candidates {
   }
 
   /**
-   * Returns the replica to which a living master yields that has too few slaves to take sends. Enough of the slaves that
-   * are cut off from the master must reach it. A master that has yielded is tried again last.
+   * A master may be alive, and yet have too few slaves to accept sends. This returns the replica that should replace
+   * it, which must be reachable for enough of the slaves that are cut off from the master. A replica that has already
+   * given up the role in this way is tried last.
    */
   get successor(): number | undefined {
     const set = this.#set;

@@ -254,7 +254,8 @@ export class ControllerCore {
     if (set === undefined) return failed(`${brokerName} is not registered`);
     if (this.#isBehind(brokerName)) return stillLearning(brokerName);
     const ids = [...new Set(wanted.syncStateSet)].sort((a, b) => a - b);
-    // A master whose minimum has been lowered asks for the same set, to end the eligibility of the others.
+    // If minInSyncReplicas has been lowered, the master proposes its unchanged set. That ends the eligibility of the
+    // replicas outside the set.
     const isSame = ids.join() === set.syncStateSet.join();
     if (isSame && gantryMinInSync === undefined) return failed('the sync state set is already as asked');
     if (masterBrokerId !== set.masterBrokerId) {
@@ -394,7 +395,7 @@ export class ControllerCore {
 
   /**
    * Tells whether a broker reports newer state than the controller has. The controller then decides nothing about that
-   * group until it has adopted the state.
+   * group until it has adopted that state.
    */
   #isBehind(brokerName: string): boolean {
     const set = this.#sets.get(brokerName);

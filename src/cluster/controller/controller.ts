@@ -240,7 +240,7 @@ export class Controller {
 
   async #stop(): Promise<void> {
     this.#timer.cancel();
-    // The member closes first, or the closing connections would look like dying masters.
+    // The Raft member closes first, or the closing connections would look like dying masters.
     await this.#member.close();
     await Promise.all([this.#server.close(STOP_GRACE_MS), this.#client.close()]);
   }
@@ -376,7 +376,10 @@ export class Controller {
     for (const suspect of this.#core.liveness.disconnected(channel.id)) this.#examine(suspect);
   }
 
-  /** A peer is replaced before its time-out only if its process has ended. */
+  /**
+   * A master or a leader whose connection has closed is replaced before its time-out only if its process is known to
+   * have ended.
+   */
   #examine({ address, exited, isOpen }: Suspect): void {
     const { clock, failStop } = this.#options.deps;
     const act = (hasExited: boolean): void => {

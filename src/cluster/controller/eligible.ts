@@ -1,8 +1,8 @@
 // Keeps track of the replicas that have left the sync state set and still have every acknowledged message. Kafka calls
 // them eligible leader replicas (KIP-966).
 //
-// A master whose set is smaller than minInSyncReplicas acknowledges and confirms nothing. So whoever was in the set when
-// it fell below that minimum misses nothing until the set has reached the minimum again, even across elections.
+// A master whose set is smaller than minInSyncReplicas acknowledges and confirms nothing. So whoever was in the set
+// when it fell below that minimum misses nothing until the set has reached the minimum again, even across elections.
 //
 // A slave that cannot follow its master asks the other slaves every second, on their listenPort, and tells the
 // controller which of them answer. If minInSyncReplicas of them could form a set, the master yields after 5 s. If the
@@ -10,7 +10,10 @@
 
 import { eligibleOf, type ReplicaSet, replicaOf } from './replica-set.ts';
 
-/** A master without enough slaves keeps its role for this long. The time doubles with each master that has yielded. */
+/**
+ * A master without enough slaves keeps its role for this long. The time doubles with each master that has given up its
+ * role for that reason.
+ */
 const FIRST_YIELD_MS = 5000;
 const MAX_YIELD_MS = 80_000;
 
@@ -21,7 +24,7 @@ export function electable(set: ReplicaSet): number[] {
 
 /**
  * Returns `next`, whose sync state set has changed, with the replicas that stay eligible. `minInSync` is the size below
- * which the master of `next` holds back. It is undefined if that master makes no such promise.
+ * which the master of `next` acknowledges nothing. It is undefined if that master makes no such promise.
  */
 export function withEligible(before: ReplicaSet, next: ReplicaSet, minInSync: number | undefined): ReplicaSet {
   const isShort = next.syncStateSet.length < (minInSync ?? 0);
@@ -34,7 +37,7 @@ export function afterYield(set: ReplicaSet): ReplicaSet {
   return { ...set, eligible: set.eligible && { ...set.eligible, yields: set.eligible.yields + 1 } };
 }
 
-/** The back-off keeps a group in which no replica can be followed from electing all the time. */
+/** The back-off prevents constant elections in a group whose slaves can reach none of its masters. */
 export function yieldAfterMs(set: ReplicaSet): number {
   return Math.min(MAX_YIELD_MS, FIRST_YIELD_MS * 2 ** yieldsOf(set));
 }

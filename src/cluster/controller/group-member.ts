@@ -98,12 +98,17 @@ export class GroupMember {
     return this.#node.election.term;
   }
 
-  /** Whether the group is known to exist: this member has entries of it, or waits to be added to it. */
+  /**
+   * Whether the group is known to exist: this member has entries of the group's log, or waits to be added to the group.
+   */
   get hasHistory(): boolean {
     return this.#node.log.last.index > 0 || !Object.hasOwn(this.members, this.#options.id);
   }
 
-  /** Saves the group's real members in the empty log. Raft lets no other controller campaign, also after a restart. */
+  /**
+   * Saves the group's real members in the empty log. This controller is not among them, so Raft does not let it
+   * campaign, even after a restart.
+   */
   awaitAddition(members: Members): void {
     const { election, log } = this.#node;
     log.install({ ...log.snapshot, members });

@@ -9,7 +9,10 @@ import type { BrokerHeartbeat } from './protocol.ts';
  * heartbeat.
  */
 export const HEARTBEAT_TIMEOUT_MS = 10_000;
-/** A controller that has known no leader for this long may itself have been isolated. Brokers then get time to reconnect. */
+/**
+ * A controller that has known no leader for this long may itself have been isolated. Brokers then get time to
+ * reconnect.
+ */
 const CUT_OFF_MS = 6000;
 const RECONNECT_MS = 3000;
 
@@ -77,7 +80,10 @@ export class Liveness {
     this.#dismissed.delete(keyOf(brokerName, id));
   }
 
-  /** A master has taken this broker into its sync state set. So it has caught up, as its next heartbeat will say. */
+  /**
+   * A master has taken this broker into its sync state set. So the broker has caught up, although only its next
+   * heartbeat will say so.
+   */
   caughtUp(brokerName: string, id: number): void {
     const heard = this.#heard.get(brokerName)?.get(id);
     if (heard !== undefined) heard.heartbeat = { ...heard.heartbeat, gantryTrust: 'current', gantryIncomplete: false };
@@ -119,8 +125,9 @@ export class Liveness {
   }
 
   /**
-   * Returns the latest heartbeat of the broker that holds an id against a process at `address`. One that has
-   * disconnected does not, if that address is its own: it has restarted before its exit could be confirmed.
+   * Returns the latest heartbeat of the broker that keeps an id although a process at `address` asks for it. A broker
+   * that has disconnected from that same address does not keep the id: it has restarted before its exit could be
+   * confirmed.
    */
   holder(brokerName: string, id: number, address: string): BrokerHeartbeat | undefined {
     const heard = this.#heard.get(brokerName)?.get(id);

@@ -1,5 +1,6 @@
-// Tells which replicas lack old messages of the last master, as after syncFromLastFile or early deletion. Their election
-// is an unclean one. The replica set keeps where that master's log began, since it is needed when the master is gone.
+// Tells which replicas lack old messages of the last master, as after syncFromLastFile or early deletion. Electing such
+// a replica counts as an unclean election. The replica set keeps where that master's log began, since it is needed when
+// the master is gone.
 
 import { type LogStart, losesOldLog } from '../../protocol/index.ts';
 import type { Liveness } from './liveness.ts';

@@ -55,7 +55,7 @@ export type AlterSyncStateSetRequest = {
   brokerName: string;
   masterBrokerId: number;
   masterEpoch: number;
-  /** As in a heartbeat, but 0 without allAckInSyncStateSet. */
+  /** The master's minInSyncReplicas, or 0 without allAckInSyncStateSet. */
   gantryMinInSync?: number | undefined;
 };
 
@@ -84,25 +84,31 @@ export type BrokerHeartbeat = {
   gantryRunId?: number | undefined;
   /** Counts the heartbeats of a run, since one on a replaced connection may arrive after newer ones. */
   gantrySequence?: number | undefined;
-  /** As a master, it acknowledges and confirms nothing with a smaller set. It is sent with allAckInSyncStateSet. */
+  /**
+   * As a master, the broker acknowledges and confirms nothing while its sync state set is smaller than this. The field
+   * is sent only with allAckInSyncStateSet.
+   */
   gantryMinInSync?: number | undefined;
   /** From a master: for how long its set has been below that minimum, in this epoch. */
   gantryShortMs?: number | undefined;
   /** From a slave that is cut off from its master: the other slaves that it reaches. */
   gantryReaches?: readonly number[] | undefined;
-  /** Where its log begins, if messages before that would not have expired yet. Otherwise it is 0. */
+  /**
+   * The offset at which the broker's log begins, if the messages before that offset would not have expired yet.
+   * Otherwise it is 0.
+   */
   gantryLacksBefore?: number | undefined;
-  /** Where its log begins. A broker with a bucket doesn't say. */
+  /** The offset at which the broker's log begins. A broker with a bucket omits this field. */
   gantryLogBegin?: number | undefined;
   /** Its disk is full, has failed, or hangs. */
   gantryUnfit?: boolean | undefined;
   /** It is about to stop. */
   gantryLeaving?: boolean | undefined;
-  /** If its disk hangs: for how long it has stored nothing. */
+  /** For how long the broker has stored nothing, if its disk hangs. */
   gantryStalledMs?: number | undefined;
   /** The longest time that a write or sync has taken lately. */
   gantryDiskMs?: number | undefined;
-  /** It has a log, but not yet the snapshot of the state that goes with it. */
+  /** The broker has a log, but has not yet received the snapshot of the primary state that belongs to that log. */
   gantryIncomplete?: boolean | undefined;
   /** The last election that it has heard of. */
   gantryMasterEpoch?: number | undefined;

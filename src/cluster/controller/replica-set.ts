@@ -28,20 +28,20 @@ export interface ReplicaSet {
   readonly isRelearned?: true | undefined;
   /** When a master was first elected that may lack messages. It stays until an operator acknowledges it. */
   readonly uncleanAtMs?: number | undefined;
-  /** Where the log of the last master began, if it has said so. */
+  /** Where the log of the last master began, if that master has reported it. */
   readonly masterLog?: (LogStart & { readonly id: number }) | undefined;
 }
 
 /** The replicas outside the sync state set that have every acknowledged message. eligible.ts has the rules. */
 export interface Eligible {
-  /** The replica that left the set first comes first. */
+  /** The ids are in the order in which the replicas have left the set. */
   readonly ids: readonly number[];
   /**
    * The list is valid only for this epoch of the set. A controller of an earlier release changes the set, and carries
    * the list along unchanged.
    */
   readonly setEpoch: number;
-  /** This many masters have yielded since the set fell below its minimum. */
+  /** This many masters have given up their role for lack of slaves since the set fell below its minimum. */
   readonly yields: number;
 }
 
@@ -73,13 +73,13 @@ export function replicaOf(set: ReplicaSet, id: number | undefined): Replica | un
 /** Tells whether an empty store has taken this replica's place, and the replica has not registered since. */
 export function isReplaced(set: ReplicaSet, id: number): boolean {
   const replica = replicaOf(set, id);
-  // A controller of an earlier release keeps the mark of a replica that registers elsewhere.
+  // A controller of an earlier release leaves `replacedBy` set even if the replica registers again at another address.
   return replica?.replacedBy !== undefined && replicaOf(set, replica.replacedBy)?.address === replica.address;
 }
 
 /**
- * Adds a replica with a new store. Only such a store can replace another. Replicas that have an identity may pass
- * addresses among themselves, as pods do.
+ * Adds a replica with a new store. Only a new store at a known address means that the earlier store there is gone.
+ * Replicas that have an identity may pass addresses among themselves, as pods do.
  */
 export function withNewStore(set: ReplicaSet, replica: Replica): ReplicaSet {
   const [former, ...more] = set.replicas.filter(
@@ -90,7 +90,7 @@ export function withNewStore(set: ReplicaSet, replica: Replica): ReplicaSet {
   return withReplica(withReplica(set, { ...former, replacedBy: replica.id }), replica);
 }
 
-/** Tells whether a replica that first joined elsewhere has this one's last address, and so answers in its place. */
+/** Tells whether another replica has moved to this replica's last address, and so answers there in its place. */
 export function isAddressReused(set: ReplicaSet, { address, id }: Replica): boolean {
   const hasMoved = ({ registerCheckCode: code }: Replica): boolean => code !== '' && !code.startsWith(`${address};`);
   return (

@@ -28,13 +28,13 @@ import { type Channel, MASTER_ID, type RemotingServer, type Request, RequestCode
 import type { RouteInfo } from './route-info.ts';
 
 const CHECK_INTERVAL_MS = 1000;
-/** While it is cut off, a client's connection lasts for one to two times this. */
+/** While the name server is cut off, it closes each client's connection after one to two times this interval. */
 const DISMISS_MS = 250;
 /** A connection in its TLS handshake is left alone for this many of those intervals. */
 const HANDSHAKE_ROUNDS = 20;
 /** A missing master counts only after this long, which is more than a start or a failover takes. */
 const SETTLE_MS = 5000;
-/** While other groups have masters here, a silent one is taken for dead after this long. */
+/** While other groups have masters here, a silent master is considered dead after this long. */
 const MAX_DOUBT_MS = 600_000;
 const MAX_LEASES = 10_000;
 
@@ -163,7 +163,8 @@ export class CutOff {
       else if (now >= silentAt) lost = `it has lost touch with ${address}, and hears no master of ${brokerName}`;
       else if (now - knowsMoreSince >= SETTLE_MS) witness = `${address} follows a master that does not register here`;
     }
-    // Even with a quorum, it is of no use to any client while it lacks all masters and one of them is known to live.
+    // Even with a quorum, this name server is of no use to any client while it hears no master, although a slave shows
+    // that a master is alive.
     if (witness !== undefined) return { reason: witness, isIsolated: hasQuorum !== true || !hasAnyMaster };
     const isAlone = hasPeers && !hasAnyMaster && this.#leases.size === 0 && now - this.#startedAt >= SETTLE_MS;
     const reason = isAlone ? 'no master registers here' : lost;
@@ -175,7 +176,8 @@ export class CutOff {
   #isInMinority(hasAnyMaster: boolean, now: number): boolean {
     const heard = [...this.#leases.values()].filter(({ silentAt }) => now < silentAt);
     if (!hasAnyMaster) return 2 * heard.length <= this.#leases.size;
-    // Whole groups that fall silent beside working ones have more likely vanished, however many they are.
+    // If whole groups fall silent while other groups work, those groups have more likely stopped than been cut off,
+    // however many they are.
     return 2 * heard.length < this.#leases.size && heard.some(({ brokerName }) => !this.#hasMaster(brokerName, now));
   }
 

@@ -103,7 +103,7 @@ export class MissingTopics {
   }
 }
 
-/** Clients ask for the other topics by themselves, and do without them. */
+/** Clients ask for system topics and retry topics by themselves, and work without them. */
 function isUsersTopic(topic: string): boolean {
   if (topicNameFault(topic) !== undefined || topic.endsWith(replyTopic(''))) return false;
   return !isSystemTopic(topic) && !isRetryOrDeadLetterTopic(topic);

@@ -1,4 +1,5 @@
-// Decides who owns an address, a broker name and the master's id, when two running brokers register the same one.
+// Decides who owns an address, a broker name and the master's id, when two running brokers register the same address,
+// name or id.
 //
 // A broker that has restarted or moved differs from a second candidate only in that its earlier process is gone. So the
 // owner is asked over its connection, and loses what it has if it doesn't answer. Unlike RocketMQ, where the latest
@@ -23,13 +24,13 @@ export interface Candidate extends BrokerIdentity {
   readonly epoch: number;
   /** A random number that the broker draws at each start. */
   readonly runId?: number | undefined;
-  /** Whether its settings give it its role, so that no election can replace it. */
+  /** Whether the broker's role is fixed by its settings, so that no election can replace the broker. */
   readonly hasFixedRole?: boolean | undefined;
-  /** The addresses of its controllers, or of the members of its DLedger group. */
+  /** The addresses of the broker's controllers, or of the members of its DLedger group. */
   readonly electors?: readonly string[] | undefined;
-  /** For how long it has been registered with any name server. */
+  /** For how long the broker has been registered with any name server. */
   readonly heldMs?: number | undefined;
-  /** Whether its last registration at this address was refused for a conflict. */
+  /** Whether the broker's last registration at this address was refused for a conflict. */
   readonly wasRefused?: boolean | undefined;
 }
 
@@ -43,7 +44,7 @@ export interface Conflict {
   readonly kind: Kind;
   readonly first: Party;
   readonly second: Party;
-  /** If this is false, each registration takes the route from the other. */
+  /** If this is false, neither broker is refused, and each registration takes the route from the other broker. */
   readonly isRefused: boolean;
 }
 
@@ -56,13 +57,16 @@ export interface OwnershipDependencies {
 
 interface Candidacy {
   who: Candidate;
-  /** When it first registered here under its present id, and when it last showed that it runs. */
+  /** When the broker first registered here under its present id, and when it last showed that it runs. */
   firstAt: number;
   seenAt: number;
-  /** Since when it has been registered with any name server. It is Infinity if it never was. */
+  /** Since when the broker has been registered with any name server. It is Infinity if it never was. */
   since: number;
   isAdmitted: boolean;
-  /** The refusal of a broker of another cluster lasts while the owner's brokers restart. */
+  /**
+   * A broker of another cluster stays refused for a while after the owner has gone, since the owner may only be
+   * restarting.
+   */
   barred?: { readonly reason: string; readonly until: number };
 }
 
@@ -139,7 +143,9 @@ export class Ownership {
     return (await Promise.all(others.map((other) => this.#probe(other)))).includes(false);
   }
 
-  /** Ends the candidacy of a broker that unregisters. Returns false if it was refused, and so has no route to remove. */
+  /**
+   * Ends the candidacy of a broker that unregisters. Returns false if it was refused, and so has no route to remove.
+   */
   release(who: BrokerIdentity, channel: Channel): boolean {
     const isIt = (one: Candidate): boolean => one.channel === channel && one.brokerAddr === who.brokerAddr;
     return this.#drop(({ who }) => isIt(who)).every(({ isAdmitted }) => isAdmitted);
@@ -168,7 +174,10 @@ export class Ownership {
     for (const [name, { seenAt }] of this.#newest) if (seenAt < before) this.#newest.delete(name);
   }
 
-  /** Lists the pairs of brokers that have registered the same address, name or id, and have both been seen running since the second came. */
+  /**
+   * Lists the pairs of brokers that have registered the same address, name or id, and have both been seen running since
+   * the second came.
+   */
   conflicts(): Conflict[] {
     const candidacies = [...this.#candidacies.values()].sort((a, b) => a.firstAt - b.firstAt);
     return candidacies.flatMap((later, at) =>
@@ -223,7 +232,10 @@ export class Ownership {
     return isAdmitted && this.#deps.isRouted(who);
   }
 
-  /** Any answer counts. A broker serves no requests on this connection, and says so. */
+  /**
+   * Returns whether the owner still runs. Any answer shows that, including the error with which a broker refuses
+   * requests on this connection.
+   */
   async #probe(owner: Candidacy): Promise<boolean> {
     const { channel } = owner.who;
     try {
@@ -261,7 +273,10 @@ function clashOf(a: Candidate, b: Candidate): Kind | undefined {
   return a.brokerId === b.brokerId && a.brokerId >= MASTER_ID ? 'brokerId' : undefined;
 }
 
-/** Two clusters may both have the default name. One address in common is enough, since controllers come and go. */
+/**
+ * Two clusters may both have the default name. Two brokers count as members of one cluster if their electors have one
+ * address in common, since controllers come and go.
+ */
 function mayShareElectors({ electors: ours }: Candidate, { electors: theirs }: Candidate): boolean {
   return ours === undefined || theirs === undefined || ours.some((address) => theirs.includes(address));
 }
@@ -280,7 +295,10 @@ function excludes(a: Candidate, b: Candidate): boolean {
   );
 }
 
-/** Tells whether two masters of a group were elected one after the other. The later epoch has the route for good. */
+/**
+ * Tells whether two masters of a group were elected one after the other. The master with the later epoch then keeps the
+ * route.
+ */
 function isSuccession(a: Candidate, b: Candidate): boolean {
   return a.brokerId === MASTER_ID && a.runId !== undefined && b.runId !== undefined && !excludes(a, b);
 }

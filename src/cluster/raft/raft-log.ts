@@ -20,7 +20,7 @@ export class RaftLog {
   durable: number;
   #entries: Entry[];
   #commit: number;
-  /** The last entry that is on disk or in the write under way. */
+  /** The index of the last entry that is on disk or in the write under way. */
   #handedOut: number;
   #snapshotHandedOut: Snapshot;
 

@@ -6,7 +6,7 @@ import type { ClusterAccess } from '../../index.ts';
 export interface GroupReport {
   readonly mode?: string | undefined;
   readonly order?: unknown;
-  /** The statistics may lack unfinished jobs, as for a while after the broker's start. */
+  /** The counts may lack unfinished jobs, as for a while after the broker's start. */
   readonly hasUncountedJobs?: boolean | undefined;
   readonly topics: ReadonlyArray<{
     readonly topic: string;

@@ -1,5 +1,5 @@
-// Takes a move through its stages. The record is saved before each change that a later run or the way back must know of,
-// and every step may be repeated.
+// Takes a move through its stages. The record is saved before each change that a later run or the way back must know
+// of, and every step may be repeated.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Remainder } from '../../../protocol/index.ts';
@@ -30,7 +30,10 @@ import { expectRoute, type Perms, setPerms } from './route.ts';
 import { type SourceStatus, watchSources } from './source-watch.ts';
 import { expectGroupsRead } from './suspensions.ts';
 
-/** The targets stay write-only for at most this long after --grace. Then only the groups that are behind are held. */
+/**
+ * The targets stay write-only for at most this long after --grace. Then reading opens, except for the groups that still
+ * have a backlog at the sources.
+ */
 const MAX_OVERTIME_MS = 30_000;
 
 export class RunningMove {
@@ -131,7 +134,7 @@ export class RunningMove {
   async retireSources(): Promise<Remainder[]> {
     const cluster = this.#cluster;
     const { away, sources, topic } = this.#plan;
-    // A group that the move has not waited for may still read its backlog, so only --finish gives rows up.
+    // A group that the move has not waited for may still read its backlog, so only --finish may abandon a backlog.
     const { finish, timeout = 0 } = this.#options;
     const givenUp = finish ? this.#options : {};
     const deadlineMs = finish ? deadlineOf(cluster.clock, { timeout }) : 0;
@@ -264,7 +267,8 @@ export class RunningMove {
     const cluster = this.#cluster;
     const { topic } = this.#plan;
     const nameServers = await this.#nameServersIfOwn();
-    // With the time, a record also outranks one on a name server that was away when this move began.
+    // The revision is at least the current time, so that the record also supersedes the copy on a name server that was
+    // down when this move began.
     const record = { ...this.record, ...change, revision: Math.max(this.record.revision + 1, cluster.clock.now()) };
     const failures = await saveMove(cluster, nameServers, topic, record);
     for (const address of await cluster.view.allNameServers()) {

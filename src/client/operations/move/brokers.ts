@@ -20,7 +20,7 @@ export const MODE = 'mode ';
 export const FORBIDDEN = 'forbidden ';
 
 export interface MoveBroker extends BrokerDefinitions {
-  /** All its statistics are 0 if the broker lacks the topic. */
+  /** Its queue counts and its permission are 0 if the broker lacks the topic. */
   readonly shape: Placement[string];
   /** The sum of the end offsets of the topic's queues. */
   readonly end: number;

@@ -14,7 +14,8 @@ export async function prepareTargets(cluster: MoveAccess, { copies, readers, rec
     const groups = await cluster.groups(address);
     for (const { group, isBroadcasting, source } of new Map(readers.map((one) => [one.group, one])).values()) {
       if (isBroadcasting || !groups.has(group)) continue;
-      // A broker that has had the topic before still holds messages from before the time of a newer group.
+      // A target that had the topic earlier still holds old messages. A group that was created since then must skip
+      // them.
       const skipsOld = !takesSends(target) && record.prints[brokerName]?.[subjectText('groups', group)] === undefined;
       await setStart(cluster, { address, group, topic }, skipsOld);
       const retries = retryTopic(group);

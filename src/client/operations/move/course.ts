@@ -109,7 +109,7 @@ function hasSameTarget({ to }: RequestedMove, saved: MoveRecord): boolean {
 }
 
 function continuesRecord(move: RequestedMove, saved: MoveRecord): boolean {
-  // A finished move has closed its sources, so one that takes sends needs a move of its own.
+  // A finished move has closed its sources, so a source that takes sends now is new, and needs a move of its own.
   const hasNewSource = saved.stage === 'done' && isWritable(move.sources);
   return hasSameTarget(move, saved) && !hasNewSource;
 }
@@ -124,7 +124,8 @@ function undoesRecord({ from, to }: RequestedMove, saved: MoveRecord, options: M
 /** Returns the placement that --back will restore. */
 function placementBefore(move: RequestedMove, saved: MoveRecord): Placement {
   const { sources, target, to } = move;
-  // A further source joins the placement from before the first move, which the target was no part of.
+  // When a further source moves to the same target, that source is added to the placement from before the first move,
+  // which did not include the target.
   if (hasSameTarget(move, saved)) return { ...saved.before, ...sources };
   if (takesSends(target)) return { [to]: target.shape, ...sources };
   return sources;

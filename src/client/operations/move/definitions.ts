@@ -75,21 +75,24 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
       // Without any fingerprint, a user that is missing on the way back may have been deleted too.
       const mayBeDeleted =
         printAt(to, subject) !== undefined || (kind === 'users' && record.isBack && !record.prints[to]);
-      // A user that the other side has had since the move is nothing new, also to a broker that never had it.
+      // Undoing a move copies only the users that were created after the move. This user is older, so it is not copied,
+      // even to a broker that never had it.
       if (record.isBack && kind === 'users' && !mayBeDeleted && printAt(model.brokerName, subject) !== undefined) {
         return undefined;
       }
-      // On the way there, a topic is of no use without its groups. A broker that has lost the topic is a new one.
+      // A definition that may have been deleted on the target is not copied again. There are two exceptions: a forward
+      // move copies the groups that its topic needs, and a target that has lost the topic counts as a new broker.
       if (mayBeDeleted && target.topics.has(topic) && (record.isBack || kind === 'users')) {
         caveats.push(`The ${subject} is not copied, since it may have been deleted on ${to}.`);
         return undefined;
       }
       return kind === 'users' && all['password'] === undefined ? undefined : all;
     }
-    // Once the sources are closed, the target's own settings are the newer ones.
+    // Once the sources are closed, the target's settings are newer than the source's, and are kept.
     if (record.stage !== 'copy') return undefined;
     if (record.isBack) return returning(subject, model[kind].get(name)!, present, model.brokerName);
-    // A user keeps what it has on the target. Others keep what the source can't express, such as order by key.
+    // An existing user only gains the ACL rules that it lacks. Topics and groups keep the settings that the source's
+    // product doesn't know, such as order by key.
     if (kind === 'users') return only(all, (field) => field.startsWith(ACL) && !(field in present));
     return kind === 'quotas' ? undefined : unmet(all, fitted(present, model.product));
   };
@@ -125,7 +128,9 @@ function withoutPlacement(definition: Definition): Definition {
   return only(definition, (field) => !PLACEMENT.includes(field));
 }
 
-/** Returns the record's fingerprints with those of the present definitions. After the copy, it only adds missing ones. */
+/**
+ * Returns the record's fingerprints with those of the present definitions. After the copy, it only adds missing ones.
+ */
 export function fingerprintsOf(parties: Parties): MoveRecord['prints'] {
   const { record, sources, targets } = parties;
   const prints = { ...record.prints };

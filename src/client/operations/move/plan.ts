@@ -49,7 +49,7 @@ type Survey = Found & { readonly records: readonly MoveRecord[]; readonly lost: 
 export async function planMove(cluster: MoveAccess, topic: string, options: MoveOptions): Promise<MovePlan> {
   const found = await survey(cluster, topic, options);
   const course = courseOf(found, options);
-  // What --finish gives up is no group that a later wait may leave out.
+  // The groups that --finish ignores are not saved in the record, so that a later move waits for them again.
   const ignore = options.finish ? course.ignore : [...new Set([...course.ignore, ...(options.ignore ?? [])])];
   const parties = await partiesOf(cluster, found, { ...course, ignore });
   const { away, copies, record, targets } = parties;
@@ -136,7 +136,7 @@ async function survey(
   const read = await Promise.all(
     masters.map((master) =>
       readBroker(cluster, master, topic, held).catch((error: unknown) => {
-        // A trial broker that only answers with errors must not block the way back.
+        // A trial broker that only answers with errors must not prevent undoing the move.
         if (!back || master.brokerName !== saved?.to) throw error;
         return void cluster.warn(`${master.brokerName} counts as away: ${errorText(error)}`);
       }),
@@ -148,7 +148,10 @@ async function survey(
   return { topic, saved, brokers, placement, records, lost: withoutMaster({ ...routes, stopped: [] }) };
 }
 
-/** The brokers may be behind the record, as when one that was away returns with its old permission. */
+/**
+ * Finds the sources and targets of a move. Their state may be older than the move's record, as when a broker that was
+ * down returns with its old permission.
+ */
 async function partiesOf(cluster: MoveAccess, { brokers, records, topic }: Survey, course: MoveRecord) {
   const { ends, from, goal } = course;
   const targets = brokers.filter(({ brokerName }) => brokerName in goal);
@@ -243,7 +246,10 @@ async function whyNoOrder(
   );
 }
 
-/** From one broker to one other, the wait keeps the order. With more, a key can change between queues that are both read. */
+/**
+ * From one broker to one other, the wait keeps the order. With more, a key can change between queues that are both
+ * read.
+ */
 async function movedKeys(
   cluster: MoveAccess,
   { brokers, topic }: Found,

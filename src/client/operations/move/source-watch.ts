@@ -1,5 +1,5 @@
-// Watches the sources of a move until they are consumed. Brokers take sends for a read-only topic from whoever still has
-// the old route, so the ends of the queues are watched too.
+// Watches the sources of a move until they are consumed. Brokers take sends for a read-only topic from whoever still
+// has the old route, so the ends of the queues are watched too.
 
 import { sumBy } from '../../../common/index.ts';
 import type { Remainder } from '../../../protocol/index.ts';
@@ -17,11 +17,16 @@ export interface SourceStatus {
   readonly remains: readonly Remainder[];
   /** It is undefined when the sources are consumed. */
   readonly waitsFor: string | undefined;
-  /** For the whole of --grace, only groups that don't consume have been left. A shorter absence may be a restart. */
+  /**
+   * True if, for the whole of --grace, no group with a backlog has been consuming. A shorter pause may be just a
+   * restart.
+   */
   readonly isStalled: boolean;
 }
 
-/** Returns the function that takes one look. `routesEndMs` is the monotonic time by which clients have the new route. */
+/**
+ * Returns the function that takes one look. `routesEndMs` is the monotonic time by which clients have the new route.
+ */
 export function watchSources(
   cluster: MoveAccess,
   { record, sources, topic }: Parties,

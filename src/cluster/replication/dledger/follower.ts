@@ -21,7 +21,7 @@ interface Session {
 }
 
 export class Follower {
-  /** The comparison or cut that is under way. It never rejects. */
+  /** The comparison or truncation that is under way. It never rejects. */
   work: Promise<void> | undefined;
   readonly #store: MessageStore;
   readonly #ledger: Ledger;

@@ -30,7 +30,7 @@ export interface LeaderOptions {
   readonly isInterim: boolean;
   /** Whether this member lacks old messages of the last leader. It then passes the lead to a member that has them. */
   lacksOld(): boolean;
-  /** Whether it may serve clients all the same, if it finds no such member. */
+  /** Whether this member may serve clients without the old messages, if it finds no member that has them. */
   acceptsLoss(): boolean;
   readonly send: Send;
   /** The first entry of the term is committed, and with it the whole log. Clients may be served. */
@@ -79,7 +79,10 @@ export class Leader {
     return steady.map(([id, { matched, isFit }]) => ({ id, isFit, behindBytes: this.#ledger.bytesAfter(matched) }));
   }
 
-  /** Whether this leader serves no clients because a member that is away has messages that they would skip. */
+  /**
+   * Whether this leader serves no clients because an absent member has old messages that this leader lacks, and that
+   * consumers would skip.
+   */
   get awaitsOldLog(): boolean {
     if (this.isEstablished || this.#searchTicks > 0 || !this.#options.lacksOld()) return false;
     return !this.#options.acceptsLoss() && [...this.#pushers.values()].some(({ lacksOld }) => !lacksOld);
@@ -123,8 +126,8 @@ export class Leader {
   }
 
   /**
-   * Gives up the lead because this member's disk is full, has failed, or has hung for `stalledMs`, but only if the others
-   * are a majority that can go on. Otherwise this member keeps the lead, so that consumers are still served.
+   * Gives up the lead because this member's disk is full, has failed, or has hung for `stalledMs`, but only if the
+   * others are a majority that can go on. Otherwise this member keeps the lead, so that consumers are still served.
    */
   resign(stalledMs: number = Number.POSITIVE_INFINITY): void {
     const fit = [...this.#pushers].filter(([, { diskMs, isFit }]) => isFit && isFarSlower(stalledMs, diskMs));

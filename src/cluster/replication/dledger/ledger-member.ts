@@ -37,7 +37,10 @@ export interface MemberOptions extends DiskDependencies {
   readonly random: Random;
   /** With a bucket, a leader reads from there what its disk lacks. */
   readonly hasBucket?: boolean;
-  /** Without an answer, this member is never taken to lack old messages. */
+  /**
+   * Returns where this member's log begins. If it is missing or returns undefined, this member never counts as lacking
+   * old messages.
+   */
   logStart?(): LogStart | undefined;
   /** `isMaster` or `leaderId` may have changed. */
   changed(): void;
@@ -349,7 +352,8 @@ export class LedgerMember {
     assert(this.#follower.work === undefined, 'a DLedger member never leads while its log is being truncated');
     this.#patience = this.#timeoutSeconds;
     this.#follower.lostEntries();
-    // A member that was handed the lead keeps it. Its predecessor had a reason, and might hand it over again.
+    // A member that was handed the lead keeps it. Its predecessor had a reason to give the lead up, and might only hand
+    // it over again if it got the lead back.
     const isChosen = this.#takeOver !== undefined;
     this.#leader = new Leader({
       selfId: this.#id,

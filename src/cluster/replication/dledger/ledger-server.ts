@@ -43,7 +43,10 @@ export class LedgerServer {
   readonly #toGantry = new WeakSet<Channel>();
   /** The connection on which each peer's log was compared. Entries stay on it, even if another has replaced it. */
   readonly #streams = new Map<string, Channel>();
-  /** Entries for a peer get this multiple of the usual time. It follows what its link and its disk have needed. */
+  /**
+   * The time limit for pushing entries to each peer, as a multiple of the usual limit. It adapts to the time that the
+   * peer's link and disk have needed.
+   */
   readonly #pushFactors = new Map<string, number>();
   readonly #options: LedgerServerOptions;
 

@@ -1,6 +1,6 @@
 // Tells whether this member lacks old messages of the last leader, as after early deletion. Raft compares only the ends
-// of logs, so such a member can win an election. The leader's heartbeats say where its log begins, and a member that has
-// less keeps that in a file, since it is needed when the leader is gone.
+// of logs, so such a member can win an election. The leader's heartbeats say where its log begins, and a member that
+// has less keeps that in a file, since it is needed when the leader is gone.
 
 import { errorText, GantryError } from '../../../common/index.ts';
 import { type FileSystem, StateFile } from '../../../io/index.ts';
@@ -52,7 +52,7 @@ export class OldLog {
     this.#save();
   }
 
-  /** The next heartbeat repeats a save that fails. */
+  /** If the save fails, the next heartbeat repeats it. */
   #save(): void {
     const text = this.isMissing ? textOf(this.#leader!) : undefined;
     if (text === this.#savedText) return;

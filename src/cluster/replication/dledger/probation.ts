@@ -79,8 +79,9 @@ export class Probation {
   }
 
   /**
-   * Lists the members whose silence holds this one up. A member that has heard from all can still be held up: if the
-   * leader dies before this member has caught up, it can't check a candidate against the leader's log, and won't vote.
+   * Lists the members whose silence keeps this member on probation. A member that has heard from all can still be held
+   * up: if the leader dies before this member has caught up, it can't check a candidate against the leader's log, and
+   * won't vote.
    */
   get #awaited(): string[] {
     if (!this.mayAcknowledge) return this.#host.others.filter((id) => !this.#heard.has(id));
@@ -148,7 +149,8 @@ export class Probation {
     this.#compare(id, endIndex, endTerm, (isNotAhead) => {
       this.#asked.delete(id);
       if (isNotAhead && ledger.safeIndex >= endIndex) this.#notAhead.add(id);
-      // A majority of empty members may be all that is left of a group, with one member restored from a backup.
+      // Empty members may be a majority only because the group has lost its disks, and one member was restored from a
+      // backup.
       if (this.#notAhead.size >= (endIndex < 0 ? others.length : this.#needed)) standing.becomeCurrent();
     });
   }

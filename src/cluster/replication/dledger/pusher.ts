@@ -29,7 +29,7 @@ interface Stream {
 }
 
 export class Pusher {
-  /** The last entry that the follower has acknowledged. */
+  /** The index of the last entry that the follower has acknowledged. */
   matched = -1;
   /** Whether the follower has answered the last heartbeat, and has not said that it can't lead. */
   isFit = false;

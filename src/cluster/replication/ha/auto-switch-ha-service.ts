@@ -50,8 +50,8 @@ export class AutoSwitchHAService extends HAService {
   }
 
   /**
-   * Makes this broker the master, or keeps it as master in a new epoch. Resolves with false if the log has a newer epoch.
-   * A slave's store must refuse messages until this resolves.
+   * Makes this broker the master, or keeps it as master in a new epoch. Resolves with false if the log has a newer
+   * epoch. A slave's store must refuse messages until this resolves.
    * @throws GantryError IO, DISK_FULL.
    */
   async changeToMaster(masterEpoch: number, brokerId: number, set: SyncStateSet): Promise<boolean> {
@@ -115,8 +115,8 @@ export class AutoSwitchHAService extends HAService {
   }
 
   /**
-   * Without allAckInSyncStateSet, a master confirms messages that no slave has yet. So any failover may cut confirmed
-   * messages.
+   * Without allAckInSyncStateSet, a master confirms messages that no slave has yet. So any failover may truncate
+   * confirmed messages.
    */
   protected override async objectToCut(offset: number): Promise<Objection | undefined> {
     const { confirmed } = this.store.watermarks;

@@ -1,10 +1,10 @@
 // Replicates without elections: `brokerRole` says who is the master.
 //
-// Here no master sends its confirm offset, so a slave must assume that every byte of its log was acknowledged to a producer.
-// Still, a master can lose the unsynced end of its log in a power failure, or be a former slave that lagged, and the
-// group must still carry on. So a master remembers the offsets at which it resumed writing after such a loss. These
-// offsets are called forks. A slave truncates its log only at a fork. A master on an empty or restored store has no
-// forks.
+// Here no master sends its confirm offset, so a slave must assume that every byte of its log was acknowledged to a
+// producer. Still, a master can lose the unsynced end of its log in a power failure, or be a former slave that lagged,
+// and the group must still carry on. So a master remembers the offsets at which it resumed writing after such a loss.
+// These offsets are called forks. A slave truncates its log only at a fork. A master on an empty or restored store has
+// no forks.
 
 import { type Clock, isSlaveRole } from '../../../common/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';
@@ -54,7 +54,10 @@ export class DefaultHAService extends HAService {
     this.#lendsUntil = this.#clock.monotonic() + LEND_MS;
   }
 
-  /** Call this before a master becomes a slave for now, so that `setMaster` can name the slave whose log it copies. */
+  /**
+   * Call this before a master temporarily becomes a slave to copy its log back, so that `setMaster` can name the slave
+   * whose log it copies.
+   */
   beginToBorrow(): void {
     this.#borrowerRole = this.store.config.brokerRole;
   }
@@ -115,8 +118,8 @@ export class DefaultHAService extends HAService {
 
   protected override isInSync({ hasAcknowledged, reported }: SlaveFeed): boolean {
     const { minimum, wrote } = this.store.watermarks;
-    // The log on disk may be shorter than haMaxGapNotInSync, so the gap alone would let a slave count that is still fed
-    // from the bucket. An empty slave reports 0, but begins with a file on disk.
+    // The log on disk may be shorter than haMaxGapNotInSync, so the gap alone would count a slave as in sync while it
+    // is still fed from the bucket. An empty slave reports 0, but begins with a file on disk.
     const needsBucket = reported > 0 && reported < minimum;
     return hasAcknowledged && !needsBucket && wrote - reported < this.store.config.haMaxGapNotInSync;
   }

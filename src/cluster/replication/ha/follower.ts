@@ -181,8 +181,9 @@ export class Follower {
   }
 
   /**
-   * Waits before the next connection, and returns its address. The master's own address counts only if it is confirmed
-   * during this pause. So a master that is down delays nothing, and an address that has changed hands is never used.
+   * Waits before the next connection, and returns its address. The master's own address is used in place of the
+   * advertised address only if the master confirms it during this pause. So a master that is down delays nothing, and
+   * an address that has changed hands is never used.
    */
   async #pause(seeksOwnAddress: boolean): Promise<string> {
     let own: string | undefined;
@@ -281,12 +282,16 @@ export class Follower {
     return await this.#append(link, piece);
   }
 
-  /** Returns undefined if the master's choice of a file is to stand. */
+  /**
+   * Returns where the master's log begins, or undefined if this slave should start with the file that the master has
+   * chosen.
+   */
   async #masterMinimum(): Promise<number | undefined> {
     const { clock, masterMinimum } = this.#options;
     if (this.#store.config.syncFromLastFile) return undefined;
     return await masterMinimum?.().catch((error: unknown) => {
-      // A part of the log is better than none. The caller warns, and so does `doctor`.
+      // If the master does not tell where its log begins, copying a part of the log is better than copying nothing. The
+      // caller warns, and so does `doctor`.
       if (clock.monotonic() - this.#troubleSince < PASSING_TROUBLE_MS) throw error;
       return undefined;
     });

@@ -26,11 +26,14 @@ export interface HAOptions extends BaseDependencies {
   store: MessageStore;
   /** The default is TCP. */
   network?: HANetwork | undefined;
-  /** Without this, a slave gets only what the master has on disk. */
+  /** Reads from the bucket. Without this, a slave gets only what the master has on disk. */
   readOlder?: ReadOlder | undefined;
-  /** Without this, the empty slave of a master with a fixed role gets only the last file. */
+  /**
+   * Asks the master where its log begins. Without this, an empty slave gets only the last file of a master with a fixed
+   * role.
+   */
   masterMinimum?: FollowerOptions['masterMinimum'];
-  /** Without this, a slave tries only the advertised address. */
+  /** Finds another address of the master. Without this, a slave tries only the advertised address. */
   ownAddress?: FollowerOptions['ownAddress'];
 }
 
@@ -137,7 +140,8 @@ export abstract class HAService {
 
   protected tick(): void {
     const now = this.#options.clock.monotonic();
-    // After a pause the peers only seem to be silent, since their bytes have yet to be read. One tick is enough for that.
+    // After a pause the peers only seem to be silent, since their bytes have yet to be read. One tick is enough for
+    // that.
     this.#hasSkippedTick = !this.#hasSkippedTick && now - this.#tickedAt >= PAUSED_MS;
     this.#tickedAt = now;
     if (this.#hasSkippedTick) return;
@@ -148,7 +152,10 @@ export abstract class HAService {
     this.update();
   }
 
-  /** Lets consumers see the log up to `offset`, and no more than they see now if that is less. Infinity shows all. */
+  /**
+   * Lets consumers see the log up to `offset`. If they already see more, they keep seeing that, but nothing further.
+   * Infinity shows all.
+   */
   protected confirm(offset: number): void {
     const { replication } = this.store;
     if (offset < replication.limit && !Number.isFinite(replication.limit)) replication.hold();
@@ -156,8 +163,8 @@ export abstract class HAService {
   }
 
   /**
-   * Lets consumers see what `needed` of the slaves have. If fewer are given, no send that waits can succeed, and
-   * consumers see the whole log.
+   * Lets consumers see the messages that at least `needed` slaves have. If there are fewer slaves, no send that waits
+   * for them can succeed, and consumers see the whole log.
    */
   protected confirmOn(needed: number, slaves: readonly SlaveFeed[]): void {
     if (needed <= 0) return this.confirm(Number.POSITIVE_INFINITY);

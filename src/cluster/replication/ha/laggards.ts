@@ -13,7 +13,10 @@ import type { MessageStoreConfig } from '../../../store/index.ts';
 const MAX_STALLS = 3;
 /** Evidence is forgotten after this many times haMaxTimeSlaveNotCatchup. */
 const MEMORY = 5;
-/** That time doubles whenever a slow slave relapses, up to this factor. So one that has only been idle does not flap. */
+/**
+ * That time doubles whenever a slow slave relapses, up to this factor. So a slow slave that has seemed healthy only for
+ * lack of messages does not join and leave the set all the time.
+ */
 const MAX_RELAPSE_FACTOR = 16;
 
 export class Laggards {

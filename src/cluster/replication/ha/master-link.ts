@@ -25,8 +25,8 @@ import type { HANetwork, HAReceiver, HASocket } from './network.ts';
 /** While a master may be reading from its bucket, it has four times haHousekeepingInterval, but at most this long. */
 const MAX_BUCKET_SILENCE_MS = 20_000;
 /**
- * A slave that is far behind gets megabytes in one turn of the event loop. It lets other work run whenever it has appended
- * for this long, and looks at the time after each piece.
+ * A slave that is far behind gets megabytes in one turn of the event loop. It lets other work run whenever it has
+ * appended for this long, and looks at the time after each piece.
  */
 const MAX_BUSY_MS = 15;
 const MAX_PIECE_BYTES = 256 * 1024;
@@ -202,7 +202,7 @@ export class MasterLink implements HAReceiver {
       if (this.#failure === undefined) this.#drain(sink);
       if (this.#failure === undefined && !this.#isResting && !this.#isPaused) this.#socket.resume();
     };
-    // After a read, the first callback still comes before the timers.
+    // After a read from the socket, a single `soon` would still run before the timers, and so would not let them run.
     const { clock } = this.#options;
     clock.soon(() => clock.soon(goOn));
   }

@@ -25,7 +25,10 @@ import { Laggards } from './laggards.ts';
 import { PASSING_TROUBLE_MS } from './passing-trouble.ts';
 import type { SlaveFeed } from './slave-feed.ts';
 
-/** A slave may begin to join the set when it lags by no more than this, beyond what the members need. */
+/**
+ * A slave may begin to join the set when it lags by no more than this, in addition to the usual latency of the set's
+ * members.
+ */
 const JOIN_LAG_MS = 250;
 
 export interface SyncStateSet {
@@ -67,8 +70,9 @@ class Replica {
   goal = 0;
   goalAt = Number.NEGATIVE_INFINITY;
   /**
-   * Its latency counts from here. That is before `goalAt` if the goal's last byte was written earlier. Otherwise, the
-   * second of two close sends would make a slow slave seem fast, since it is acknowledged soon after the first.
+   * The slave's latency is measured from this time. That is before `goalAt` if the goal's last byte was written
+   * earlier. Otherwise, the second of two close sends would make a slow slave seem fast, since it is acknowledged soon
+   * after the first.
    */
   lacksGoalSince = Number.NEGATIVE_INFINITY;
   /** While the slave joins, this is where the log ended when the master began to wait for it. */
@@ -173,7 +177,8 @@ export class SyncState {
       if (hasAll || (keepsUp && members.includes(id))) wanted.push(id);
       if (!replica.isConnected && !this.#isWaitedFor(id, replica)) this.#replicas.delete(id);
     }
-    // After a change of the settings the set may be large enough as it is. Proposing it again ends the eligibility.
+    // After a change of the settings the set may be large enough as it is. Proposing it again makes the controller drop
+    // the eligible replicas outside the set.
     const { allAckInSyncStateSet, minInSyncReplicas } = store.config;
     const isEnough = this.hasEligible && (!allAckInSyncStateSet || members.length >= minInSyncReplicas);
     const isSame = !isEnough && wanted.length === members.length && wanted.every((id) => members.includes(id));
@@ -181,13 +186,16 @@ export class SyncState {
     if (!isSame && this.#proposed === undefined && now >= this.#retryAt) void this.#propose(wanted);
   }
 
-  /** The members that stay without a laggard must suffice for sends, and for a failover. */
+  /** A lagging slave leaves the set only if this many members remain, which is enough for sends and for a failover. */
   get #neededMembers(): number {
     const { inSyncReplicas, minInSyncReplicas } = this.#options.store.config;
     return Math.max(2, minInSyncReplicas, inSyncReplicas);
   }
 
-  /** Where all disks or links are slow, no slave comes closer than two of their latencies while messages arrive. */
+  /**
+   * If all disks or links are slow, every slave lags by at least twice that latency while messages arrive, so the limit
+   * grows with it.
+   */
   get #joinLagMs(): number {
     const { config, replication } = this.#options.store;
     let usualMs = replication.disk.slowMs ?? 0;
@@ -197,7 +205,7 @@ export class SyncState {
     return JOIN_LAG_MS + 2 * usualMs;
   }
 
-  /** Notes a slave without which sends would be far faster. One that is still catching up is not judged. */
+  /** Marks a slave as slow if sends would be far faster without it. A slave that is still catching up is not judged. */
   #compare(id: number, { latencies }: Replica, now: number): void {
     const { config, replication } = this.#options.store;
     const windowMs = config.gantryDiskStallMillis;

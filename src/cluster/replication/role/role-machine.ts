@@ -72,7 +72,7 @@ export interface RoleState {
   readonly isFenced: boolean;
   /** The broker is offline until this is empty. */
   readonly awaited: readonly Authority[];
-  /** The assignment that is not in force yet. `next` is what it needs next. */
+  /** The assignment that is not in force yet. `next` is the next step that the change needs. */
   readonly change:
     | { readonly assignment: Assignment; readonly next: 'prepare-log' | 'take-over' | 'commit' }
     | undefined;
@@ -126,7 +126,7 @@ export function nextRoleState(before: RoleState, event: RoleEvent): { state: Rol
   return { state, actions };
 }
 
-/** Does what must not wait for the work under way. */
+/** Records an event in the state, and takes the actions that must not wait for the work under way. */
 function note(state: MutableState, event: RoleEvent, actions: RoleAction[]): void {
   const isSettledSlave = state.isFenced && state.change === undefined && state.awaited.length === 0;
   switch (event.type) {

@@ -1,5 +1,5 @@
-// Decides where a log object ends: after the last whole record in the bytes that were read, or after the filler (the padding
-// that ends a file).
+// Decides where a log object ends: after the last whole record in the bytes that were read, or after the filler (the
+// padding that ends a file).
 
 import { crc32, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
@@ -7,7 +7,7 @@ import { Found, LogReader, recordStarts } from '../../store/index.ts';
 import { atOnce, type LogObject, type PausableWork } from '../format/index.ts';
 
 export interface Cut {
-  /** Physical offsets: the end of the log object, the end of the bytes in its object, and the start of its last record. */
+  /** Physical offsets: the end of the log object, the end of its stored bytes, and the start of its last record. */
   end: number;
   storedEnd: number;
   last: number;
@@ -30,14 +30,17 @@ const MAX_RECORD_BYTES = 512 * 1024 * 1024;
 const STEP_BYTES = 128 * 1024;
 
 /**
- * Returns the cut, or the number of bytes that the window needs for its first record. Damaged bytes go into the log object
- * as they are, so that they don't keep the records after them out of the bucket.
+ * Returns where the log object ends, or the number of bytes that the window needs for its first record. Damaged bytes
+ * go into the log object as they are, so that they don't keep the records after them out of the bucket.
  */
-export function truncateLogObject(window: Window, verify: Verify): Cut | number {
+export function delimitLogObject(window: Window, verify: Verify): Cut | number {
   return atOnce(cutInSteps(window, verify));
 }
 
-/** Describes the log object [start, end) whose object holds `bytes`. Returns undefined if no record or file ends there. */
+/**
+ * Describes the log object [start, end) whose stored bytes are `bytes`. Returns undefined if no record or file ends
+ * there.
+ */
 export function logObjectOf(
   bytes: Uint8Array,
   start: number,
@@ -45,7 +48,7 @@ export function logObjectOf(
   writer: string,
   fileSize: number,
 ): LogObject | undefined {
-  const cut = truncateLogObject(
+  const cut = delimitLogObject(
     { bytes, start, fileEnd: start - (start % fileSize) + fileSize, limit: end },
     Verify.STRUCTURE,
   );
