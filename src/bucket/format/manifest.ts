@@ -23,7 +23,7 @@ interface Stretch extends Range {
 }
 
 /** One object with bytes of the log. It holds whole records of one file. */
-export interface Piece extends Stretch {
+export interface LogObject extends Stretch {
   readonly level: 0;
   /**
    * The object has this many bytes of the log. The rest up to `end` is the inside of a filler (the padding that ends a
@@ -41,9 +41,9 @@ export interface Page extends Stretch {
   readonly crc: number;
 }
 
-export type Entry = Piece | Page;
+export type Entry = LogObject | Page;
 
-export function isPiece(entry: Entry): entry is Piece {
+export function isLogObject(entry: Entry): entry is LogObject {
   return entry.level === 0;
 }
 
@@ -92,7 +92,10 @@ export interface Manifest extends ManifestName {
   readonly elections?: readonly Epoch[] | undefined;
   /** The previous writer's manifest that this writer continued, and the offset up to which it kept that log. */
   readonly parent?: { readonly key: string; readonly end: number } | undefined;
-  /** When a restored store or its original last took the backup from the other, and where the restored log ended. */
+  /**
+   * When the backup last passed between a restored store and the store that it was restored from, and where the
+   * restored log ended.
+   */
   readonly restored?: { readonly epoch: number; readonly end: number; readonly atMs?: number } | undefined;
   /** This is mappedFileSizeCommitLog. */
   readonly fileSize: number;
@@ -111,13 +114,17 @@ export interface Manifest extends ManifestName {
   /** The entries are in the order of the log. The first may begin before `start`. */
   readonly log: readonly Entry[];
   readonly tables: readonly TableRef[];
-  /** Where the log ended when the tables of progress were copied. It is never above `end`. */
+  /**
+   * Where the log ended when the tables of progress, such as consumer offsets, were copied. It is never above `end`.
+   */
   readonly progressAt: number;
-  /** All that the broker had confirmed by this time is here. It is 0 until the first upload has caught up. */
+  /**
+   * The bucket has everything that the broker had confirmed by this time. It is 0 until the first upload has caught up.
+   */
   readonly completeMs: number;
   /**
    * The writer's gantryBucketMaxLagMillis. A running writer answers a restored store's question within this time
-   * (bucket/backup/claims.ts).
+   * (bucket/backup/epoch-markers.ts).
    */
   readonly maxLagMs?: number | undefined;
   /** The latest store time of the messages that have expired, if any have. Older manifests are removed. */
@@ -203,7 +210,7 @@ export function isEntryList(value: unknown, belowLevel: number): value is Entry[
     const entry = item as unknown as Entry;
     if (entry.start < end || entry.end <= entry.start || entry.level >= belowLevel) return false;
     end = entry.end;
-    return !isPiece(entry) || (hasCounts(item, 'stored', 'last') && entry.stored <= entry.end - entry.start);
+    return !isLogObject(entry) || (hasCounts(item, 'stored', 'last') && entry.stored <= entry.end - entry.start);
   };
   return Array.isArray(value) && value.every(isNext);
 }

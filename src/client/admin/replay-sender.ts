@@ -17,23 +17,23 @@ import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 import { TIMEOUT_MS } from '../operations/admin-requests.ts';
 import { applyReplay, planReplay, replayForPops } from '../operations/replay.ts';
-import { SendKernel } from '../producer/send-kernel.ts';
+import { SendProtocol } from '../producer/send-protocol.ts';
 
 export class ReplaySender {
   /** Whether a copy has gone to the group's ordinary retry topic. */
   hasUsedRetryTopic = false;
   readonly #client: ClientInstance;
   readonly #group: string;
-  readonly #kernel: SendKernel;
+  readonly #protocol: SendProtocol;
   /** The key is the name of a broker, and a topic. */
   readonly #targets = new Map<string, Promise<ReplayTarget>>();
-  /** The queues of dead letters for which a warning has named the place to go back to. */
+  /** The dead-letter queues for which a warning has already said how to rewind the replay. */
   readonly #warnedOf = new Set<string>();
 
   constructor(client: ClientInstance, group: string) {
     this.#client = client;
     this.#group = group;
-    this.#kernel = new SendKernel(client, { group: INNER_PRODUCER_GROUP });
+    this.#protocol = new SendProtocol(client, { group: INNER_PRODUCER_GROUP });
   }
 
   /** @throws GantryError if the copy is not stored safely, or would reach other groups and `topic` is not given */
@@ -60,7 +60,10 @@ export class ReplaySender {
     };
   }
 
-  /** A send creates a misspelt topic, and the dead letters count as replayed. The warning says how to undo the latter. */
+  /**
+   * If the topic's name is misspelt, the send creates that topic, and the dead letters count as replayed. So a warning
+   * says how to replay them once more.
+   */
   async #sendToNamed(message: ReceivedMessage, topic: string): Promise<SendResult> {
     const result = await this.#sendTo(message, topic);
     const { queue, queueOffset } = message;
@@ -76,7 +79,7 @@ export class ReplaySender {
   }
 
   async #sendTo(message: ReceivedMessage, topic: string): Promise<SendResult> {
-    const result = await applyReplay(message, topic, (copy, selector) => this.#kernel.send(copy, selector));
+    const result = await applyReplay(message, topic, (copy, selector) => this.#protocol.send(copy, selector));
     expectDurable(result);
     this.hasUsedRetryTopic ||= topic === retryTopic(this.#group);
     return result;

@@ -1,4 +1,5 @@
-// Holds what a Worker and a PushConsumer have around their handler: its options, traces, retries and the end of its calls.
+// Does what a Worker and a PushConsumer both need to run a handler: it holds the handler's options, traces its calls,
+// plans retries, and ends the calls at a close.
 
 import { endsWithin, errorText, type FailStop, MINUTE_MS } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -21,10 +22,10 @@ import { StallWatch } from './stall-watch.ts';
 const DEFAULT_MAX_RECONSUME_TIMES = 16;
 /** For an ordered consumer, a `maxReconsumeTimes` of -1 means this many retries. */
 const ENDLESS_RECONSUME_TIMES = 0x7fff_ffff;
-/** A handler whose signal the close has aborted gets this long to return. */
+/** After `close` has aborted a handler's signal, the handler gets this long to return. */
 const ABORT_WAIT_MS = 1000;
 
-export interface HandlerManner {
+export interface HandlerMode {
   readonly inOrder: boolean;
   /** Returns the messages that block the queues of an ordered consumer that pulls. */
   readonly heads?: () => Iterable<ReceivedMessage>;
@@ -40,11 +41,11 @@ export class HandlerHost {
     client: ClientInstance,
     options: Omit<PushConsumerOptions, 'handler'>,
     events: Events,
-    manner: HandlerManner,
+    mode: HandlerMode,
   ) {
     const { clock, logger, failStop, warn } = client;
     const { group, retryDelayMs } = options;
-    const { inOrder, heads = () => [] } = manner;
+    const { inOrder, heads = () => [] } = mode;
     const times = options.maxReconsumeTimes ?? -1;
     const defaultTimes = inOrder ? ENDLESS_RECONSUME_TIMES : DEFAULT_MAX_RECONSUME_TIMES;
     const maxReconsumeTimes = times < 0 ? defaultTimes : times;

@@ -10,7 +10,7 @@ import { isNobodyServing, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
-import { PopKernel } from './pop-kernel.ts';
+import { PopProtocol } from './pop-protocol.ts';
 
 /** A popped message that has not reached a handler after this time is given back, for a member that has room. */
 export const START_WITHIN_MS = 2000;
@@ -39,7 +39,7 @@ export class Leases {
   readonly #group: string;
   readonly #durationMs: number;
   readonly #lost: LossListener;
-  readonly #kernel: PopKernel;
+  readonly #protocol: PopProtocol;
   readonly #held = new Set<Lease>();
   /** Acknowledgements leave together at the end of the loop turn, in one request to each broker. */
   readonly #done = new Map<string, Lease[]>();
@@ -56,7 +56,7 @@ export class Leases {
     this.#group = group;
     this.#durationMs = durationMs;
     this.#lost = lost;
-    this.#kernel = new PopKernel(client, group);
+    this.#protocol = new PopProtocol(client, group);
     this.#pauses = new Waiter(client.clock);
   }
 
@@ -91,18 +91,21 @@ export class Leases {
   /** Reports a failed attempt. The broker delivers the message again after `delayMs`. */
   retry(lease: Lease, delayMs: number, lastError: string | undefined): void {
     this.#settle(lease, 'failed, and its retry could not be scheduled', (timeoutMs) =>
-      this.#kernel.retryLater(lease.message, delayMs, lastError, timeoutMs),
+      this.#protocol.retryLater(lease.message, delayMs, lastError, timeoutMs),
     );
   }
 
   /** Returns a message to the group. That does not count as an attempt. */
   giveBack(lease: Lease, afterMs?: number): void {
     this.#settle(lease, 'could not be given back', (timeoutMs) =>
-      this.#kernel.giveBack(lease.message, timeoutMs, afterMs),
+      this.#protocol.giveBack(lease.message, timeoutMs, afterMs),
     );
   }
 
-  /** Works like `giveBack`, for a message that never reached a handler. That is worth saying even of a lost lease. */
+  /**
+   * Works like `giveBack`, for a message that never reached a handler. The broker is told so even if the lease is lost,
+   * so that the delivery does not count as an attempt.
+   */
   giveBackUnstarted(lease: Lease): void {
     if (lease.renewal !== undefined) {
       this.#requests.add(this.release(lease).then(() => this.giveBackUnstarted(lease)));
@@ -131,7 +134,7 @@ export class Leases {
         return await request(leftMs <= 0 ? settings.requestTimeoutMs : Math.max(MIN_TIMEOUT_MS, Math.ceil(leftMs / 2)));
       } catch (error) {
         const now = clock.monotonic();
-        // A broker that is down gives the message to nobody else.
+        // A broker that is down can't give the message to another member, so the lease is extended.
         if (isNobodyServing(error)) lease.expiresAt = Math.max(lease.expiresAt, now + BROKER_GRACE_MS);
         const wouldEndAt = now + REPEAT_MS + MIN_TIMEOUT_MS;
         if (!isTemporary(error) || wouldEndAt >= Math.min(lease.expiresAt, this.#repeatsUntil)) throw error;
@@ -192,7 +195,7 @@ export class Leases {
     try {
       const isLost = await this.repeat(lease, (timeoutMs) => {
         sentAt = clock.monotonic();
-        return this.#kernel.renew(lease.message, this.#durationMs, timeoutMs);
+        return this.#protocol.renew(lease.message, this.#durationMs, timeoutMs);
       });
       if (isLost ?? sentAt > lease.expiresAt) {
         // A renewal is due with two thirds of the lease left. The broker began to count somewhat earlier than we did.
@@ -206,9 +209,11 @@ export class Leases {
       lease.renewAt = sentAt + this.#durationMs / 3;
       lease.expiresAt = sentAt + this.#durationMs;
     } catch (error) {
-      // A refusal may be lifted, and takes nothing from the time that was granted.
+      // A refusal may be temporary, and the lease stays valid for the time that was already granted. So the renewal is
+      // repeated.
       lease.renewAt = clock.monotonic() + MIN_TIMEOUT_MS;
-      // Attempts end before the lease does. So one that ends later has timed out because the event loop was blocked.
+      // A renewal's time limit ends before the lease does. So a renewal that fails later than that was delayed by a
+      // blocked event loop.
       const wasBlocked = clock.monotonic() > lease.expiresAt;
       if (lease.renewAt + REPEAT_MS >= lease.expiresAt) {
         this.#lose(lease, errorText(error), wasBlocked ? 'late' : 'failed');
@@ -244,7 +249,7 @@ export class Leases {
         );
       }
       this.#track(
-        this.repeat(leases.at(-1)!, (timeoutMs) => this.#kernel.ackAll(messages, timeoutMs)),
+        this.repeat(leases.at(-1)!, (timeoutMs) => this.#protocol.ackAll(messages, timeoutMs)),
         `${messages.length} messages could not be acknowledged and come again`,
       );
     }

@@ -1,24 +1,30 @@
 // Waits for messages at empty sources without taking any. A long poll can't be cancelled, so one at each source would
 // take messages after another source has ended the call. A NOTIFICATION only says that there is something to pop.
 //
-// It is merely a hint: however a watch ends, the source is popped again, and that pop reports errors. Pops take turns, so
-// those of idle sources would delay a message. A watch therefore repeats its notification while a call is open.
+// It is merely a hint: however a watch ends, the source is popped again, and that pop reports errors. Pops take turns,
+// so those of idle sources would delay a message. A watch therefore repeats its notification while a call is open.
 
 import type { Clock } from '../../common/index.ts';
 import type { PopSource, PopSourcesOptions } from './pop-sources.ts';
 
-/** A Java broker notifies only one member of a group. If that one is busy, the others find the message within this time. */
+/**
+ * A Java broker notifies only one member of a group. If that member is busy, the others find the message within this
+ * time.
+ */
 const NOTIFICATION_MS = 1000;
 /** A source whose server refuses notifications, as the proxy of 0.7.0 does, is polled at this interval. */
 const POLL_INTERVAL_MS = 200;
-/** Both times are at least this long for each source of the consumer, which bounds the requests of an idle one. */
+/**
+ * The two intervals above are at least this many ms times the number of sources, which bounds the request rate of an
+ * idle consumer.
+ */
 const MS_PER_SOURCE = 50;
 /** A broker may announce messages that a pop can't take. Such watches begin at least this far apart. */
 const MIN_INTERVAL_MS = 50;
 /** An idle source is still popped as often as by long polls, since brokers know a group's members by their pops. */
 const MAX_WATCH_MS = 15_000;
 
-interface Options extends Pick<PopSourcesOptions, 'kernel' | 'subscription' | 'waiter'> {
+interface Options extends Pick<PopSourcesOptions, 'protocol' | 'subscription' | 'waiter'> {
   hasOpenCall(): boolean;
 }
 
@@ -62,7 +68,7 @@ export class SourceWatches {
   }
 
   async #staysEmpty(source: PopSource, inOrder: boolean, minMs: number): Promise<boolean> {
-    const { kernel, waiter } = this.#options;
+    const { protocol, waiter } = this.#options;
     const { queue } = source;
     const earlyMs = (this.#notBefore.get(source) ?? 0) - this.#clock.monotonic();
     if (earlyMs > 0) await waiter.sleep(earlyMs);
@@ -70,7 +76,7 @@ export class SourceWatches {
     if (source.dropped || subscription === undefined) return false;
     this.#notBefore.set(source, this.#clock.monotonic() + MIN_INTERVAL_MS);
     const pollMs = Math.max(NOTIFICATION_MS, minMs);
-    const outcome = await kernel.notification({ queue, subscription, inOrder, pollMs }).catch(() => 'refused');
+    const outcome = await protocol.notification({ queue, subscription, inOrder, pollMs }).catch(() => 'refused');
     if (outcome === 'refused' && !source.dropped) await waiter.sleep(Math.max(POLL_INTERVAL_MS, minMs));
     return outcome === 'empty';
   }

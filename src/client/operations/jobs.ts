@@ -1,7 +1,17 @@
 // Lists and changes the jobs of a group on all its masters. A broker answers for a part of its jobs at a time, and this
 // adds the parts up.
 
-import { countOf, countText, errorText, GantryError, groupBy, listText, parseJson, sumBy } from '../../common/index.ts';
+import {
+  countOf,
+  countText,
+  errorText,
+  GantryError,
+  groupBy,
+  listText,
+  parseJson,
+  sumBy,
+  withDetail,
+} from '../../common/index.ts';
 import {
   type BrokerJobs,
   ErrorCounts,
@@ -33,7 +43,7 @@ export const UNCONFIRMED_NOTE: string =
   "a slave has not confirmed the group's offsets, because it lags, or runs RocketMQ or an older Gantry. If it " +
   'becomes master before it has copied them, the changed jobs may run again';
 
-/** The group, and the masters to ask. One that lacks the group is passed over. */
+/** The group, and the masters to ask. A master that lacks the group is skipped. */
 export interface JobScope {
   readonly requests: AdminRequests;
   readonly masters: readonly string[];
@@ -54,7 +64,10 @@ export interface JobListOptions extends JobSelection {
 export interface JobActionOptions extends JobSelection {
   /** Only counts what the action would do. */
   dryRun?: boolean | undefined;
-  /** Also changes the jobs that a simple consumer has received. One that it is still working on may then run twice. */
+  /**
+   * Also changes the jobs that a simple consumer has received. A job that the consumer is still working on may then run
+   * twice.
+   */
   withHeld?: boolean | undefined;
   /** Changes at most this many of the selected jobs, so that a fix can be tried on a few. */
   limit?: number | undefined;
@@ -205,7 +218,9 @@ async function runAction(
   }
 }
 
-/** A broker goes on with a request whose answer nobody waits for, so the count of the earlier answers is only a minimum. */
+/**
+ * A broker goes on with a request whose answer nobody waits for, so the count of the earlier answers is only a minimum.
+ */
 function progressText(changed: number, error: GantryError): string {
   const mayHaveMore = isNetworkError(error) && error.code !== 'REMOTING_CONNECT';
   if (changed === 0)
@@ -221,8 +236,8 @@ interface Query {
   /** The names as they were given. */
   readonly names: Record<keyof JobNames, string[]>;
   /**
-   * It is 2 if version 0.9.0 would ignore a part of the request, and so take more jobs than it means. It is 3 if version
-   * 0.10.0 would too, and otherwise 1.
+   * It is 2 if version 0.9.0 would ignore a part of the request, and so take more jobs than it means. It is 3 if
+   * version 0.10.0 would too, and otherwise 1.
    */
   needs: number;
 }
@@ -291,11 +306,12 @@ async function partsOf(
         break;
       }
       if (code === REQUEST_CODE_NOT_SUPPORTED) {
-        throw new GantryError(
+        const error = new GantryError(
           'RESPONSE',
           `${address} runs RocketMQ or an older Gantry, which cannot list or change individual ` +
             (query.fields['state'] === 'dead' ? `dead letters; ${REPLAY_ALL}` : 'jobs'),
         );
+        throw withDetail(error, 'jobs-unsupported');
       }
       const part = parseJson(body) as unknown as BrokerJobs;
       if (versionOf(part) < query.needs) throw tooOld(address, query);
@@ -361,7 +377,7 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
   const pulled = [...new Set(parts.flatMap((part) => part.pulled))];
   const notes = pulled.length === 0 ? [] : [whyNotForPulls(group, pulled)];
   const hasJobs = parts.some(({ pops }) => pops) || counts.running + counts.waiting > 0;
-  if (notes.length > 0 && !hasJobs) throw new GantryError('RESPONSE', notes[0]!);
+  if (notes.length > 0 && !hasJobs) throw withDetail(new GantryError('RESPONSE', notes[0]!), 'group-pulls');
   for (const name of leftOut) notes.push(`${name} is not running, so its jobs are left out`);
   if (parts.some((part) => part.hasHiddenTopics)) notes.push(HIDDEN_TOPICS_NOTE);
   if (parts.some((part) => part.isUnconfirmed)) notes.push(UNCONFIRMED_NOTE);
@@ -487,8 +503,8 @@ export function readyRemark(ready: number): string {
 }
 
 /**
- * Replays the next part of one broker's dead letters. The dashboard uses this for its own selections, and for a user who
- * has a right on the dead-letter topic instead of the group.
+ * Replays the next part of one broker's dead letters. The dashboard uses this for its own selections, and for a user
+ * who has a right on the dead-letter topic instead of the group.
  */
 export async function replaySomeLetters(
   requests: JobScope['requests'],

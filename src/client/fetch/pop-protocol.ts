@@ -33,7 +33,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
 import { type SubscriptionData, wantsTag } from '../message/subscription.ts';
-import { unwrap } from './pull-kernel.ts';
+import { unwrap } from './pull-protocol.ts';
 
 /** RocketMQ calls this property PROPERTY_FIRST_POP_TIME. */
 const FIRST_POP_TIME = '1ST_POP_TIME';
@@ -64,13 +64,15 @@ export interface PopResult {
   order?: PopOrder | undefined;
   /** Whether the group is set to be ordered. It is undefined unless the broker knows leases. */
   isGroupOrderly?: boolean | undefined;
-  /** A Gantry broker tells this to a consumer that leases, from release 0.7 on. */
+  /** The group's retry settings. A Gantry broker sends them to a consumer that leases, from release 0.7 on. */
   groupPolicy?: GroupPolicy | undefined;
 }
 
 export interface GroupPolicy {
   readonly retries: number;
-  /** The last one is repeated. They are undefined if the group has none of its own. */
+  /**
+   * The delays of the retries, of which the last is repeated. This is undefined if the group has no delays of its own.
+   */
   readonly delaysMs: readonly number[] | undefined;
 }
 
@@ -104,7 +106,7 @@ const STATUS: ReadonlyMap<number, PopStatus> = new Map([
   [ResponseCode.POLLING_FULL, 'POLLING_FULL'],
 ]);
 
-export class PopKernel {
+export class PopProtocol {
   /** If true, a Gantry broker orders the pops if their group is ordered. */
   usesOrderOfGroup = false;
   readonly #client: ClientInstance;
@@ -159,7 +161,8 @@ export class PopKernel {
 
   /**
    * Leaves the group, and waits for the answers to open pops, so that their messages can be given back. A Gantry broker
-   * ends long polls at that point, but an answer may still wait for its disk or the network. Other brokers are not awaited.
+   * ends long polls at that point, but an answer may still wait for its disk or the network. Other brokers are not
+   * awaited.
    */
   async leaveGroup(): Promise<void> {
     const { clock } = this.#client;
@@ -203,7 +206,7 @@ export class PopKernel {
     ]);
   }
 
-  /** Java's proxy and RocketMQ 5.1.0 refuse batches, so the messages of a refused one go singly. */
+  /** Java's proxy and RocketMQ 5.1.0 refuse batches, so the messages of a refused batch are acknowledged one by one. */
   async #ackBatch(batch: BatchAcks, timeoutMs: number | undefined): Promise<void> {
     const { messages } = batch;
     const queue = queueOf(messages[0]!, handleOf(messages[0]!));
@@ -315,7 +318,8 @@ export class PopKernel {
       gantryState: request.state,
       gantryLease: request.isLeased || undefined,
     };
-    // A late answer is better than none, whose messages would lose an attempt, while their lease can still be renewed.
+    // A pop with leases waits longer for its answer. If it timed out, its messages would lose an attempt, whereas the
+    // leases in a late answer can still be renewed.
     const answerMs = request.isLeased ? LEASED_ANSWER_MS : ANSWER_MS;
     const answer = this.#client.invokeBroker(address, RequestCode.POP_MESSAGE, header, null, request.pollMs + answerMs);
     this.#open.set(answer, address);

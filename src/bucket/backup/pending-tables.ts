@@ -42,8 +42,8 @@ export async function packTable(name: string, isProgress: boolean, bytes: Uint8A
   return { name, isProgress, size: bytes.length, crc: crc32(bytes), packed: new Uint8Array(packed) };
 }
 
-export class TableDraft {
-  /** The copy whose progress the log in the bucket covers. */
+export class PendingTables {
+  /** The newest copy of the tables whose offsets all lie within the log that the bucket has. */
   progress: TableCopy;
   readonly #deps: UploadDependencies;
   readonly #check: () => void;
@@ -91,7 +91,7 @@ export class TableDraft {
     this.#waiting ??= this.#newest;
   }
 
-  /** Forgets the copies that may describe bytes that were cut from the log after a failed write. */
+  /** Forgets the copies that may describe bytes that were dropped from the log after a failed write. */
   logCut(): void {
     this.#cuts++;
     this.#waiting = undefined;
