@@ -64,7 +64,7 @@ const OTHERS = {
     default: 5000,
     unit: 'ms',
     min: 1000,
-    text: 'While others wait for gantryConnectionMemoryBytes, a connection that holds some of it is closed if it has moved no bytes for this long, or has not finished one request in twelve times as long.',
+    text: 'Keeps a stalled client from holding the memory of gantryConnectionMemoryBytes while other connections wait for it. Such a connection is closed if it has transferred no bytes for this long, or has not finished a single request in twelve times as long.',
   },
   gantrySendDeduplicationMaxBytes: {
     type: 'long',

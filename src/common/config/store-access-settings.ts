@@ -51,7 +51,7 @@ export const PUTS_AND_READS = {
     unit: 'bytes',
     min: 0,
     live: true,
-    text: 'For a disk that is mostly filled by other files. Sends are accepted while this much is free, and no message is deleted early while twice as much is. A limit that was lowered, and gantryDiskFullRatio, still apply. With 0 only the ratios count. Without a configuration file it is 2 GiB.',
+    text: 'Lets a broker work on a disk that is mostly filled by other files. Sends are accepted while this many bytes are free, however full the disk is in percent. No message is deleted early while twice as many bytes are free. A percentage limit that you have lowered still applies, and so does gantryDiskFullRatio. With 0, only the percentages count. Without a configuration file the value is 2 GiB.',
   },
   gantryDamagedRecord: {
     type: ['refuse', 'cut', 'skip'],
@@ -168,7 +168,7 @@ export const PUTS_AND_READS = {
     default: 16_777_216,
     unit: 'bytes',
     min: 1_048_576,
-    text: 'A quarter of this caches the units of queues in RocksDB. Pops that are further than this behind the end of the log keep their queues together. Messages are cached only by the operating system. Unless it is set, it is at most a sixteenth of the memory of the machine or container.',
+    text: 'This size has two uses. A quarter of it is the cache for queue entries in RocksDB. And if a group pops messages that are further than this behind the end of the log, the broker keeps the queues of that group at about the same place in the log. Messages themselves are cached only by the operating system. Unless it is set, it is at most a sixteenth of the memory of the machine or container.',
   },
   gantrySpareCoreEnable: {
     type: 'bool',
@@ -194,7 +194,7 @@ export const PUTS_AND_READS = {
     default: 67_108_864,
     unit: 'bytes a second',
     min: 0,
-    text: 'How much per second may be read from disk for consumers of old messages while producers send. It protects sends. If it is not set, this is only the least rate: see gantryColdReadRateAdapts. 0 means no limit.',
+    text: 'How many bytes a second may be read from disk for consumers of old messages while producers are sending. The limit keeps those reads from slowing sends. If you do not set it, its default is only the lowest rate, which gantryColdReadRateAdapts can raise. 0 means no limit.',
   },
   gantryColdReadRateAdapts: {
     type: 'bool',
