@@ -1,5 +1,5 @@
 // Makes a page for each main class from its declaration and its docstrings. A type that only one class needs is on that
-// class's page, and the others share one. test/api-pages.test.ts runs the example with which each page begins.
+// class's page, and the others share one. test/manual/api-pages.test.ts runs the example with which each page begins.
 
 import { type Declaration, declarationOf, headOf, type Member, membersOf, namedIn } from './declarations.ts';
 import { page, plain, table } from './markdown.ts';

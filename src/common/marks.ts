@@ -1,5 +1,5 @@
 // A mark names a rare branch that some test must reach. That test says so with `reaching` of marks.test.support.ts, and
-// so fails when a change of a limit or a fake leads it past the branch. test/marks.test.ts demands one for each mark.
+// so fails when a change of a limit or a fake leads it past the branch. test/repository/marks.test.ts demands one for each mark.
 
 import { type Channel, channel } from 'node:diagnostics_channel';
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { filesBelow, read } from '../pages.test.support.ts';
+import { filesBelow, read } from '../manual/pages.test.support.ts';
 import { commandsOf, SECTIONS } from './page.ts';
 
 /** Has the source of the steps that the tests take in each runbook. */

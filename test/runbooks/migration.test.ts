@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { Producer, PushConsumer, Worker } from '../../src/client/index.ts';
 import { silentLogger } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { matches, read } from '../pages.test.support.ts';
+import { matches, read } from '../manual/pages.test.support.ts';
 import { LOOKING, ON_LINUX, Site } from './site.ts';
 
 const MASTER = '127.0.0.11';

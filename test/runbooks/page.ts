@@ -1,6 +1,6 @@
 // Reads the runbooks from their page.
 
-import { matches, read } from '../pages.test.support.ts';
+import { matches, read } from '../manual/pages.test.support.ts';
 
 /** The text of each runbook, by its title. */
 export const SECTIONS: ReadonlyMap<string, string> = new Map(

@@ -1,5 +1,5 @@
 // Says of every file in a store what it is (docs/design/primary-state.md). A restore and an offline copy take the
-// primary files from here. test/store-files.test.ts fails on a file that is missing.
+// primary files from here. test/repository/store-files.test.ts fails on a file that is missing.
 
 /**
  * `primary` can't be rebuilt, and a kind of primary state says how it reaches replicas and the backup. `derived` is

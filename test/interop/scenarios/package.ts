@@ -11,7 +11,7 @@ import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { clientPage } from '../../client-page.test.support.ts';
+import { clientPage } from '../../manual/client-page.test.support.ts';
 import { Child } from '../child.ts';
 import type { Env, Suite } from '../runner.ts';
 import { prepareNode, ROOT } from '../toolchain.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withoutInternal, withoutPicksOf } from '../scripts/strip-internal.ts';
+import { withoutInternal, withoutPicksOf } from '../../scripts/strip-internal.ts';
 
 const KEPT = `export declare class A {
     /** Public. */

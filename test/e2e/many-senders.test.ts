@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sendHeader } from '../src/broker/produce/send/sender.test.support.ts';
-import { RequestCode } from '../src/remoting/index.ts';
-import { RawPeer, requestFrame } from '../src/remoting/raw-peer.test.support.ts';
-import { startBroker } from '../src/testing/index.ts';
+import { sendHeader } from '../../src/broker/produce/send/sender.test.support.ts';
+import { RequestCode } from '../../src/remoting/index.ts';
+import { RawPeer, requestFrame } from '../../src/remoting/raw-peer.test.support.ts';
+import { startBroker } from '../../src/testing/index.ts';
 
 const SENDERS = 200;
 

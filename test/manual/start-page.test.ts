@@ -6,8 +6,8 @@ import { writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { base, program, Run } from '../src/cli/run.test.support.ts';
-import { startBroker } from '../src/testing/index.ts';
+import { base, program, Run } from '../../src/cli/run.test.support.ts';
+import { startBroker } from '../../src/testing/index.ts';
 import { codeLinesOf, matches, read } from './pages.test.support.ts';
 
 const IN_UNIX_SHELL = { skip: process.platform === 'win32' && 'needs a POSIX shell' };

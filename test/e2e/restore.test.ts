@@ -2,20 +2,20 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { Group, stored } from '../src/broker/cluster/replication/role/group.test.support.ts';
-import { ledgerPeers } from '../src/broker/cluster/replication/role/ledger-peers.test.support.ts';
-import { type Broker, brokerSnapshot, diagnose } from '../src/broker/index.ts';
-import { type RestoreOptions, restoreStore } from '../src/bucket/index.ts';
-import { SimpleConsumer, TransactionProducer } from '../src/client/index.ts';
-import { Controller } from '../src/cluster/controller/index.ts';
-import { readNamesrvSettings } from '../src/common/config/index.ts';
-import { CollectingLogger, onlyLogging, silentLogger, systemClock, systemRandom } from '../src/common/index.ts';
-import { until } from '../src/common/until.test.support.ts';
-import { type FileSystem, MemoryFileSystem, readWhole, writeWhole } from '../src/io/index.ts';
-import { checkStore, StoreDirectory } from '../src/offline/index.ts';
-import { RequestCode } from '../src/remoting/index.ts';
-import { type StartBrokerOptions, startBroker, type TestBroker } from '../src/testing/index.ts';
-import { TestClock } from '../src/testing/test-clock.ts';
+import { Group, stored } from '../../src/broker/cluster/replication/role/group.test.support.ts';
+import { ledgerPeers } from '../../src/broker/cluster/replication/role/ledger-peers.test.support.ts';
+import { type Broker, brokerSnapshot, diagnose } from '../../src/broker/index.ts';
+import { type RestoreOptions, restoreStore } from '../../src/bucket/index.ts';
+import { SimpleConsumer, TransactionProducer } from '../../src/client/index.ts';
+import { Controller } from '../../src/cluster/controller/index.ts';
+import { readNamesrvSettings } from '../../src/common/config/index.ts';
+import { CollectingLogger, onlyLogging, silentLogger, systemClock, systemRandom } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { type FileSystem, MemoryFileSystem, readWhole, writeWhole } from '../../src/io/index.ts';
+import { checkStore, StoreDirectory } from '../../src/offline/index.ts';
+import { RequestCode } from '../../src/remoting/index.ts';
+import { type StartBrokerOptions, startBroker, type TestBroker } from '../../src/testing/index.ts';
+import { TestClock } from '../../src/testing/test-clock.ts';
 
 const HOUR_MS = 3_600_000;
 /** Rounds run only when a test asks for one. A restored broker would wait as long for an answer of the old one. */

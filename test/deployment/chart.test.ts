@@ -11,8 +11,8 @@ import { delimiter, join } from 'node:path';
 import { after, type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
 import { parse, parseAllDocuments } from 'yaml';
-import { until } from '../src/common/until.test.support.ts';
-import { selfSignedCertificate } from '../src/remoting/certificate.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { selfSignedCertificate } from '../../src/remoting/certificate.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'gantry-chart-'));
 after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));

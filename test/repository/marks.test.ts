@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { reaching } from '../src/common/marks.test.support.ts';
-import { mark } from '../src/common/marks.ts';
+import { reaching } from '../../src/common/marks.test.support.ts';
+import { mark } from '../../src/common/marks.ts';
 
 const LITERAL = /'[^'\n]+'|"[^"\n]+"/g;
 

@@ -6,7 +6,7 @@ import { sep } from 'node:path';
 import { test } from 'node:test';
 import { tokenizer, tokTypes } from 'acorn';
 import { transformSync } from 'esbuild';
-import { ErrorCode } from '../src/common/index.ts';
+import { ErrorCode } from '../../src/common/index.ts';
 
 /** Each paraphrase, and the term to use for it. */
 const TERMS: ReadonlyArray<[paraphrase: RegExp, term: string]> = [

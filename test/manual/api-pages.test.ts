@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
-import { API_FOLDER } from '../scripts/reference/api.ts';
-import { startBroker } from '../src/testing/index.ts';
+import { API_FOLDER } from '../../scripts/reference/api.ts';
+import { startBroker } from '../../src/testing/index.ts';
 import { matches, read } from './pages.test.support.ts';
 
 const END = 'the example has reached its end';

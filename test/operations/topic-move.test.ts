@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { Broker } from '../src/broker/index.ts';
-import { Run } from '../src/cli/run.test.support.ts';
-import { Worker } from '../src/client/index.ts';
-import { fingerprintOf } from '../src/client/operations/move/fingerprints.ts';
-import { GantryError } from '../src/common/index.ts';
-import { until } from '../src/common/until.test.support.ts';
-import { Gantry } from './monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, createShop, createTopic, ok, SHOP, sendFields, World } from './security/world.ts';
+import type { Broker } from '../../src/broker/index.ts';
+import { Run } from '../../src/cli/run.test.support.ts';
+import { Worker } from '../../src/client/index.ts';
+import { fingerprintOf } from '../../src/client/operations/move/fingerprints.ts';
+import { GantryError } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { Gantry } from '../monitoring/gantry.ts';
+import { ACL_CONF, ADMIN, createShop, createTopic, ok, SHOP, sendFields, World } from '../security/world.ts';
 
 const topic = 'orders';
 const KEYS = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey };

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Group, stored } from '../src/broker/cluster/replication/role/group.test.support.ts';
-import { AutoSwitchHAService, DefaultHAService } from '../src/cluster/replication/ha/index.ts';
-import { type MessageStoreConfig, PutMessageStatus as Status } from '../src/store/index.ts';
-import { restore } from './sim/cluster/backup.ts';
-import { Pair } from './sim/cluster/pair.ts';
-import { Group as LedgerGroup } from './sim/dledger/group.ts';
-import { send, setUp } from './sim/dledger/scenes.ts';
+import { Group, stored } from '../../../src/broker/cluster/replication/role/group.test.support.ts';
+import { AutoSwitchHAService, DefaultHAService } from '../../../src/cluster/replication/ha/index.ts';
+import { type MessageStoreConfig, PutMessageStatus as Status } from '../../../src/store/index.ts';
+import { Group as LedgerGroup } from '../dledger/group.ts';
+import { send, setUp } from '../dledger/scenes.ts';
+import { restore } from './backup.ts';
+import { Pair } from './pair.ts';
 
 /** Starts a slave that can ask where its master's log begins. */
 async function startSlave(pair: Pair, settings: Partial<MessageStoreConfig> = {}): Promise<void> {

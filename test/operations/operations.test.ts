@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { base } from '../src/cli/run.test.support.ts';
-import { AdminClient, ClientInstance, PushConsumer, Worker } from '../src/client/index.ts';
-import { CollectingLogger, silentLogger } from '../src/common/index.ts';
-import { until } from '../src/common/until.test.support.ts';
-import { world } from '../src/monitoring/dashboard/dashboard.test.support.ts';
-import { RequestCode, ResponseCode } from '../src/remoting/index.ts';
-import { Gantry } from './monitoring/gantry.ts';
-import { ok, World } from './security/world.ts';
+import { base } from '../../src/cli/run.test.support.ts';
+import { AdminClient, ClientInstance, PushConsumer, Worker } from '../../src/client/index.ts';
+import { CollectingLogger, silentLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { world } from '../../src/monitoring/dashboard/dashboard.test.support.ts';
+import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import { Gantry } from '../monitoring/gantry.ts';
+import { ok, World } from '../security/world.ts';
 
 const group = 'shipping';
 const topic = 'orders';

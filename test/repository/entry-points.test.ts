@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
-const listed = readFileSync('test/entry-points.txt', 'utf8').trim().split(/\r?\n/);
+const listed = readFileSync('test/repository/entry-points.txt', 'utf8').trim().split(/\r?\n/);
 const entries = readdirSync('src/entry').map((file) => file.replace(/\.ts$/, ''));
 const specifierOf = (entry: string): string => (entry === 'index' ? 'gantry' : `gantry/${entry}`);
 

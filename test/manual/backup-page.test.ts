@@ -5,11 +5,11 @@ import { exec } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { DirectoryBucket, newestManifest, QUEUE_ENDS, readTable } from '../src/bucket/index.ts';
-import { base, program, Run } from '../src/cli/run.test.support.ts';
-import { systemClock, systemRandom } from '../src/common/index.ts';
-import { until } from '../src/common/until.test.support.ts';
-import { nodeFileSystem } from '../src/io/index.ts';
+import { DirectoryBucket, newestManifest, QUEUE_ENDS, readTable } from '../../src/bucket/index.ts';
+import { base, program, Run } from '../../src/cli/run.test.support.ts';
+import { systemClock, systemRandom } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { nodeFileSystem } from '../../src/io/index.ts';
 
 const OWN_PORTS = ['--host', '127.0.0.1', '--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '--no-dashboard'];
 const page = readFileSync('docs/operate/backup.md', 'utf8').replaceAll(/\/(var\/lib|mnt)\//g, `${base}/`);

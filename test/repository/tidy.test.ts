@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { posix, sep } from 'node:path';
 import { test } from 'node:test';
-import { requestCodes, requestName } from '../src/remoting/request-table.ts';
+import { requestCodes, requestName } from '../../src/remoting/request-table.ts';
 
 /** Lower layers first: a folder imports from those before it only. */
 const LAYERS = [

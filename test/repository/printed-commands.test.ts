@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { shellWord } from '../src/common/index.ts';
+import { shellWord } from '../../src/common/index.ts';
 
 test('a shell takes a quoted name as one word', { skip: process.platform === 'win32' }, () => {
   const names = ['eu|billing', '%RETRY%a-b_c', "it's $HOME; `x` *", 'New York', ''];

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { base, Run, startServer, succeed } from '../src/cli/run.test.support.ts';
-import { loadDefinitions } from '../src/client/definitions/index.ts';
-import { until } from '../src/common/until.test.support.ts';
-import { nodeFileSystem } from '../src/io/index.ts';
-import { RequestCode, type Responder, ResponseCode } from '../src/remoting/index.ts';
-import { startBroker } from '../src/testing/index.ts';
-import { Gantry } from './monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from './security/world.ts';
+import { base, Run, startServer, succeed } from '../../src/cli/run.test.support.ts';
+import { loadDefinitions } from '../../src/client/definitions/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { nodeFileSystem } from '../../src/io/index.ts';
+import { RequestCode, type Responder, ResponseCode } from '../../src/remoting/index.ts';
+import { startBroker } from '../../src/testing/index.ts';
+import { Gantry } from '../monitoring/gantry.ts';
+import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from '../security/world.ts';
 
 const FILE = `topics:
   orders: { queues: 2, keep: 2h }

@@ -5,7 +5,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Command } from 'commander';
-import { buildProgram } from '../src/cli/cli.ts';
+import { buildProgram } from '../../src/cli/cli.ts';
 import {
   anchorsOf,
   codeLinesOf,

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { GROUP, Group, TOPIC } from '../src/broker/cluster/replication/role/group.test.support.ts';
-import type { BrokerConfig } from '../src/broker/index.ts';
-import { readBrokerSettings } from '../src/common/config/index.ts';
-import type { FileSystem } from '../src/io/index.ts';
-import { type ExtFields, RequestCode, ResponseCode } from '../src/remoting/index.ts';
-import type { MessageStoreConfig } from '../src/store/index.ts';
-import { storeFileOf } from '../src/store/tables/index.ts';
+import { GROUP, Group, TOPIC } from '../../src/broker/cluster/replication/role/group.test.support.ts';
+import type { BrokerConfig } from '../../src/broker/index.ts';
+import { readBrokerSettings } from '../../src/common/config/index.ts';
+import type { FileSystem } from '../../src/io/index.ts';
+import { type ExtFields, RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import type { MessageStoreConfig } from '../../src/store/index.ts';
+import { storeFileOf } from '../../src/store/tables/index.ts';
 
 const CONF = [
   'authenticationEnabled=true',

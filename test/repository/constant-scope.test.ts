@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { inConstantScope } from '../scripts/constant-scope.ts';
+import { inConstantScope } from '../../scripts/constant-scope.ts';
 
 test('a rewritten module imports and exports the same values', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'gantry-scope-'));

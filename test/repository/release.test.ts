@@ -3,11 +3,11 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { beginsWithUpgradeNotes, releasedChangelog, VERSION_PLACES } from '../scripts/release-files.ts';
-import { Run, startServer, succeed } from '../src/cli/run.test.support.ts';
-import { BUILD } from '../src/common/index.ts';
-import { until } from '../src/common/until.test.support.ts';
-import { RELEASES } from './promises/releases.ts';
+import { beginsWithUpgradeNotes, releasedChangelog, VERSION_PLACES } from '../../scripts/release-files.ts';
+import { Run, startServer, succeed } from '../../src/cli/run.test.support.ts';
+import { BUILD } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { RELEASES } from '../promises/releases.ts';
 
 const read = (name: string): string => readFileSync(name, 'utf8');
 

@@ -2,19 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { authConfigOf } from '../src/auth/index.ts';
-import { brokerSnapshot, diagnose, groupSnapshots } from '../src/broker/index.ts';
-import { AdminClient, Producer, Worker } from '../src/client/index.ts';
-import { readBrokerSettings } from '../src/common/config/index.ts';
-import { silentLogger, systemRandom } from '../src/common/index.ts';
-import { until } from '../src/common/until.test.support.ts';
-import { EventCounts } from '../src/monitoring/metrics/event-counts.ts';
-import { startCounters } from '../src/monitoring/metrics/start-counters.ts';
-import { TestCaller } from '../src/proxy/caller.test.support.ts';
-import { clusterBrokers, GrpcProxy } from '../src/proxy/index.ts';
-import { Code } from '../src/proxy/protocol/codes.ts';
-import { startBroker } from '../src/testing/index.ts';
-import { TestClock } from '../src/testing/test-clock.ts';
+import { authConfigOf } from '../../src/auth/index.ts';
+import { brokerSnapshot, diagnose, groupSnapshots } from '../../src/broker/index.ts';
+import { AdminClient, Producer, Worker } from '../../src/client/index.ts';
+import { readBrokerSettings } from '../../src/common/config/index.ts';
+import { silentLogger, systemRandom } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { EventCounts } from '../../src/monitoring/metrics/event-counts.ts';
+import { startCounters } from '../../src/monitoring/metrics/start-counters.ts';
+import { TestCaller } from '../../src/proxy/caller.test.support.ts';
+import { clusterBrokers, GrpcProxy } from '../../src/proxy/index.ts';
+import { Code } from '../../src/proxy/protocol/codes.ts';
+import { startBroker } from '../../src/testing/index.ts';
+import { TestClock } from '../../src/testing/test-clock.ts';
 
 const HOUR_MS = 3_600_000;
 const MONTH_MS = 30 * 86_400_000;

@@ -5,19 +5,19 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { runTests } from '../scripts/runner/run-tests.ts';
-import { hasMoreSeeds, recordDurations } from '../scripts/runner/test-files.ts';
-import { TestProcess } from '../scripts/runner/test-process.ts';
+import { runTests } from '../../scripts/runner/run-tests.ts';
+import { hasMoreSeeds, recordDurations } from '../../scripts/runner/test-files.ts';
+import { TestProcess } from '../../scripts/runner/test-process.ts';
 
 // Under `node --test`, this would make the children report in a binary format.
 delete process.env['NODE_TEST_CONTEXT'];
 
 const FILES: ReadonlyArray<[what: string, code: string, exitCode: number]> = [
-  ['passes', "test('a', () => import('../../src/common/random.js'));", 0],
+  ['passes', "test('a', () => import('../../../src/common/random.js'));", 0],
   ['has a test that throws', "test('a', () => { throw new Error('no'); });", 1],
   ['has a test that never ends', "test('a', () => new Promise(() => {}));", 1],
   ['throws after its first test', "await test('a', () => {}); throw new Error('no');", 1],
-  ['imports a name that does not exist', "import { no } from '../../src/common/random.js'; test('a', () => {});", 1],
+  ['imports a name that does not exist', "import { no } from '../../../src/common/random.js'; test('a', () => {});", 1],
   ['exits before its tests', "process.exit(0); test('a', () => {});", 1],
   ['exits in its second test', "test('a', () => {}); test('b', () => process.exit(0));", 1],
   ['has no test', '', 1],
@@ -65,14 +65,19 @@ test('a test that hangs is named, with what is pending', async (t) => {
 
 test('the durations of several runs add up, however short, and deleted files drop out', (t) => {
   const file = `${sample(t, '')}.json`;
-  writeFileSync(file, '{ "test/deleted.test.ts": 9, "test/ci.test.ts": 9 }');
-  recordDurations(file, new Map([['dist/test/ci.test.js', 0]]));
-  recordDurations(file, new Map([['dist/test/tidy.test.js', 2.5]]));
-  assert.deepEqual(JSON.parse(readFileSync(file, 'utf8')), { 'test/ci.test.ts': 1, 'test/tidy.test.ts': 3 });
+  writeFileSync(file, '{ "test/deleted.test.ts": 9, "test/repository/ci.test.ts": 9 }');
+  recordDurations(file, new Map([['dist/test/repository/ci.test.js', 0]]));
+  recordDurations(file, new Map([['dist/test/repository/tidy.test.js', 2.5]]));
+  assert.deepEqual(JSON.parse(readFileSync(file, 'utf8')), {
+    'test/repository/ci.test.ts': 1,
+    'test/repository/tidy.test.ts': 3,
+  });
 });
 
 test('--all-seeds finds the files that run a part of their seeds', () => {
-  assert.deepEqual(['test/ci.test.ts', 'test/sim/pop.test.ts'].filter(hasMoreSeeds), ['test/sim/pop.test.ts']);
+  assert.deepEqual(['test/repository/ci.test.ts', 'test/sim/pop.test.ts'].filter(hasMoreSeeds), [
+    'test/sim/pop.test.ts',
+  ]);
 });
 
 /** Returns the place of the first line of a source file that has a text. */
@@ -84,7 +89,7 @@ function placeOf(path: string, text: string): string {
 test('the stack trace of a failure names the lines of the sources', async (t) => {
   const log = t.mock.method(console, 'log', () => {});
   const code =
-    "import { readI64 } from '../../src/common/bytes.js'; test('a', () => readI64(new DataView(new Uint8Array(8).fill(127).buffer), 0));";
+    "import { readI64 } from '../../../src/common/bytes.js'; test('a', () => readI64(new DataView(new Uint8Array(8).fill(127).buffer), 0));";
   await runTests([sample(t, code)], { jobs: 1 });
   const output = log.mock.calls.map((call) => call.arguments[0]).join('\n');
   assert.ok(output.includes(`(${placeOf('src/common/bytes.ts', "new GantryError('NUMBER_RANGE'")}`), output);
@@ -94,7 +99,7 @@ test('the stack trace of a failure names the lines of the sources', async (t) =>
 });
 
 test('the stack trace of a simulation names the lines of the sources', () => {
-  const program = join(import.meta.dirname, 'sim/nightly.js');
+  const program = join(import.meta.dirname, '../sim/nightly.js');
   const { status, stderr } = spawnSync(process.execPath, [program, '--flush', 'never'], { encoding: 'utf8' });
   assert.equal(status, 1);
   assert.ok(stderr.includes(placeOf('test/sim/nightly.ts', 'new Error(`--flush')), stderr);

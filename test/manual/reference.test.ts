@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { API_FOLDER, apiPages } from '../scripts/reference/api.ts';
-import { ERROR_PAGE } from '../scripts/reference/error-codes.ts';
-import { REPORTED_WHEN } from '../scripts/reference/findings.ts';
-import { renderReference } from '../scripts/reference/index.ts';
-import { read, sources } from '../scripts/reference/markdown.ts';
-import { LABELS, metrics } from '../scripts/reference/metrics.ts';
-import { RUNBOOKS, withRunbook } from '../src/common/runbooks.ts';
-import { AdminClient } from '../src/entry/client.ts';
+import { API_FOLDER, apiPages } from '../../scripts/reference/api.ts';
+import { ERROR_PAGE } from '../../scripts/reference/error-codes.ts';
+import { REPORTED_WHEN } from '../../scripts/reference/findings.ts';
+import { renderReference } from '../../scripts/reference/index.ts';
+import { read, sources } from '../../scripts/reference/markdown.ts';
+import { LABELS, metrics } from '../../scripts/reference/metrics.ts';
+import { RUNBOOKS, withRunbook } from '../../src/common/runbooks.ts';
+import { AdminClient } from '../../src/entry/client.ts';
 
 const pages = renderReference();
 const captured = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, part]) => part!);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { RequestCode, requestRow } from '../src/remoting/index.ts';
+import { RequestCode, requestRow } from '../../src/remoting/index.ts';
 
 /** The client takes a refusal of these for an answer: they probe a connection, or look for the cause of an error. */
 const PROBES = ['GANTRY_IS_RELAYING', 'GET_BROKER_CLUSTER_INFO'];

@@ -11,15 +11,15 @@ import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { parse } from 'yaml';
-import { base, Run, startServer } from '../src/cli/run.test.support.ts';
-import { AdminClient } from '../src/client/index.ts';
-import { silentLogger } from '../src/common/index.ts';
-import { withRunbook } from '../src/common/runbooks.ts';
-import { until } from '../src/common/until.test.support.ts';
-import { defaultFolder, warningsOfUnusedMount, warningsOfUnusedStore } from '../src/server/data-folder.ts';
-import { Gantry } from './monitoring/gantry.ts';
+import { base, Run, startServer } from '../../src/cli/run.test.support.ts';
+import { AdminClient } from '../../src/client/index.ts';
+import { silentLogger } from '../../src/common/index.ts';
+import { withRunbook } from '../../src/common/runbooks.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { defaultFolder, warningsOfUnusedMount, warningsOfUnusedStore } from '../../src/server/data-folder.ts';
+import { Gantry } from '../monitoring/gantry.ts';
 
-const root = join(import.meta.dirname, '../..');
+const root = join(import.meta.dirname, '../../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 const image = read('Dockerfile')
   .replaceAll('\\\n', '')

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { mutantsOf, withSwitches } from '../scripts/mutations/mutants.ts';
-import { Trials } from '../scripts/mutations/trials.ts';
+import { mutantsOf, withSwitches } from '../../scripts/mutations/mutants.ts';
+import { Trials } from '../../scripts/mutations/trials.ts';
 
 const SOURCE = `export const use = (a) => [a + 1, a < 10];
 export const unused = (a) => { assert(a > 0); return true; };`;
