@@ -12,15 +12,15 @@ import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { JavaSystem } from '../test/interop/java-system.ts';
 import type { System } from '../test/interop/system.ts';
 import { hasCommand, prepareJava, ROOT, withJavaProxy } from '../test/interop/toolchain.ts';
-import { AGAINST_ROWS, compareWith } from './against.ts';
 import { DAY_SETUPS } from './day/rounds.ts';
-import { writePage } from './page.ts';
-import { addRow, type RowRecord, readRecord } from './record.ts';
-import { linesOf, table } from './report.ts';
+import { AGAINST_ROWS, compareWith } from './method/against.ts';
+import { SharedBrokers } from './method/shared-brokers.ts';
+import { writePage } from './report/page.ts';
+import { addRow, type RowRecord, readRecord } from './report/record.ts';
+import { linesOf, table } from './report/report.ts';
 import { ROWS, TABLE } from './rows.ts';
 import { DIMENSION_NAMES, measureScale } from './scale/main.ts';
-import { SharedBrokers } from './shared-brokers.ts';
-import { type Effort, workloads } from './workloads.ts';
+import { type Effort, workloads } from './throughput/workloads.ts';
 
 const USAGE = `usage: npm run bench -- [options] [ROW…]
   --table            the rows of docs/internals/performance.md in five rounds, or only the named ones.

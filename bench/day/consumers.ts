@@ -1,7 +1,7 @@
 // The consumer groups of the ordinary day. Each has one connection, and makes the requests of Java's push consumer.
 
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
-import type { Answer, Answered, Caller } from '../caller.ts';
+import type { Answer, Answered, Caller } from '../load/caller.ts';
 import { Kind } from './ledger.ts';
 import type { Scene } from './scene.ts';
 import { QUEUES, TAGS, TOPICS, uniqueKey } from './traffic.ts';

@@ -3,12 +3,12 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Child } from '../../test/interop/child.ts';
-import { COMPILER_SHARE, MAX_COMPILER_SHARE } from '../compiler-time.ts';
-import type { WorkloadResult } from '../report.ts';
-import { createTopic } from '../requests.ts';
-import { inTurns, warmUp } from '../rounds.ts';
+import { createTopic } from '../load/requests.ts';
+import { COMPILER_SHARE, MAX_COMPILER_SHARE } from '../method/compiler-time.ts';
+import { inTurns, warmUp } from '../method/rounds.ts';
+import type { WorkloadResult } from '../report/report.ts';
 import type { RowDependencies } from '../rows.ts';
-import type { Figures } from '../workloads.ts';
+import type { Figures } from '../throughput/workloads.ts';
 import { Scene } from './scene.ts';
 import { QUEUES, TOPICS } from './traffic.ts';
 import { BEHIND_SECONDS, takeTurn } from './turn.ts';

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { Fifo } from '../../src/common/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
-import type { Answered, Caller } from '../caller.ts';
+import type { Answered, Caller } from '../load/caller.ts';
 import type { Scene } from './scene.ts';
 import { MAX_BODY_BYTES, type Message } from './traffic.ts';
 

@@ -1,10 +1,10 @@
 // Runs the ordinary day at its fixed rate for `--against`. The brokers take turns, since each would disturb the other's
 // latency. A machine drifts between turns, and the generator's CPU time drifts with it. So that is the unit of the cost.
 
-import { createTopic } from '../requests.ts';
-import { inTurns } from '../rounds.ts';
-import type { Setup, SharedBroker } from '../shared-brokers.ts';
-import type { Effort, Figures } from '../workloads.ts';
+import { createTopic } from '../load/requests.ts';
+import { inTurns } from '../method/rounds.ts';
+import type { Setup, SharedBroker } from '../method/shared-brokers.ts';
+import type { Effort, Figures } from '../throughput/workloads.ts';
 import { FIXED_RATE, LEAD_SECONDS } from './main.ts';
 import { Scene } from './scene.ts';
 import { QUEUES, TOPICS } from './traffic.ts';

@@ -1,8 +1,8 @@
 // What the producers and consumers of one broker share. It outlasts their connections, which end with each turn.
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { Caller } from '../caller.ts';
-import type { Target } from '../workloads.ts';
+import { Caller } from '../load/caller.ts';
+import type { Target } from '../throughput/workloads.ts';
 import { Ledger } from './ledger.ts';
 import { Traffic } from './traffic.ts';
 

@@ -1,8 +1,8 @@
 // One turn of a broker: all clients connect, the load runs at some rates, and then every message must be consumed.
 
 import { cpuMicros } from '../../src/cli/bench/index.ts';
-import { COMPILER_SHARE, compilerMicros } from '../compiler-time.ts';
-import { type Figures, REFUSED } from '../workloads.ts';
+import { COMPILER_SHARE, compilerMicros } from '../method/compiler-time.ts';
+import { type Figures, REFUSED } from '../throughput/workloads.ts';
 import { LateGroup, liveGroups } from './consumers.ts';
 import { Producers } from './producers.ts';
 import type { Scene } from './scene.ts';

@@ -1,6 +1,6 @@
 // What a dimension of the scale benchmark is, and the names and requests that all of them use.
 
-import type { GrpcWire } from '../grpc-wire.ts';
+import type { GrpcWire } from '../grpc/grpc-wire.ts';
 import { type Peer, until } from './peer.ts';
 import type { Settings } from './servers.ts';
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Text } from '../../src/proxy/protocol/text.ts';
-import { encoded, type GrpcWire } from '../grpc-wire.ts';
+import { encoded, type GrpcWire } from '../grpc/grpc-wire.ts';
 import {
   createReaders,
   createTopics,

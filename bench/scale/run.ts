@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import type { Ports } from '../../src/common/free-ports.test.support.ts';
-import { GrpcWire } from '../grpc-wire.ts';
+import { GrpcWire } from '../grpc/grpc-wire.ts';
 import { type Dimension, type Target, uniqueKey } from './dimension.ts';
 import { each, Peer, until } from './peer.ts';
 import { type Cost, Server } from './servers.ts';

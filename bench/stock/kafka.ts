@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Child } from '../../test/interop/child.ts';
 import { preparePacedLoad } from '../../test/interop/toolchain.ts';
 import type { RowDependencies } from '../rows.ts';
-import type { Figures } from '../workloads.ts';
+import type { Figures } from '../throughput/workloads.ts';
 import { measureLoad, QUEUES } from './load.ts';
 
 /** By default, Kafka's producer gathers sends for 5 ms. RocketMQ's producers send at once. */

@@ -7,9 +7,9 @@ import { cpuMicros } from '../../src/cli/bench/index.ts';
 import { Child } from '../../test/interop/child.ts';
 import { type PacedLoad, preparePacedLoad } from '../../test/interop/toolchain.ts';
 import { until } from '../../test/interop/wait.ts';
-import { COMPILER_SHARE, compilerMicros, MAX_COMPILER_SHARE } from '../compiler-time.ts';
+import { COMPILER_SHARE, compilerMicros, MAX_COMPILER_SHARE } from '../method/compiler-time.ts';
 import type { RowDependencies } from '../rows.ts';
-import type { Figures } from '../workloads.ts';
+import type { Figures } from '../throughput/workloads.ts';
 
 export const LOAD = { topic: 'BenchStock', group: 'GID_bench_stock', rate: 1000, size: 1024 } as const;
 export const QUEUES = 16;

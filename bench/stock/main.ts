@@ -2,10 +2,10 @@
 // started for its row, since work that an earlier row has left would outweigh so light a load.
 
 import { join } from 'node:path';
-import { prepareForClient } from '../real-clients.ts';
-import type { WorkloadResult } from '../report.ts';
+import { prepareForClient } from '../clients/real-clients.ts';
+import { startShared } from '../method/shared-brokers.ts';
+import type { WorkloadResult } from '../report/report.ts';
 import type { RowDependencies } from '../rows.ts';
-import { startShared } from '../shared-brokers.ts';
 import { measureKafka } from './kafka.ts';
 import { LOAD, measureLoad, QUEUES } from './load.ts';
 

@@ -8,7 +8,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { createTopic } from '../../bench/requests.ts';
+import { createTopic } from '../../bench/load/requests.ts';
 import { SeededRandom } from '../../src/common/index.ts';
 import { decodeMessages } from '../../src/message/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { createTopic } from '../../bench/requests.ts';
+import { createTopic } from '../../bench/load/requests.ts';
 import { Broker } from '../../src/broker/index.ts';
 import { type Logger, silentLogger, systemClock } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';

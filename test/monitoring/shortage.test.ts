@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { createTopic } from '../../bench/requests.ts';
+import { createTopic } from '../../bench/load/requests.ts';
 import { Broker } from '../../src/broker/index.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';

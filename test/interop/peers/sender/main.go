@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// options has the field names of SendOptions in bench/drive.ts.
+// options has the field names of SendOptions in bench/load/drive.ts.
 type options struct {
 	Addr, Topic              string
 	Pid, Conns, Queues, Size int
