@@ -210,7 +210,7 @@ test('docs/reference/library.md has a row for every entry point, and names only 
   const entryPoints = Object.keys(JSON.parse(read('package.json')).exports).filter((key) => !key.endsWith('.json'));
   assert.deepEqual(rows.map(([, path]) => `.${path ?? ''}`).sort(), entryPoints.sort());
   for (const [, path = '/index', names] of rows) {
-    const exported = await import(`../src/entry${path}.js`);
+    const exported = await import(`../../src/entry${path}.js`);
     for (const name of matches(names!, /`(\w+)`/g)) assert.ok(name in exported, `gantry${path} has no ${name}`);
   }
 });
