@@ -8,7 +8,7 @@ import { cpuMicros, topicNames } from '../../src/cli/bench/index.ts';
 import { replicaSettings } from '../../src/common/config/index.ts';
 import { untilInSync } from '../../test/interop/replicas.ts';
 import type { RunningBroker, RunningNamesrv, System } from '../../test/interop/system.ts';
-import { ACL_CONF, SHOP } from '../../test/security/world.ts';
+import { ACL_CONF, SHOP } from '../../test/security/configured-cluster.ts';
 import { loadOn } from '../load/drive.ts';
 import { inTurns, warmUp } from '../method/rounds.ts';
 import type { WorkloadResult } from '../report/report.ts';

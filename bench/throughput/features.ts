@@ -5,7 +5,16 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { BrokerOptions } from '../../test/interop/system.ts';
-import { ACL_CONF, ADMIN, createShop, createTopic, grant, SHOP, STATEFUL, World } from '../../test/security/world.ts';
+import {
+  ACL_CONF,
+  ADMIN,
+  createShop,
+  createTopic,
+  grant,
+  SHOP,
+  STATEFUL,
+  World,
+} from '../../test/security/configured-cluster.ts';
 import { loadOn, type Security, withPeakMemory } from '../load/drive.ts';
 import { setQuota } from '../load/requests.ts';
 import { inTurns } from '../method/rounds.ts';

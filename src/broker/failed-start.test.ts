@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { silentLogger } from '../common/index.ts';
 import { Broker } from './index.ts';
-import { TimerWorld } from './produce/timer/timer-world.test.support.ts';
+import { TimerWorld } from './produce/timer/timer-broker.test.support.ts';
 
 /** A stopped store with timer messages. */
 async function stopped(): Promise<TimerWorld> {

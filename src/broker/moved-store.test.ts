@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger } from '../common/index.ts';
 import { Broker } from './index.ts';
-import { TimerWorld } from './produce/timer/timer-world.test.support.ts';
+import { TimerWorld } from './produce/timer/timer-broker.test.support.ts';
 
 /** Opens a store with messages after `change`, and returns the warnings. */
 async function warningsAfter(change: (world: TimerWorld) => void): Promise<readonly string[]> {

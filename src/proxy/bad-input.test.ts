@@ -11,8 +11,8 @@ import { Code, MessageType, QueryOffsetPolicy } from './protocol/codes.ts';
 import { GrpcStatus } from './protocol/grpc-status.ts';
 import type { AckMessageResponse, SendMessageResponse } from './protocol/responses.test.support.ts';
 import type { OffsetResponse, StatusResponse } from './protocol/types.ts';
+import { openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
 import type { ProxyConfig } from './proxy-config.ts';
-import { openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
 import { framed } from './transport/message-reader.ts';
 
 async function clientOf(

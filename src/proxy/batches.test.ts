@@ -12,7 +12,7 @@ import type {
   SendMessageResponse,
 } from './protocol/responses.test.support.ts';
 import type { StatusResponse } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxied-broker.test.support.ts';
 
 const names = { topic: { name: 'orders' }, group: { name: 'readers' } };
 const sent = [1, 200, 20_000].map((size) => ({

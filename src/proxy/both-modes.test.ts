@@ -10,8 +10,8 @@ import { codecOf } from './protocol/codec.ts';
 import { ClientType, Code } from './protocol/codes.ts';
 import type { ReceiveMessageResponse } from './protocol/responses.test.support.ts';
 import type { StatusResponse, TelemetryCommand } from './protocol/types.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxied-broker.test.support.ts';
 import type { ProxyConfig } from './proxy-config.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxy-world.test.support.ts';
 import { framed, MessageReader } from './transport/message-reader.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };

@@ -33,7 +33,7 @@ import type {
   RecallMessageResponse,
   StatusResponse,
 } from './protocol/types.ts';
-import { openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
+import { openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
 import { framed } from './transport/message-reader.ts';
 
 const group = { name: 'readers' };

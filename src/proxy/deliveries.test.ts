@@ -11,7 +11,7 @@ import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
 import { ClientType, Code, Encoding } from './protocol/codes.ts';
 import type { PullMessageResponse } from './protocol/responses.test.support.ts';
 import type { ChangeInvisibleDurationResponse } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
 
 const topic = 'orders';
 

@@ -9,7 +9,7 @@ import { outcomeOf, RawClient } from './grpc-client.test.support.ts';
 import { codecOf } from './protocol/codec.ts';
 import { Code } from './protocol/codes.ts';
 import type { ReceiveMessageResponse, SendMessageResponse } from './protocol/responses.test.support.ts';
-import { openProxyWorld } from './proxy-world.test.support.ts';
+import { openProxyWorld } from './proxied-broker.test.support.ts';
 import { framed } from './transport/message-reader.ts';
 
 const topic = { name: 'topic' };

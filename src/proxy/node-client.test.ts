@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type MessageView, Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
-import { openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
+import { openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type MessageView, Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
 import { readRows, withLibrary } from '../io/rocksdb/rows.test.support.ts';
-import { openProxyWorld } from './proxy-world.test.support.ts';
+import { openProxyWorld } from './proxied-broker.test.support.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const topic = 'orders';

@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { until } from '../common/until.test.support.ts';
 import { RequestCode } from '../remoting/index.ts';
 import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
 
 const topic = 'orders';
 

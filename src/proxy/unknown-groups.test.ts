@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { RawClient } from './grpc-client.test.support.ts';
 import { ClientType, Code } from './protocol/codes.ts';
 import type { StatusResponse } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxied-broker.test.support.ts';
 
 const topic = { name: 'topic' };
 

@@ -11,7 +11,7 @@ import { RemotingClient, RequestCode, ResponseCode } from '../remoting/index.ts'
 import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
 import { Code } from './protocol/codes.ts';
 import type { OffsetResponse } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
 
 const topic = 'orders';
 /** The first is the refusal of a slave, and the second stands for a master that can't be reached. */

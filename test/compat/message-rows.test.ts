@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TimerWorld } from '../../src/broker/produce/timer/timer-world.test.support.ts';
+import { TimerWorld } from '../../src/broker/produce/timer/timer-broker.test.support.ts';
 import { FakeClock } from '../../src/common/index.ts';
 import { type HexRows, loadRows, readRows } from '../../src/io/rocksdb/rows.test.support.ts';
 import { type GoldenManifest, goldenFiles, goldenManifest, unpack } from './golden.ts';

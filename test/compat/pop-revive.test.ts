@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ReviveWorld, ROUNDS_MS } from '../../src/broker/consume/unordered/revive/revive-world.test.support.ts';
+import { ReviveWorld, ROUNDS_MS } from '../../src/broker/consume/unordered/revive/revive-broker.test.support.ts';
 import { FakeClock } from '../../src/common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../src/io/index.ts';
 import { REVIVE_GROUP } from '../../src/protocol/index.ts';

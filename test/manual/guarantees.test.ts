@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ColdWorld } from '../../src/broker/cluster/replication/backup/cold-world.test.support.ts';
+import { ColdWorld } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
 import { Group, stored } from '../../src/broker/cluster/replication/role/group.test.support.ts';
 import { PullConsumer } from '../../src/client/index.ts';
 import { until } from '../../src/common/until.test.support.ts';

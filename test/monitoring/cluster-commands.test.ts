@@ -7,7 +7,7 @@ import { Producer } from '../../src/client/index.ts';
 import { World as Controllers } from '../../src/cluster/controller/controller.test.support.ts';
 import { parseJson } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { createTopic, ok, sendFields, World } from '../security/world.ts';
+import { createTopic, ok, sendFields, World } from '../security/configured-cluster.ts';
 import { Gantry } from './gantry.ts';
 
 async function twoMasters(t: TestContext) {

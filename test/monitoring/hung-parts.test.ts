@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
-import { ColdWorld } from '../../src/broker/cluster/replication/backup/cold-world.test.support.ts';
+import { ColdWorld } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
 import { GROUP, HOUR_MS, stored } from '../../src/broker/cluster/replication/role/group.test.support.ts';
 import { brokerSnapshot, groupSnapshots } from '../../src/broker/index.ts';
 import { Patience } from '../../src/broker/operate/diagnosis/patience.ts';

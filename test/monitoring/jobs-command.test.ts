@@ -7,7 +7,7 @@ import { HOUR_MS, silentLogger } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import type { JobList } from '../../src/protocol/index.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, createShop, createTopic, grant, SHOP, World } from '../security/world.ts';
+import { ACL_CONF, ADMIN, createShop, createTopic, grant, SHOP, World } from '../security/configured-cluster.ts';
 import { Gantry } from './gantry.ts';
 
 const topic = 'orders';

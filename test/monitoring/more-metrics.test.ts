@@ -7,7 +7,7 @@ import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { ControllerMetrics, defaultMetricsConfig, Monitoring } from '../../src/monitoring/metrics/index.ts';
 import { buildSubscription } from '../../src/protocol/filter/index.ts';
-import { createTopic, ok, sendFields, World } from '../security/world.ts';
+import { createTopic, ok, sendFields, World } from '../security/configured-cluster.ts';
 import { Scrape } from './scrape.ts';
 
 async function open(t: TestContext) {

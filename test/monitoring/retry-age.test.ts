@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PopWorld } from '../../src/broker/consume/pop/pop-world.test.support.ts';
+import { PopWorld } from '../../src/broker/consume/pop/pop-broker.test.support.ts';
 import { groupSnapshots } from '../../src/broker/operate/diagnosis/group-snapshots.ts';
 import { registerSendBack } from '../../src/broker/produce/send/send-back.ts';
 import { lagColumns, lagRows } from '../../src/cli/commands/lag.ts';

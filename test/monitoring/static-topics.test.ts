@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import type { Broker } from '../../src/broker/index.ts';
 import { AdminClient, SimpleConsumer } from '../../src/client/index.ts';
 import { silentLogger } from '../../src/common/index.ts';
-import { createTopic, ok, sendFields, World } from '../security/world.ts';
+import { createTopic, ok, sendFields, World } from '../security/configured-cluster.ts';
 import { Gantry } from './gantry.ts';
 
 /** The static topic `s` has one queue on the broker a, with the message "old". */

@@ -10,7 +10,7 @@ import { nodeFileSystem } from '../../src/io/index.ts';
 import { RequestCode, type Responder, ResponseCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { Gantry } from '../monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from '../security/world.ts';
+import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from '../security/configured-cluster.ts';
 
 const FILE = `topics:
   orders: { queues: 2, keep: 2h }

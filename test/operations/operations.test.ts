@@ -10,7 +10,7 @@ import { until } from '../../src/common/until.test.support.ts';
 import { world } from '../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { Gantry } from '../monitoring/gantry.ts';
-import { ok, World } from '../security/world.ts';
+import { ok, World } from '../security/configured-cluster.ts';
 
 const group = 'shipping';
 const topic = 'orders';

@@ -9,7 +9,16 @@ import { fingerprintOf } from '../../src/client/operations/move/fingerprints.ts'
 import { GantryError } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { Gantry } from '../monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, createShop, createTopic, ok, SHOP, sendFields, World } from '../security/world.ts';
+import {
+  ACL_CONF,
+  ADMIN,
+  createShop,
+  createTopic,
+  ok,
+  SHOP,
+  sendFields,
+  World,
+} from '../security/configured-cluster.ts';
 
 const topic = 'orders';
 const KEYS = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey };

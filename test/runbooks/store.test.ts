@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import * as fs from 'node:fs';
-import { ColdWorld } from '../../src/broker/cluster/replication/backup/cold-world.test.support.ts';
+import { ColdWorld } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
 import { base, succeed } from '../../src/cli/run.test.support.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';

@@ -9,7 +9,18 @@ import { writeWhole } from '../../src/io/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, signedFields } from '../../src/remoting/index.ts';
 import { RawPeer } from '../../src/remoting/raw-peer.test.support.ts';
 import { HostileFrames } from '../e2e/hostile-frames.ts';
-import { ACL_CONF, ADMIN, createShop, grant, type Name, ok, SHOP, STATEFUL, sendFields, World } from './world.ts';
+import {
+  ACL_CONF,
+  ADMIN,
+  createShop,
+  grant,
+  type Name,
+  ok,
+  SHOP,
+  STATEFUL,
+  sendFields,
+  World,
+} from './configured-cluster.ts';
 
 async function setUp(t: TestContext, conf: Record<string, string> = {}) {
   const world = new World(t);

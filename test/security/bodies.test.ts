@@ -23,7 +23,7 @@ import {
   settingsOf,
   signed,
   World,
-} from './world.ts';
+} from './configured-cluster.ts';
 
 const NO_PERMISSION = 16;
 const OK = 20000;

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { RemotingClient, RequestCode } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, createShop, grant, ok, SHOP, sendFields, World } from './world.ts';
+import { ACL_CONF, ADMIN, createShop, grant, ok, SHOP, sendFields, World } from './configured-cluster.ts';
 
 async function setUp(t: TestContext) {
   const world = new World(t);

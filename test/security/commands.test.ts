@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Gantry } from '../monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, createShop, grant, ok, SHOP, sendFields, World } from './world.ts';
+import { ACL_CONF, ADMIN, createShop, grant, ok, SHOP, sendFields, World } from './configured-cluster.ts';
 
 const SIGNED = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey };
 

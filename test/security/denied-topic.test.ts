@@ -20,6 +20,7 @@ import {
   ResponseCode,
   requestRow,
 } from '../../src/remoting/index.ts';
+import { ACL_CONF, ADMIN, type Ask, ok, settingsOf, signed } from './configured-cluster.ts';
 import {
   ALLOWED,
   DENIED,
@@ -28,8 +29,7 @@ import {
   GROUPS,
   MARK,
   SUPPORT,
-} from './denied-topic-world.ts';
-import { ACL_CONF, ADMIN, type Ask, ok, settingsOf, signed } from './world.ts';
+} from './denied-topic-broker.ts';
 
 /** `shows`: an administrator gets a mark. `changes`: it can change the topic, so the operator must meet a refusal. */
 type Effect = 'shows' | 'changes' | 'neither';

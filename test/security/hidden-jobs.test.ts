@@ -6,8 +6,8 @@ import type { BrokerReport } from '../../src/broker/index.ts';
 import { complete } from '../../src/cli/run.test.support.ts';
 import { serve, serveInFront } from '../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
-import { ALLOWED, DENIED, deniedTopicWorld, MARK, OPERATOR_RIGHTS, rule, SUPPORT } from './denied-topic-world.ts';
-import { ACL_CONF, ADMIN, type Ask, ok, settingsOf } from './world.ts';
+import { ACL_CONF, ADMIN, type Ask, ok, settingsOf } from './configured-cluster.ts';
+import { ALLOWED, DENIED, deniedTopicWorld, MARK, OPERATOR_RIGHTS, rule, SUPPORT } from './denied-topic-broker.ts';
 
 test('a user without a right on any topic of a group is refused, and told which right is missing', async (t) => {
   const w = await deniedTopicWorld(t);

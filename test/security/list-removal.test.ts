@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../src/common/until.test.support.ts';
-import { ACL_CONF, ADMIN, createShop, createTopic, grant, ok, SHOP, World } from './world.ts';
+import { ACL_CONF, ADMIN, createShop, createTopic, grant, ok, SHOP, World } from './configured-cluster.ts';
 
 test('a list is deleted only if every name is allowed and valid', async (t) => {
   const world = new World(t);

@@ -10,7 +10,7 @@ import { readNamesrvSettings, type Settings } from '../../src/common/config/inde
 import { table } from '../../src/common/config/setting.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import type { Credentials } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, ok, sendFields, World } from './world.ts';
+import { ACL_CONF, ADMIN, ok, sendFields, World } from './configured-cluster.ts';
 
 const OPERATOR = { accessKey: 'operator', secretKey: 'operator-secret' };
 const NEXT = { accessKey: 'cluster-2', secretKey: 'next-secret' };

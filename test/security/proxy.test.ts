@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { authConfigOf } from '../../src/auth/index.ts';
 import { RawClient } from '../../src/proxy/grpc-client.test.support.ts';
 import { clusterBrokers, GrpcProxy, localBrokers } from '../../src/proxy/index.ts';
-import { ACL_CONF, ADMIN, createShop, ok, SHOP, sendFields, settingsOf, signed, World } from './world.ts';
+import { ACL_CONF, ADMIN, createShop, ok, SHOP, sendFields, settingsOf, signed, World } from './configured-cluster.ts';
 
 const OK = 20000;
 const UNAUTHORIZED = 40100;

@@ -25,7 +25,7 @@ import {
   settingsOf,
   showing,
   World,
-} from './world.ts';
+} from './configured-cluster.ts';
 
 const HA = { ...ACL_CONF, brokerRole: 'ASYNC_MASTER' };
 

@@ -8,7 +8,7 @@ import { explain } from '../../src/cli/explain.ts';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { convertStore, journaled, StoreDirectory, undoLast } from '../../src/offline/index.ts';
 import { golden } from '../offline/stores.ts';
-import { ADMIN, ok, sendFields, World } from './world.ts';
+import { ADMIN, ok, sendFields, World } from './configured-cluster.ts';
 
 function newFolder(t: TestContext): string {
   const folder = mkdtempSync(`${tmpdir()}/gantry-secrets-`);

@@ -11,7 +11,7 @@ import { until } from '../../src/common/until.test.support.ts';
 import { writeWhole } from '../../src/io/index.ts';
 import { RemotingServer, selfSignedCertificate } from '../../src/remoting/index.ts';
 import { RawPeer, requestFrame, stop } from '../../src/remoting/raw-peer.test.support.ts';
-import { mutualTls, ok, pem, settingsOf, showing, World } from './world.ts';
+import { mutualTls, ok, pem, settingsOf, showing, World } from './configured-cluster.ts';
 
 const OURS = selfSignedCertificate(Date.now());
 const OTHER = selfSignedCertificate(Date.now());

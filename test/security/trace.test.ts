@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { BrokerTrace } from '../../src/protocol/index.ts';
-import { ACL_CONF, ADMIN, createShop, ok, SHOP, sendFields, World } from './world.ts';
+import { ACL_CONF, ADMIN, createShop, ok, SHOP, sendFields, World } from './configured-cluster.ts';
 
 test('a trace leaves out the topics and groups of others, and says so', async (t) => {
   const world = new World(t);

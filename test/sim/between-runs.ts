@@ -9,8 +9,8 @@ import { openStore, smallConfig } from './engine.ts';
 import type { HistoryOptions, HistoryReport } from './history-options.ts';
 import { checkRefusal, contents, durableMark, invert, type Rot, rot } from './rot.ts';
 import type { Ending, FlushDiskType } from './settings.ts';
+import type { World } from './store-host.ts';
 import type { Tables } from './tables.ts';
-import type { World } from './world.ts';
 
 export class BetweenRuns {
   readonly policy: DamagedRecordPolicy;

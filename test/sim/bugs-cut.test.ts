@@ -8,7 +8,7 @@ import { removeTree } from './damage.ts';
 import { dispatched, openStore, query, ROOT, smallConfig } from './engine.ts';
 import { SmallStore } from './small-store.ts';
 import { readConsumeQueue } from './store-files.ts';
-import { PowerLost } from './world.ts';
+import { PowerLost } from './store-host.ts';
 
 /** Cuts the log at a message, as a replica does. */
 async function cutAt(small: SmallStore, { wroteOffset }: PutResult): Promise<void> {

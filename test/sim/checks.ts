@@ -7,7 +7,7 @@ import { dispatched, drain, INDEX_SLOTS, openStore, pull, query, ROOT } from './
 import { indexHashes, type Model, sameMessage, tagsCode } from './model.ts';
 import { readSide, wholeSides } from './queue-layouts.ts';
 import { logFiles, readConsumeQueue, readIndex, readLog, segmentNames } from './store-files.ts';
-import type { World } from './world.ts';
+import type { World } from './store-host.ts';
 
 const LOG = `${ROOT}/commitlog`;
 

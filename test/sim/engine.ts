@@ -11,7 +11,7 @@ import {
   type TagFilter,
 } from '../../src/store/index.ts';
 import { type LogRecord, parseRecord } from './store-files.ts';
-import type { World } from './world.ts';
+import type { World } from './store-host.ts';
 
 export const ROOT: string = '/store';
 export const LOG_FILE_BYTES: number = 16 * 1024;

@@ -7,7 +7,7 @@ import { MessageStore, type MessageStoreConfig } from '../../src/store/index.ts'
 import { ROOT, smallConfig } from './engine.ts';
 import { runHistory } from './power-cut.ts';
 import { LOG, SmallStore } from './small-store.ts';
-import { PowerLost } from './world.ts';
+import { PowerLost } from './store-host.ts';
 
 const MESSAGES = 240;
 /** The log has 20 files, and a start reads each of them twice: to check it, and to dispatch it. */

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { GantryError } from '../../src/common/index.ts';
 import { readWhole, saveDurably } from '../../src/io/index.ts';
 import { ROOT } from './engine.ts';
-import type { World } from './world.ts';
+import type { World } from './store-host.ts';
 
 const PATH = `${ROOT}/config/consumerOffset.json`;
 

@@ -8,12 +8,12 @@
 //   * A pop that is not acknowledged makes one copy; a power cut that takes what was not flushed may make it two.
 
 import assert from 'node:assert/strict';
-import type { Popped } from '../../src/broker/consume/pop/pop-world.test.support.ts';
+import type { Popped } from '../../src/broker/consume/pop/pop-broker.test.support.ts';
 import { SeededRandom } from '../../src/common/index.ts';
 import { parseReceiptHandle } from '../../src/message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2, REVIVE_GROUP } from '../../src/protocol/index.ts';
 import type { FlushDiskType } from '../../src/store/index.ts';
-import { PopSimWorld } from './pop-world.ts';
+import { PopSimWorld } from './simulated-pop-broker.ts';
 
 const GROUPS = ['G', 'H'];
 /** Topics and their queues; the last one is deleted now and then. */

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { STRIDE, seedCount } from '../../src/common/seeds.test.support.ts';
 import { type PopReport, runPopHistory } from './pop-history.ts';
-import { PopSimWorld } from './pop-world.ts';
+import { PopSimWorld } from './simulated-pop-broker.ts';
 
 /** From 100 on, pops go to kvStore, and switch between it and the log. */
 const SEEDS = 150;

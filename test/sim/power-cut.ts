@@ -44,9 +44,9 @@ import { advisedLayout, layoutOfRun } from './queue-layouts.ts';
 import { Readers } from './readers.ts';
 import { drawFolders, type Ending, type FlushDiskType, SettingsDraw } from './settings.ts';
 import { readLog } from './store-files.ts';
+import { PowerLost, World } from './store-host.ts';
 import { Tables } from './tables.ts';
 import { Troubles } from './troubles.ts';
-import { PowerLost, World } from './world.ts';
 
 const PAGE = 4096;
 const SECTOR = 512;

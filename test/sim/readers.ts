@@ -7,7 +7,7 @@ import { type Pull, pull } from './engine.ts';
 import { QUEUES } from './messages.ts';
 import { type Entry, type Model, sameMessage } from './model.ts';
 import { parseRecord } from './store-files.ts';
-import type { World } from './world.ts';
+import type { World } from './store-host.ts';
 
 const ALL: TagFilter = { all: true, codes: new Set() };
 

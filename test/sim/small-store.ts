@@ -15,7 +15,7 @@ import {
 } from '../../src/store/index.ts';
 import { dispatched, drain, openStore, ROOT, smallConfig } from './engine.ts';
 import { type LogContent, type LogRecord, readLog } from './store-files.ts';
-import { World } from './world.ts';
+import { World } from './store-host.ts';
 
 export const LOG: string = `${ROOT}/commitlog`;
 const HOST = hostField('127.0.0.1', 10911);

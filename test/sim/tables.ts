@@ -14,7 +14,7 @@ import { readWhole, writeWhole } from '../../src/io/index.ts';
 import { parseJson } from '../../src/remoting/index.ts';
 import { ROOT } from './engine.ts';
 import type { Ending } from './settings.ts';
-import type { World } from './world.ts';
+import type { World } from './store-host.ts';
 
 const GROUP = 'simulated';
 const TOPIC = 'Simulated';

@@ -2,7 +2,7 @@
 
 import type { Random } from '../../src/common/index.ts';
 import type { Hold, InjectedFault } from '../../src/io/index.ts';
-import type { World } from './world.ts';
+import type { World } from './store-host.ts';
 
 export class Troubles {
   /**

@@ -5,7 +5,7 @@ import { until } from '../../common/until.test.support.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { MemoryBudget, RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { TestCaller } from '../caller.test.support.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
 import { askWithRoom } from './answer-room.ts';
 
 const LIMIT = 8 * 1024 * 1024;

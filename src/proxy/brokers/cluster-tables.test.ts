@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { RawClient } from '../grpc-client.test.support.ts';
 import { Code } from '../protocol/codes.ts';
 import type { QueryAssignmentResponse } from '../protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
 
 test('topics and groups are looked up at another broker when the first one cannot be reached', async (t) => {
   const nameServer = await nameServerOf(t);

@@ -7,7 +7,7 @@ import { until } from '../../common/until.test.support.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { RemotingClient, RequestCode } from '../../remoting/index.ts';
 import { GROUP, TestCaller } from '../caller.test.support.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
 import { heartbeatBody } from './heartbeat.ts';
 
 const SHARED = 'DefaultHeartBeatSyncerTopic';

@@ -6,7 +6,7 @@ import { type ClientOptions, Producer, PushConsumer, type ReceivedMessage } from
 import { silentLogger, systemClock } from '../../common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { RawClient } from '../grpc-client.test.support.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxy-world.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
 
 const HOST = '127.0.0.1';
 const deps = { clock: systemClock, logger: silentLogger };

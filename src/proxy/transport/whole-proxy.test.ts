@@ -10,7 +10,7 @@ import { RawClient } from '../grpc-client.test.support.ts';
 import { clusterBrokers, GrpcProxy } from '../index.ts';
 import { Code } from '../protocol/codes.ts';
 import type { StatusResponse } from '../protocol/types.ts';
-import { nameServerOf, openProxyWorld } from '../proxy-world.test.support.ts';
+import { nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
 import { ServingStatus } from './health.ts';
 import { framed } from './message-reader.ts';
 

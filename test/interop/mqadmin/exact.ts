@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Credentials, parseJson } from '../../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, createShop, grant, SHOP, World } from '../../security/world.ts';
+import { ACL_CONF, ADMIN, createShop, grant, SHOP, World } from '../../security/configured-cluster.ts';
 import { call } from '../probe.ts';
 import type { Env, Scenario } from '../runner.ts';
 import { CLUSTER_NAME, type RunningBroker } from '../system.ts';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { Gantry } from '../../monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from '../../security/world.ts';
+import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from '../../security/configured-cluster.ts';
 import type { Env, Scenario } from '../runner.ts';
 
 async function run(env: Env): Promise<void> {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ACL_CONF, ADMIN, createShop, SHOP, World } from '../../security/world.ts';
+import { ACL_CONF, ADMIN, createShop, SHOP, World } from '../../security/configured-cluster.ts';
 import { Child } from '../child.ts';
 import { GANTRY_ENTRY } from '../gantry-system.ts';
 import { isRegistered } from '../probe.ts';

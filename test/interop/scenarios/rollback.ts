@@ -12,7 +12,7 @@ import { Gantry } from '../../monitoring/gantry.ts';
 import { shiftingOption } from '../../promises/deployment.ts';
 import { KILLED_JOBS_CONF, rollBackKilledJobs } from '../../promises/killed-jobs.ts';
 import { build, RELEASES } from '../../promises/releases.ts';
-import { ACL_CONF, ADMIN, SHOP } from '../../security/world.ts';
+import { ACL_CONF, ADMIN, SHOP } from '../../security/configured-cluster.ts';
 import { GANTRY_ENTRY, GantrySystem } from '../gantry-system.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
 import type { BrokerOptions, RunningBroker } from '../system.ts';

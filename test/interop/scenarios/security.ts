@@ -15,7 +15,7 @@ import {
   SHOP,
   sendFields,
   World,
-} from '../../security/world.ts';
+} from '../../security/configured-cluster.ts';
 import type { Child } from '../child.ts';
 import type { Options } from '../clients.ts';
 import { received, sent } from '../rows.ts';

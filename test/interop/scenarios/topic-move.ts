@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline';
 import { AdminClient } from '../../../src/client/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
 import { Gantry, PROGRAM } from '../../monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, SHOP } from '../../security/world.ts';
+import { ACL_CONF, ADMIN, SHOP } from '../../security/configured-cluster.ts';
 import { Child } from '../child.ts';
 import { JavaSystem } from '../java-system.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';

@@ -13,7 +13,7 @@ import { callHeaders, frame, GREETING, header, int32 } from '../../../src/proxy/
 import { Flag, FRAME_HEAD, FrameType } from '../../../src/proxy/transport/http2-protocol.ts';
 import { framed, MessageReader } from '../../../src/proxy/transport/message-reader.ts';
 import type { Credentials } from '../../../src/remoting/index.ts';
-import { signed } from '../../security/world.ts';
+import { signed } from '../../security/configured-cluster.ts';
 import type { Machine, ProcessDependencies } from './machine.ts';
 import { POLL_MS, PROXY_PORT } from './proxy.ts';
 import { BROKER_NAME } from './set-up.ts';

@@ -1,6 +1,6 @@
 // Pops, acknowledgements and changes as single requests, so that no client repeats or renews anything by itself.
 
-import { type Popped, poppedOf } from '../../../src/broker/consume/pop/pop-world.test.support.ts';
+import { type Popped, poppedOf } from '../../../src/broker/consume/pop/pop-broker.test.support.ts';
 import { type ExtFields, type RemotingResponse, ResponseCode } from '../../../src/remoting/index.ts';
 import { attempt, type Operator } from './operator.ts';
 import { BROKER_NAME } from './set-up.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../../src/bucket/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
 import { drain, openStore, ROOT, smallConfig } from '../engine.ts';
-import { World } from '../world.ts';
+import { World } from '../store-host.ts';
 import { bytesOf, countsOf, FILE_BYTES, type Frame, lastIdOf, QUEUES } from './replica.ts';
 
 /** A manifest that was sent, with the log that its writer had then. */

@@ -4,7 +4,7 @@ import type { JsonObject } from '../../../common/index.ts';
 import { PropertyName, parseNumberInfo } from '../../../message/index.ts';
 import { parseJson, ROOM_BYTES } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { type Fields, type PopAnswer, PopWorld } from '../pop/pop-world.test.support.ts';
+import { type Fields, type PopAnswer, PopWorld } from '../pop/pop-broker.test.support.ts';
 
 const BY_KEY = { order: true, gantryOrder: 'key', gantryLease: true, invisibleTime: 30_000 };
 const RENEWAL = { gantryLease: true, gantryFailed: false };

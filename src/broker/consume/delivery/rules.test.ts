@@ -21,7 +21,7 @@ import {
 } from '../../../remoting/index.ts';
 import { type Answer, FakeChannel } from '../../broker-fixture.test.support.ts';
 import { groupSnapshots } from '../../operate/diagnosis/group-snapshots.ts';
-import { type Fields, LiteWorld } from '../lite/lite-world.test.support.ts';
+import { type Fields, LiteWorld } from '../lite/lite-broker.test.support.ts';
 
 const ALL = ['m0', 'm1', 'm2', 'm3', 'm4'];
 const WAITING: Fields = { pollTime: 20_000, suspendTimeoutMillis: 20_000, sysFlag: 6 };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
-import type { Fields } from './lite-world.test.support.ts';
-import { LiteWorld } from './lite-world.test.support.ts';
+import type { Fields } from './lite-broker.test.support.ts';
+import { LiteWorld } from './lite-broker.test.support.ts';
 
 test('administrators see lite topics as RocketMQ shows them', async () => {
   const world = await LiteWorld.open({ broker: { liteLagLatencyCollectEnable: true } });

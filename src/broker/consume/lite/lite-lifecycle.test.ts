@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
 import { interceptReads } from '../../../store/read/cursor.test.support.ts';
-import { LiteWorld } from './lite-world.test.support.ts';
+import { LiteWorld } from './lite-broker.test.support.ts';
 
 const MINUTE = 60_000;
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lightQueueOf } from '../../../protocol/index.ts';
 import { brokerSnapshot, diagnose, groupSnapshots } from '../../index.ts';
-import { LiteWorld } from './lite-world.test.support.ts';
+import { LiteWorld } from './lite-broker.test.support.ts';
 
 /** Without this, every group gets all of a queue as short as those here. */
 const NEVER_YOUNG = { broker: { initPopOffsetByCheckMsgInMem: false } };

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
-import { LiteWorld } from './lite-world.test.support.ts';
+import { LiteWorld } from './lite-broker.test.support.ts';
 
 test('a body that says nothing, an unknown group and a quota are refused; an entry without client, group or topic is passed over', async () => {
   const world = await LiteWorld.open({ broker: { maxLiteSubscriptionCount: 3 } });

@@ -5,7 +5,7 @@ import { lightQueueOf } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { interceptReads } from '../../../store/read/cursor.test.support.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
-import { LiteWorld } from './lite-world.test.support.ts';
+import { LiteWorld } from './lite-broker.test.support.ts';
 
 test('what is sent to a lite topic comes to the client that subscribes to it, in order, until it is acknowledged', async () => {
   const world = await LiteWorld.open();

@@ -9,14 +9,14 @@ import { decodeMessages, encodeBatch, propertiesText, SysFlag } from '../../../m
 import { RequestCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { numbered } from '../../clock-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
 import { registerSendBack } from '../../produce/send/send-back.ts';
 import { registerConsumerManage } from '../../state/offset/consumer-manage.ts';
 import { TopicConfig } from '../../state/topic/topic-config.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
 import { popRetryOf } from '../popped/retry-message.ts';
-import { ReviveWorld, ROUNDS_MS } from '../unordered/revive/revive-world.test.support.ts';
-import { type Fields, type Popped, PopWorld } from './pop-world.test.support.ts';
+import { ReviveWorld, ROUNDS_MS } from '../unordered/revive/revive-broker.test.support.ts';
+import { type Fields, type Popped, PopWorld } from './pop-broker.test.support.ts';
 
 const RETRY = '%RETRY%G_B';
 const BATCH = SysFlag.NEED_UNWRAP | SysFlag.INNER_BATCH;

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeBits, receiptHandleText } from '../../../message/index.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
-import { numbered } from '../../clock-world.test.support.ts';
-import { PopWorld } from './pop-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { PopWorld } from './pop-broker.test.support.ts';
 
 const LOG = '/store/commitlog/00000000000000000000';
 const POP = 200050;

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
-import { PopWorld } from './pop-world.test.support.ts';
+import { PopWorld } from './pop-broker.test.support.ts';
 
 const RETRY = '%RETRY%G_T';
 const SHORT = { invisibleTime: 2000 };

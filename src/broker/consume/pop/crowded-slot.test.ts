@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { numbered } from '../../clock-world.test.support.ts';
-import { PopWorld } from './pop-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { PopWorld } from './pop-broker.test.support.ts';
 
 const JOBS = 8;
 

@@ -8,7 +8,7 @@ import { CHECKOUT } from '../../../common/checkout.test.support.ts';
 import { decodeMessages, parseProperties } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { PopWorld } from './pop-world.test.support.ts';
+import { PopWorld } from './pop-broker.test.support.ts';
 
 const FIXTURE = `${CHECKOUT}/test/fixtures/broker-frames/java-5.5.0-pop.jsonl`;
 

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { numbered } from '../../clock-world.test.support.ts';
-import { type Popped, PopWorld } from './pop-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { type Popped, PopWorld } from './pop-broker.test.support.ts';
 
 /** Checks that another group can consume everything as usual. */
 async function assertUnharmed(w: PopWorld, expected: readonly string[]): Promise<void> {

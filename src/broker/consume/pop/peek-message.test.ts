@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeMessages } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { numbered } from '../../clock-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
 import { registerPeekMessage } from './peek-message.ts';
-import { PopWorld } from './pop-world.test.support.ts';
+import { PopWorld } from './pop-broker.test.support.ts';
 
 test('a peek shows what would be popped next, and takes nothing', async () => {
   const w = await PopWorld.open();

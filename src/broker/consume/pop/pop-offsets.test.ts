@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { numbered } from '../../clock-world.test.support.ts';
-import { PopWorld } from './pop-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { PopWorld } from './pop-broker.test.support.ts';
 
 const bodies = (popped: ReadonlyArray<{ body: string }>): string[] => popped.map(({ body }) => body);
 

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HOUR_MS } from '../../../common/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { type Popped, PopWorld } from './pop-world.test.support.ts';
+import { type Popped, PopWorld } from './pop-broker.test.support.ts';
 
 const REVIVE_MS = 20_000;
 

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { parseReceiptHandle } from '../../../message/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { PopWorld } from './pop-world.test.support.ts';
+import { PopWorld } from './pop-broker.test.support.ts';
 
 const V1 = '%RETRY%G_T';
 const V2 = '%RETRY%G+T';

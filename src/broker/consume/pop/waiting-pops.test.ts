@@ -7,7 +7,7 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { registerResetOffset } from '../../operate/admin/reset-offset.ts';
 import { groupSnapshots } from '../../operate/diagnosis/index.ts';
-import { type Fields, type PopAnswer, PopWorld } from './pop-world.test.support.ts';
+import { type Fields, type PopAnswer, PopWorld } from './pop-broker.test.support.ts';
 
 class Waiting {
   answer: PopAnswer | undefined;

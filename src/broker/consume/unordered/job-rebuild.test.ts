@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { HOUR_MS, sumBy, systemClock, Waiter } from '../../../common/index.ts';
-import { numbered } from '../../clock-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
 import { groupSnapshots } from '../../operate/diagnosis/group-snapshots.ts';
 import { remainsOf } from '../../operate/drain/remains.ts';
-import { PopWorld } from '../pop/pop-world.test.support.ts';
+import { PopWorld } from '../pop/pop-broker.test.support.ts';
 import { Matcher } from './matcher.ts';
 
 const FAILURE = { gantryFailed: true };

@@ -4,7 +4,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { HOUR_MS } from '../../../common/index.ts';
 import { reviveTimeOf } from '../../../message/index.ts';
-import { PopWorld } from '../pop/pop-world.test.support.ts';
+import { PopWorld } from '../pop/pop-broker.test.support.ts';
 
 const QUEUE = { group: 'G', topic: 'T', queueId: 0 };
 const UNFINISHED = 3000;

@@ -12,7 +12,7 @@ import { recordsWithId } from '../../base/store-reads.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { isRecall, Search } from '../../operate/trace/copies.ts';
 import { delayRetry } from '../../produce/send/retry-delay.ts';
-import { type Popped, PopWorld } from '../pop/pop-world.test.support.ts';
+import { type Popped, PopWorld } from '../pop/pop-broker.test.support.ts';
 import { idHashOf } from '../popped/key-names.ts';
 
 const RETRIES = { group: 'G', topic: '%RETRY%G_T', queueId: 0 };

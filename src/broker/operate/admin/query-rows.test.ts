@@ -6,7 +6,7 @@ import { loadRows, readRows } from '../../../io/rocksdb/rows.test.support.ts';
 import { decodeMessages, type StoredMessage } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { type Answer, messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld, numbered } from '../../clock-world.test.support.ts';
+import { ClockWorld, numbered } from '../../broker-rig.test.support.ts';
 import { registerQueryMessage } from './query-message.ts';
 
 const DB = '/store/rocksdbstore';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { numbered } from '../../clock-world.test.support.ts';
-import { type Popped, PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { type Popped, PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
 import { groupSnapshots } from './group-snapshots.ts';
 
 const STATES = 1000;

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StandingFindings } from '../../../common/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
 import { registerSendBack } from '../../produce/send/send-back.ts';
 import { FailingGroups } from '../../state/progress/failing-groups.ts';
 import { groupSnapshots } from './group-snapshots.ts';

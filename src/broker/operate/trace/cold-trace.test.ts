@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
-import { ColdWorld } from '../../cluster/replication/backup/cold-world.test.support.ts';
+import { ColdWorld } from '../../cluster/replication/backup/bucket-brokers.test.support.ts';
 import { traceOnBroker } from './trace-message.ts';
 
 test('a message and its dead letter are traced in the cold tier, and an outage of the bucket is named', async (t) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
 import { traceOnBroker } from './trace-message.ts';
 
 const RETRY_MS = 30_000;

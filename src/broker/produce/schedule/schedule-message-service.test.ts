@@ -10,7 +10,7 @@ import { type MessageStoreConfig, PutMessageStatus, parseDelayLevels } from '../
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { applyDelayLevel } from '../../base/internal-put.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld, numbered } from '../../clock-world.test.support.ts';
+import { ClockWorld, numbered } from '../../broker-rig.test.support.ts';
 
 const FILE = '/store/config/delayOffset.json';
 /** Longer than the store needs to notice a full disk. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LiteWorld } from '../../consume/lite/lite-world.test.support.ts';
+import { LiteWorld } from '../../consume/lite/lite-broker.test.support.ts';
 
 for (const [enableLmq, enableMultiDispatch] of [
   [false, false],

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sumBy } from '../../../common/index.ts';
 import { EventCounts } from '../../../monitoring/metrics/event-counts.ts';
-import { numbered } from '../../clock-world.test.support.ts';
-import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
 import type { DueUnits } from './due-units.ts';
 import { FinishedPops } from './finished-pops.ts';
 

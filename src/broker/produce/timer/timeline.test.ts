@@ -4,10 +4,10 @@ import { loadRows, readRows } from '../../../io/rocksdb/rows.test.support.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { numbered } from '../../clock-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
 import { Group, HOUR_MS, stored } from '../../cluster/replication/role/group.test.support.ts';
 import { registerTimerAdmin } from '../../operate/admin/timer-admin.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 const DB = '/store/rocksdbstore';
 const ROWS = { timerRocksDBEnable: true };

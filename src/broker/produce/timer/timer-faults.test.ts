@@ -6,10 +6,10 @@ import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { applyDelayLevel } from '../../base/internal-put.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { numbered } from '../../clock-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
 import { RecordFetch } from './record-fetch.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 import { TimerRecord } from './timer-record.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
 
 test('deliveries that the log could not write are made again, none twice', async () => {
   for (const code of ['DISK_FULL', 'IO'] as const) {

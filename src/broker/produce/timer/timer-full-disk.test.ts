@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TimerCheckpoint } from '../../../store/timer/timer-checkpoint.ts';
-import { numbered } from '../../clock-world.test.support.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 test('a start on a full disk after a kill, with the wheel gone, goes on in memory and is saved when there is space', async () => {
   for (const gone of [['timerwheel'], ['timerlog'], ['timerwheel', 'timerlog']]) {

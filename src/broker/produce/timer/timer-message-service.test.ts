@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { numbered } from '../../clock-world.test.support.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 test('a timer message arrives in its topic when its time has come, with the properties that RocketMQ leaves', async () => {
   const w = await new TimerWorld().start();

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { Removal } from '../../../store/index.ts';
-import { numbered } from '../../clock-world.test.support.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 /** Returns the removal of the whole log. */
 function everything(w: TimerWorld): Removal {

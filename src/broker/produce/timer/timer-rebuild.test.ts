@@ -6,7 +6,7 @@ import { DAY_MS, HOUR_MS } from '../../../common/index.ts';
 import { writeWhole } from '../../../io/index.ts';
 import { verifyStore } from '../../../offline/verify/index.ts';
 import { defaultStoreConfig, recoverTimer, TimerCheckpoint } from '../../../store/index.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 const EARLIER_PROGRESS = '/store/gantry/timer-progress.json';
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
 import { propertiesTextInJavaOrder, type StoredMessage } from '../../../message/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 const HOSTS = [Buffer.from([10, 1, 2, 3, 0, 0, 0, 99]), Buffer.from([...Array(16).fill(7), 0, 0, 1, 0])];
 

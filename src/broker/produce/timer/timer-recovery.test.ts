@@ -4,8 +4,8 @@ import { SeededRandom, viewOf, writeI64 } from '../../../common/index.ts';
 import { seedCount } from '../../../common/seeds.test.support.ts';
 import { readWhole, writeWhole } from '../../../io/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
-import { numbered } from '../../clock-world.test.support.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 const CHECK = '/store/config/timercheck';
 

@@ -8,7 +8,7 @@ import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { Answer } from '../../broker-fixture.test.support.ts';
 import { Sender } from '../send/sender.test.support.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 async function world(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}): Promise<TimerWorld> {
   const w = await new TimerWorld({ autoCreateTopicEnable: true, ...config }, store).start();

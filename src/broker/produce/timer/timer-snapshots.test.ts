@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
 import { seedCount } from '../../../common/seeds.test.support.ts';
-import { numbered } from '../../clock-world.test.support.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 const ON = { timerWheelSnapshotFlush: true, timerWheelSnapshotIntervalMs: 3000 };
 

@@ -8,7 +8,7 @@ import { readWhole, writeWhole } from '../../../io/index.ts';
 import { buildTimerInPlace, defaultSettings, StoreDirectory } from '../../../offline/index.ts';
 import { repairStore, type StoreReport, verifyStore } from '../../../offline/verify/index.ts';
 import { defaultStoreConfig } from '../../../store/index.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 const ROOT = '/store';
 const LOG_BYTES = 52 * 20 + 20;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TimerWheel } from '../../../store/index.ts';
-import { numbered } from '../../clock-world.test.support.ts';
-import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { numbered } from '../../broker-rig.test.support.ts';
+import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
 
 const SLOTS = 200;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
-import { TimerWorld } from './timer-world.test.support.ts';
+import { TimerWorld } from './timer-broker.test.support.ts';
 
 async function countsOf(w: TimerWorld): Promise<Record<string, number>> {
   const counts = await w.settle(w.broker.context.timer.countWaiting({ has: () => true }));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TRANS_GROUP, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import type { Removal } from '../../../store/index.ts';
-import { COMMIT, World } from './transaction.test.support.ts';
+import { COMMIT, World } from './transaction-broker.test.support.ts';
 
 test('the late end of the producer and its answer to a check deliver once', async () => {
   const w = await new World().start();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import { HalfQueue } from './half-queue.ts';
-import { COMMIT, World } from './transaction.test.support.ts';
+import { COMMIT, World } from './transaction-broker.test.support.ts';
 
 /**
  * Stores ten half messages, which then expire, and an open one that stays. Starts again with the saved positions 0, or

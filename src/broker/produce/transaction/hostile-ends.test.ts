@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
-import { COMMIT, endFields, type Half, ROLLBACK, World } from './transaction.test.support.ts';
+import { COMMIT, endFields, type Half, ROLLBACK, World } from './transaction-broker.test.support.ts';
 
 const NO_REMARK_SET = 'not set any response code';
 const NOT_FOUND = 'Find prepared transaction message failed';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loggedFinding } from '../../../common/findings.test.support.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
-import { COMMIT, type Half, ROLLBACK, World } from './transaction.test.support.ts';
+import { COMMIT, type Half, ROLLBACK, World } from './transaction-broker.test.support.ts';
 
 const STORES = { 'in queues': {}, 'in rows': { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false } };
 const OPERATOR = { fromTransactionCheck: true, gantryOperator: true };

@@ -7,7 +7,7 @@ import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } fro
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { transactionState } from '../../operate/diagnosis/waiting-messages.ts';
-import { COMMIT, type Half, ROLLBACK, ROUNDS, World } from './transaction.test.support.ts';
+import { COMMIT, type Half, ROLLBACK, ROUNDS, World } from './transaction-broker.test.support.ts';
 
 test('ends are gathered: one record for all of 3 s, or when a record is full', async () => {
   const w = await new World({ transactionOpMsgMaxSize: 1024 }).start();

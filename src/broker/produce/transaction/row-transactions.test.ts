@@ -11,7 +11,7 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { transactionState } from '../../operate/diagnosis/waiting-messages.ts';
 import { originOf } from './half-message.ts';
-import { COMMIT, ROLLBACK, ROUNDS, World } from './transaction.test.support.ts';
+import { COMMIT, ROLLBACK, ROUNDS, World } from './transaction-broker.test.support.ts';
 
 const DB = '/store/rocksdbstore';
 const ROWS = { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false, mappedFileSizeCommitLog: 65_536 };

@@ -5,7 +5,7 @@ import { propertiesTextInJavaOrder, RecordView, readRecord, Verify } from '../..
 import { TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { COMMIT, endFields, UNKNOWN, World } from './transaction.test.support.ts';
+import { COMMIT, endFields, UNKNOWN, World } from './transaction-broker.test.support.ts';
 
 test('a half message waits aside with its origin, and a commit stores what RocketMQ stores', async () => {
   const w = await new World().start();

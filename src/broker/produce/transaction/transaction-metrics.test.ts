@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readWhole, writeWhole } from '../../../io/index.ts';
-import { World } from './transaction.test.support.ts';
+import { World } from './transaction-broker.test.support.ts';
 
 const METRICS = '/store/config/transactionMetrics';
 

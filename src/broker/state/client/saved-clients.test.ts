@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseJson } from '../../../remoting/index.ts';
-import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
 
 const queues = [0, 1].map((queueId) => ({ topic: 'T', brokerName: 'broker-a', queueId }));
 

@@ -9,7 +9,7 @@ import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { PullRequestHold } from '../../base/longpolling/pull-request-hold.ts';
 import { type Answer, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { type Fields, PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { type Fields, PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
 import { PullMessageProcessor } from '../../consume/pull/pull-message.ts';
 import { registerClientAdmin } from '../../operate/admin/client-admin.ts';
 import { brokerSnapshot } from '../../operate/diagnosis/broker-snapshot.ts';

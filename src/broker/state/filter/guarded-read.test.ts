@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { buildSubscription, MATCH_ALL, tagFilterOf } from '../../../protocol/filter/index.ts';
 import { GetResult } from '../../../store/index.ts';
 import { messagesOf } from '../../base/store-reads.ts';
-import { ColdWorld } from '../../cluster/replication/backup/cold-world.test.support.ts';
+import { ColdWorld } from '../../cluster/replication/backup/bucket-brokers.test.support.ts';
 import { GuardedRead } from './guarded-read.ts';
 
 test('a guarded read of the cold tier ends, although each of its two selects waits for the bucket', async (t) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, StandingFindings } from '../../../common/index.ts';
-import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
 import { TopicConfig } from '../topic/topic-config.ts';

@@ -6,7 +6,7 @@ import { ByteCache, Section } from '../../../../bucket/cold/index.ts';
 import { manifestKey, verifyBucket } from '../../../../bucket/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
-import { ColdWorld, DAY_MS, FILE_BYTES, range } from './cold-world.test.support.ts';
+import { ColdWorld, DAY_MS, FILE_BYTES, range } from './bucket-brokers.test.support.ts';
 
 const problemsOf = async ({ bucket }: ColdWorld) => (await verifyBucket(bucket))!.problems.map(({ text }) => text);
 

@@ -14,7 +14,7 @@ import { Broker } from '../../../broker.ts';
 import { TopicConfig } from '../../../state/topic/topic-config.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
 import { ledgerPeers } from '../role/ledger-peers.test.support.ts';
-import { ColdWorld, range } from './cold-world.test.support.ts';
+import { ColdWorld, range } from './bucket-brokers.test.support.ts';
 
 /** Rounds run only when a test asks for one. */
 const ON = { gantryBucket: 'file:///unused', gantryBucketMaxLagMillis: HOUR_MS };

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { BucketError } from '../../../../bucket/index.ts';
 import type { BucketOperation } from '../../../../bucket/target/memory-bucket.test.support.ts';
 import { brokerSnapshot, diagnose } from '../../../operate/diagnosis/index.ts';
-import { ColdWorld, DAY_MS, range } from './cold-world.test.support.ts';
+import { ColdWorld, DAY_MS, range } from './bucket-brokers.test.support.ts';
 
 async function bucketFindings(world: ColdWorld): Promise<string[]> {
   const findings = diagnose(await brokerSnapshot(world.broker.internals));

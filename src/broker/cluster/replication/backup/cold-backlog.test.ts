@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BucketError } from '../../../../bucket/target/index.ts';
-import { ColdWorld, FILE_BYTES } from './cold-world.test.support.ts';
+import { ColdWorld, FILE_BYTES } from './bucket-brokers.test.support.ts';
 
 test('the finding of a failed index ends with the next file that is indexed, not with the backlog', async (t) => {
   const w = await ColdWorld.start(t);

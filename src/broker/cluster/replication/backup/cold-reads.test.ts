@@ -16,7 +16,7 @@ import type { Broker } from '../../../broker.ts';
 import { untilFit } from '../handover/elected.test.support.ts';
 import { HOUR_MS } from '../role/group.test.support.ts';
 import { ledgerPeers } from '../role/ledger-peers.test.support.ts';
-import { ColdWorld, range } from './cold-world.test.support.ts';
+import { ColdWorld, range } from './bucket-brokers.test.support.ts';
 
 const MIB = 1 << 20;
 const PIECES = 5;

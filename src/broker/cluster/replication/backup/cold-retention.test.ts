@@ -7,7 +7,7 @@ import { BucketError } from '../../../../bucket/target/index.ts';
 import { SeededRandom } from '../../../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { GROUP, HOUR_MS, stored } from '../role/group.test.support.ts';
-import { ColdWorld, DAY_MS, FILE_BYTES, range } from './cold-world.test.support.ts';
+import { ColdWorld, DAY_MS, FILE_BYTES, range } from './bucket-brokers.test.support.ts';
 
 function bytesOf(world: ColdWorld, prefix: string): number {
   return world.keys(prefix).reduce((sum, key) => sum + world.bucket.objects.get(key)!.length, 0);

@@ -10,7 +10,7 @@ import { retryTopic, TRANS_HALF_TOPIC } from '../../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import { GROUP, HOUR_MS, stored } from '../role/group.test.support.ts';
-import { ColdWorld, FILE_BYTES, numbersOf, range } from './cold-world.test.support.ts';
+import { ColdWorld, FILE_BYTES, numbersOf, range } from './bucket-brokers.test.support.ts';
 
 test('pulls, filters, times, keys, ids and send-backs reach messages that have left the disk', async (t) => {
   const world = await ColdWorld.start(t, { config: { enablePropertyFilter: true } });

@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { restoreStore } from '../../../../bucket/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { HOUR_MS } from '../role/group.test.support.ts';
-import { ColdWorld, FILE_BYTES } from './cold-world.test.support.ts';
+import { ColdWorld, FILE_BYTES } from './bucket-brokers.test.support.ts';
 
 /** The bucket has the three messages of Keys only in its copy, which covers the whole log. */
 async function withCopy(t: TestContext): Promise<ColdWorld> {

@@ -6,7 +6,7 @@ import type { UploadStatus } from '../../../../bucket/backup/index.ts';
 import { type BucketLog, type Manifest, restoreStore } from '../../../../bucket/index.ts';
 import { onlyLogging, silentLogger } from '../../../../common/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
-import { ColdWorld, range } from './cold-world.test.support.ts';
+import { ColdWorld, range } from './bucket-brokers.test.support.ts';
 import { olderLog } from './older-log.ts';
 
 test('a slave that was away catches up from the bucket, also from a master that was restored with --recent', async (t) => {

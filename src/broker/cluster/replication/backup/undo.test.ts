@@ -7,7 +7,7 @@ import { decodeDocument, encodeDocument, restoreStore, verifyBucket } from '../.
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { HOUR_MS } from '../role/group.test.support.ts';
-import { ColdWorld, DAY_MS, range } from './cold-world.test.support.ts';
+import { ColdWorld, DAY_MS, range } from './bucket-brokers.test.support.ts';
 
 async function pass(world: ColdWorld, ms: number): Promise<void> {
   world.group.aheadMs += ms;

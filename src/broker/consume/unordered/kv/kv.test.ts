@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { loadRows, readRows } from '../../../../io/rocksdb/rows.test.support.ts';
 import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
-import { numbered } from '../../../clock-world.test.support.ts';
-import { type Popped, PopWorld } from '../../pop/pop-world.test.support.ts';
+import { numbered } from '../../../broker-rig.test.support.ts';
+import { type Popped, PopWorld } from '../../pop/pop-broker.test.support.ts';
 import { checkPointOf, decodeRow, dueOf, keysOf, type PopRow, rowOf } from './pop-row.ts';
 
 const PATH = '/store/kvStore';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ackUniqueId, encodeAckMsg } from '../../../../message/index.ts';
 import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
-import { ReviveWorld, ROUNDS_MS } from './revive-world.test.support.ts';
+import { ReviveWorld, ROUNDS_MS } from './revive-broker.test.support.ts';
 
 test('acknowledgements without a pop, and the same ones again, let the position move on', async () => {
   const w = await new ReviveWorld().start();

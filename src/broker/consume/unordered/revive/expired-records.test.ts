@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NewEvent } from '../../../../common/index.ts';
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
-import { ReviveWorld, ROUNDS_MS } from './revive-world.test.support.ts';
+import { ReviveWorld, ROUNDS_MS } from './revive-broker.test.support.ts';
 
 /** Finishes three pops, removes the file with their records, and stops reviving. Returns the events from then on. */
 async function withExpiredRecords(): Promise<{ w: ReviveWorld; events: NewEvent[] }> {

@@ -5,10 +5,10 @@ import { ackUniqueId, encodeAckMsg, encodeCheckPoint } from '../../../../message
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
 import { PutMessageStatus } from '../../../../store/index.ts';
 import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
-import { numbered } from '../../../clock-world.test.support.ts';
+import { numbered } from '../../../broker-rig.test.support.ts';
 import { EarlierRetries } from './earlier-retries.ts';
+import { ReviveWorld, ROUNDS_MS } from './revive-broker.test.support.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';
-import { ReviveWorld, ROUNDS_MS } from './revive-world.test.support.ts';
 
 /** Messages m0 to m9 of T. */
 async function tenMessages(world: ReviveWorld): Promise<ReviveWorld> {

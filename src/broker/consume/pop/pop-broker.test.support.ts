@@ -14,7 +14,7 @@ import { RequestCode } from '../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, type BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld } from '../../clock-world.test.support.ts';
+import { ClockWorld } from '../../broker-rig.test.support.ts';
 import { withGuards } from '../../request-guards.ts';
 import { AckMessageProcessor } from './ack-message.ts';
 import { ChangeInvisibleTimeProcessor } from './change-invisible-time.ts';

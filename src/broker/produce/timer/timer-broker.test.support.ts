@@ -3,7 +3,7 @@
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld } from '../../clock-world.test.support.ts';
+import { ClockWorld } from '../../broker-rig.test.support.ts';
 import { applyTimer, type TimerRefusal } from './timer-put.ts';
 
 export class TimerWorld extends ClockWorld {

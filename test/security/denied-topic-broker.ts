@@ -10,7 +10,7 @@ import { until } from '../../src/common/until.test.support.ts';
 import { Producer, type ReceivedMessage, RetryLaterError, Worker } from '../../src/entry/client.ts';
 import { decodeMessages, type StoredMessage } from '../../src/message/index.ts';
 import type { Credentials } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, type Ask, ok, sendFields, World } from './world.ts';
+import { ACL_CONF, ADMIN, type Ask, ok, sendFields, World } from './configured-cluster.ts';
 
 export const DENIED = 'payroll';
 export const ALLOWED = 'mails';

@@ -22,7 +22,7 @@ import type { MessageStoreConfig } from '../../../../store/index.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import type { InternalMessage } from '../../../base/internal-put.ts';
 import { messageWith } from '../../../broker-fixture.test.support.ts';
-import { ClockWorld } from '../../../clock-world.test.support.ts';
+import { ClockWorld } from '../../../broker-rig.test.support.ts';
 import { applyTimer } from '../../../produce/timer/timer-put.ts';
 import type { ReviveCounts } from './revive-dependencies.ts';
 
