@@ -8,12 +8,12 @@ import type { BrokerOptions } from '../../test/interop/system.ts';
 import {
   ACL_CONF,
   ADMIN,
+  ConfiguredCluster,
   createShop,
   createTopic,
   grant,
   SHOP,
   STATEFUL,
-  World,
 } from '../../test/security/configured-cluster.ts';
 import { loadOn, type Security, withPeakMemory } from '../load/drive.ts';
 import { setQuota } from '../load/requests.ts';
@@ -110,7 +110,7 @@ export async function createForShop(
   queues: number,
   hasAcl: boolean,
 ): Promise<void> {
-  const world = new World();
+  const world = new ConfiguredCluster();
   try {
     const admin = world.asker(addr, ADMIN);
     if (hasAcl) {

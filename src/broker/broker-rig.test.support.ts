@@ -12,7 +12,7 @@ import { BrokerFixture } from './broker-fixture.test.support.ts';
 /** Event-loop turns needed for everything that is due at one time. */
 const TURNS = 6;
 
-export class ClockWorld {
+export class BrokerRig {
   clock: FakeClock;
   fs: MemoryFileSystem;
   readonly random: SeededRandom;

@@ -6,11 +6,11 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { silentLogger } from '../common/index.ts';
 import { Broker } from './index.ts';
-import { TimerWorld } from './produce/timer/timer-broker.test.support.ts';
+import { TimerBroker } from './produce/timer/timer-broker.test.support.ts';
 
 /** A stopped store with timer messages. */
-async function stopped(): Promise<TimerWorld> {
-  const w = await new TimerWorld().start();
+async function stopped(): Promise<TimerBroker> {
+  const w = await new TimerBroker().start();
   for (let i = 0; i < 30; i++) await w.at(w.clock.now() + 60_000, `m${i}`);
   await w.pass(3000);
   await w.stop();
@@ -18,7 +18,7 @@ async function stopped(): Promise<TimerWorld> {
   return w;
 }
 
-function start({ fs, config }: TimerWorld, listenPort: number): Promise<Broker> {
+function start({ fs, config }: TimerBroker, listenPort: number): Promise<Broker> {
   return Broker.start({
     storeConfig: {
       storePathRootDir: '/store',

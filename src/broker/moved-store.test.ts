@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger } from '../common/index.ts';
 import { Broker } from './index.ts';
-import { TimerWorld } from './produce/timer/timer-broker.test.support.ts';
+import { TimerBroker } from './produce/timer/timer-broker.test.support.ts';
 
 /** Opens a store with messages after `change`, and returns the warnings. */
-async function warningsAfter(change: (world: TimerWorld) => void): Promise<readonly string[]> {
-  const world = await new TimerWorld().start();
+async function warningsAfter(change: (world: TimerBroker) => void): Promise<readonly string[]> {
+  const world = await new TimerBroker().start();
   await world.at(world.clock.now() + 1000, 'm');
   await world.pass(3000);
   await world.stop();

@@ -14,7 +14,7 @@ import { TopicConfigManager } from './state/topic/topic-config-manager.ts';
 export const ROOT = '/store';
 export const ROW_LAYOUTS = ['v1', 'single', 'v2'] as const;
 
-export class TableWorld {
+export class BrokerTables {
   readonly fs: MemoryFileSystem;
   readonly clock: FakeClock = new FakeClock();
   readonly logger: CollectingLogger = new CollectingLogger();

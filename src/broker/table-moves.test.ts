@@ -6,11 +6,11 @@ import { SeededRandom } from '../common/index.ts';
 import { STRIDE } from '../common/seeds.test.support.ts';
 import { writeWhole } from '../io/index.ts';
 import { layoutsIn, TABLE_LAYOUTS, type TableLayout, writeTable } from '../store/tables/index.ts';
-import { ROOT, TableWorld } from './table-layouts.test.support.ts';
+import { BrokerTables, ROOT } from './table-layouts.test.support.ts';
 
 /** Its backups, if it has any, hold what was deleted or changed since. */
-async function used(layout: TableLayout): Promise<TableWorld> {
-  const world = await new TableWorld().start(layout);
+async function used(layout: TableLayout): Promise<BrokerTables> {
+  const world = await new BrokerTables().start(layout);
   for (const name of ['A', '__proto__', 'Gone']) await world.add(name, 7);
   await world.remove('Gone');
   return world;
@@ -37,11 +37,11 @@ for (const from of TABLE_LAYOUTS) {
       for (let point = 0, isDone = false; !isDone; point += STRIDE) {
         const fs = origin.fs.clone();
         fs.powerOffAfter(point);
-        await new TableWorld(fs).start(to).catch((error) => assert.ok(fs.isDown, error));
+        await new BrokerTables(fs).start(to).catch((error) => assert.ok(fs.isDown, error));
         isDone = !fs.isDown;
         fs.powerCut(new SeededRandom(point));
         for (const layout of TABLE_LAYOUTS) {
-          const world = await new TableWorld(fs.clone()).start(layout);
+          const world = await new BrokerTables(fs.clone()).start(layout);
           assert.deepEqual(world.state(), origin.state(), `point ${point}, then ${layout}`);
           assert.deepEqual(layoutsIn(world.fs, ROOT), [layout]);
         }
@@ -67,7 +67,7 @@ const LEFTOVERS: Array<[what: string, own: Version, other: Version, outcome: str
 
 for (const [what, own, other, outcome] of LEFTOVERS) {
   test(`${own[0]} beside ${what}`, async () => {
-    const world = new TableWorld();
+    const world = new BrokerTables();
     const write = ([layout, counter, timestamp]: Version, topic: string, both: number) => {
       const offsetTable = { [`${topic}@G`]: { 0: 1 }, 'both@G': { 0: both } };
       return writeTable(
@@ -89,7 +89,7 @@ for (const [what, own, other, outcome] of LEFTOVERS) {
 }
 
 test('of two copies with the same version, the further offset counts', async () => {
-  const world = new TableWorld();
+  const world = new BrokerTables();
   const dataVersion = { counter: 4, timestamp: 10 };
   for (const [layout, queues] of [
     ['json', { 0: 1, 1: 8 }],
@@ -126,10 +126,10 @@ test('a leftover that cannot be read is named, and stays where it is', async () 
 });
 
 test('a leftover that cannot be read refuses the start only if no table has a file', async () => {
-  const world = await new TableWorld().start('json');
+  const world = await new BrokerTables().start('json');
   world.fs.makeDirectory(`${ROOT}/config/rdb`);
   writeWhole(world.fs, `${ROOT}/config/rdb/000009.sst`, 'rows');
-  await assert.rejects(new TableWorld(world.fs.clone()).start('json'), { code: 'STORE_DAMAGED' });
+  await assert.rejects(new BrokerTables(world.fs.clone()).start('json'), { code: 'STORE_DAMAGED' });
   await world.putTopic('T');
   await world.restart('json');
   assert.ok(world.topics.has('T'));
@@ -147,10 +147,10 @@ for (const [from, to] of [
     for (let point = 0, isDone = false; !isDone; point++) {
       const fs = origin.fs.clone();
       fs.powerOffAfter(point);
-      await new TableWorld(fs).start(to).catch((error) => assert.ok(fs.isDown, error));
+      await new BrokerTables(fs).start(to).catch((error) => assert.ok(fs.isDown, error));
       isDone = !fs.isDown;
       fs.powerCut(new SeededRandom(point));
-      const world = new TableWorld(fs.clone());
+      const world = new BrokerTables(fs.clone());
       world.fs.fail({ operation: 'read', path: 'config/rdb', times: Infinity });
       await world.start('json').then(
         () => assert.deepEqual(world.state(), origin.state(), `point ${point}`),
@@ -171,7 +171,7 @@ test('an export does not bring old offsets back when enableLmq is turned on agai
 });
 
 test('the least offset that a client can commit does not take the other queues with it', async () => {
-  const world = await new TableWorld().start('json');
+  const world = await new BrokerTables().start('json');
   for (const layout of ['v1', 'v1', 'v2'] as const) {
     world.offsets.commit('', 'G', 'T', 0, -(2 ** 63));
     world.offsets.commit('', 'G', 'T', 1, 7);
@@ -182,7 +182,7 @@ test('the least offset that a client can commit does not take the other queues w
 
 for (const layout of ['json', 'v2'] as const) {
   test(`the offsets are taken over when enableLmq goes and comes, in the layout ${layout}`, async () => {
-    const world = await new TableWorld().start('json', false);
+    const world = await new BrokerTables().start('json', false);
     await world.add('Gone', 5);
     // The second value goes back, as after a reset.
     for (const [i, value] of [50, 3, 60, 70].entries()) {
@@ -206,7 +206,7 @@ for (const [name, plain, plainIsNewerMs, wanted] of [
   ['the group was reset under enableLmq', 90, -60_000, 50],
 ] as const) {
   test(`of two files of offsets the current one is used if ${name}`, async () => {
-    const world = new TableWorld();
+    const world = new BrokerTables();
     writeWhole(world.fs, PLAIN, `{"offsetTable":{"T@G":{0:${plain}}}}`, true);
     writeWhole(world.fs, LIGHT, '{"offsetTable":{"T@G":{0:50}},"lmqOffsetTable":{"%LMQ%T@%LMQ%G":4}}', true);
     world.fs.setModified(LIGHT, 1_000_000);

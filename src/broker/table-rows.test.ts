@@ -11,7 +11,7 @@ import { type HexRows, loadRows, readRows } from '../io/rocksdb/rows.test.suppor
 import { RequestCode } from '../remoting/index.ts';
 import { readCopy, readTable, TABLE_NAMES, writeTable } from '../store/tables/index.ts';
 import { GROUP, Group, offsetOf, TOPIC } from './cluster/replication/role/group.test.support.ts';
-import { ROOT, ROW_LAYOUTS, TableWorld } from './table-layouts.test.support.ts';
+import { BrokerTables, ROOT, ROW_LAYOUTS } from './table-layouts.test.support.ts';
 
 const GOLDEN: Record<string, Record<string, HexRows>> = JSON.parse(
   gunzipSync(readFileSync('test/fixtures/broker-config/550-rows.json.gz')).toString(),
@@ -25,8 +25,8 @@ for (const [store, layout] of [
   ['550-rdbv2-popkv', 'v2'],
 ] as const) {
   test(`the rows of ${store} are read, and written again byte for byte`, async () => {
-    const java = new TableWorld();
-    const ours = await new TableWorld().start(layout);
+    const java = new BrokerTables();
+    const ours = await new BrokerTables().start(layout);
     for (const [path, rows] of Object.entries(GOLDEN[store]!)) await loadRows(java.fs, `${ROOT}/${path}`, rows);
     await java.start(layout);
     assert.deepEqual(java.logger.lines, []);
@@ -50,7 +50,7 @@ for (const [store, layout] of [
 for (const layout of ROW_LAYOUTS) {
   test(`${layout}: a power cut at any point keeps what was answered`, async () => {
     for (let seed = 0; seed < 40; seed++) {
-      const world = await new TableWorld().start(layout);
+      const world = await new BrokerTables().start(layout);
       let answered = 0;
       await world.add('gone', 1);
       await world.remove('gone');
@@ -60,7 +60,7 @@ for (const layout of ROW_LAYOUTS) {
       });
       await setImmediate();
       world.fs.powerCut(new SeededRandom(seed));
-      const { topics, groups, offsets } = await new TableWorld(world.fs.clone()).start(layout);
+      const { topics, groups, offsets } = await new BrokerTables(world.fs.clone()).start(layout);
       const found = [
         topics.select('T')?.writeQueueNums,
         groups.find('T')?.retryMaxTimes,
@@ -72,7 +72,7 @@ for (const layout of ROW_LAYOUTS) {
   });
 
   test(`${layout}: a save writes only the rows that changed`, async () => {
-    const world = await new TableWorld().start(layout);
+    const world = await new BrokerTables().start(layout);
     for (let i = 0; i < 100; i++) await world.add(`T${i}`, 1);
     await world.restart(layout);
     const logged = (): number =>
@@ -88,18 +88,18 @@ for (const layout of ROW_LAYOUTS) {
   });
 
   test(`${layout}: a refused write is reported, and is part of the next save`, async () => {
-    const world = await new TableWorld().start(layout);
+    const world = await new BrokerTables().start(layout);
     const fault = world.fs.fail({ operation: 'write', path: 'WAL', code: 'DISK_FULL', times: Infinity });
     await assert.rejects(world.putTopic('T'), { code: 'DISK_FULL' });
     assert.ok(world.topics.isUnsaved('T'));
     fault.clear();
     await world.putTopic('U');
     world.fs.powerCut(new SeededRandom(1));
-    assert.ok((await new TableWorld(world.fs.clone()).start(layout)).topics.has('T'));
+    assert.ok((await new BrokerTables(world.fs.clone()).start(layout)).topics.has('T'));
   });
 
   test(`${layout}: unknown fields stay; a damaged row is named, skipped and kept`, async () => {
-    const world = new TableWorld();
+    const world = new BrokerTables();
     const topicConfigTable = { Newer: { long: 2n ** 63n - 1n }, Bad: { perm: 'all' } };
     await writeTable(world, ROOT, 'topics', { topicConfigTable }, { layout });
     await world.start(layout);
@@ -120,7 +120,7 @@ for (const layout of ROW_LAYOUTS) {
 }
 
 test('a save that overtakes a long one leaves the newest rows', async (t) => {
-  const world = await new TableWorld().start('v2');
+  const world = await new BrokerTables().start('v2');
   let ms = 0;
   const slow = t.mock.method(world.clock, 'monotonic', () => (ms += 5));
   const names = Array.from({ length: 300 }, (_, i) => `T${i}`);
@@ -130,7 +130,7 @@ test('a save that overtakes a long one leaves the newest rows', async (t) => {
   world.topics.persist();
   await long;
   slow.mock.restore();
-  const { topics } = await new TableWorld(world.fs.clone()).start('v2');
+  const { topics } = await new BrokerTables(world.fs.clone()).start('v2');
   assert.deepEqual(
     names.filter((name) => !topics.has(name)),
     ['T0', 'T299'],
@@ -138,7 +138,7 @@ test('a save that overtakes a long one leaves the newest rows', async (t) => {
 });
 
 test('offsets that are ahead of durable messages are held back', async () => {
-  const { fs, offsets } = await new TableWorld().start('v1');
+  const { fs, offsets } = await new BrokerTables().start('v1');
   offsets.commit('', 'G', 'T', 0, 9);
   offsets.beforeEachSave(() => {
     offsets.of('G', 'T').unsaved = new Map([[0, 4]]);
@@ -146,11 +146,11 @@ test('offsets that are ahead of durable messages are held back', async () => {
   });
   await offsets.saved();
   assert.ok(offsets.changed);
-  assert.equal((await new TableWorld(fs.clone()).start('v1')).offsets.query('G', 'T', 0), 4);
+  assert.equal((await new BrokerTables(fs.clone()).start('v1')).offsets.query('G', 'T', 0), 4);
 });
 
 test('an offset whose name fits no row does not hold up the others', async () => {
-  const world = await new TableWorld().start('v2');
+  const world = await new BrokerTables().start('v2');
   for (const group of ['g'.repeat(40_000), 'G']) world.offsets.commit('', group, 'T', 0, 9);
   await world.restart('v2');
   assert.deepEqual(world.offsets.groupsOf('T'), ['G']);
@@ -158,7 +158,7 @@ test('an offset whose name fits no row does not hold up the others', async () =>
 });
 
 test('odd rows of v1: unknown fields of offsets, a torn value, and the "null" of a lifted ban', async () => {
-  const world = new TableWorld();
+  const world = new BrokerTables();
   const path = `${ROOT}/config/consumerOffsets`;
   const rows = (offset: number) =>
     [

@@ -11,15 +11,15 @@ import { Code, MessageType, QueryOffsetPolicy } from './protocol/codes.ts';
 import { GrpcStatus } from './protocol/grpc-status.ts';
 import type { AckMessageResponse, SendMessageResponse } from './protocol/responses.test.support.ts';
 import type { OffsetResponse, StatusResponse } from './protocol/types.ts';
-import { openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
+import { openProxiedBroker, type ProxiedBroker } from './proxied-broker.test.support.ts';
 import type { ProxyConfig } from './proxy-config.ts';
 import { framed } from './transport/message-reader.ts';
 
 async function clientOf(
   t: TestContext,
   config: Partial<ProxyConfig> = {},
-): Promise<{ world: ProxyWorld; client: RawClient }> {
-  const world = await openProxyWorld(t, config);
+): Promise<{ world: ProxiedBroker; client: RawClient }> {
+  const world = await openProxiedBroker(t, config);
   await world.createTopic('topic');
   const client = new RawClient(world.endpoints);
   world.clients.push(client);

@@ -12,7 +12,7 @@ import type {
   SendMessageResponse,
 } from './protocol/responses.test.support.ts';
 import type { StatusResponse } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker } from './proxied-broker.test.support.ts';
 
 const names = { topic: { name: 'orders' }, group: { name: 'readers' } };
 const sent = [1, 200, 20_000].map((size) => ({
@@ -26,7 +26,7 @@ for (const mode of ['local', 'cluster']) {
   for (const enableBatchAck of [false, true]) {
     test(`each message of a call has its own result (${mode} mode, enableBatchAck=${enableBatchAck})`, async (t) => {
       const nameServer = await nameServerOf(t);
-      const world = await openProxyWorld(t, { enableBatchAck }, {}, false, nameServer.address);
+      const world = await openProxiedBroker(t, { enableBatchAck }, {}, false, nameServer.address);
       await world.createTopic('orders', 'NORMAL', 1);
       const proxy = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer, { enableBatchAck });
       const client = new RawClient(`127.0.0.1:${proxy.port}`);
@@ -74,7 +74,7 @@ for (const mode of ['local', 'cluster']) {
 }
 
 test('maxSyncLiteSubscriptionRate limits additions, and not removals', async (t) => {
-  const world = await openProxyWorld(t, { maxSyncLiteSubscriptionRate: 1 });
+  const world = await openProxiedBroker(t, { maxSyncLiteSubscriptionRate: 1 });
   await world.createTopic('orders', 'LITE');
   await world.createGroup('readers', { attributes: { '+lite.bind.topic': 'orders' } });
   const client = new RawClient(world.endpoints);

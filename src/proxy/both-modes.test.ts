@@ -10,7 +10,7 @@ import { codecOf } from './protocol/codec.ts';
 import { ClientType, Code } from './protocol/codes.ts';
 import type { ReceiveMessageResponse } from './protocol/responses.test.support.ts';
 import type { StatusResponse, TelemetryCommand } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker } from './proxied-broker.test.support.ts';
 import type { ProxyConfig } from './proxy-config.ts';
 import { framed, MessageReader } from './transport/message-reader.ts';
 
@@ -20,7 +20,7 @@ const consumerGroup = 'readers';
 
 async function open(t: TestContext, mode: string, messageType: string, config: Partial<ProxyConfig> = {}) {
   const nameServer = await nameServerOf(t);
-  const world = await openProxyWorld(t, config, {}, false, nameServer.address);
+  const world = await openProxiedBroker(t, config, {}, false, nameServer.address);
   await world.createTopic(topic, messageType);
   const proxy = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer, config);
   const options = { endpoints: `127.0.0.1:${proxy.port}`, namespace: '', requestTimeout: 30_000, logger };
@@ -157,7 +157,7 @@ for (const mode of ['local', 'cluster']) {
 }
 
 test("a client's properties are listed with its connection, and refused beyond their limits", async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   const client = new RawClient(world.endpoints);
   world.clients.push(client);
   const publishing = { topics: [{ name: topic }] };

@@ -33,14 +33,14 @@ import type {
   RecallMessageResponse,
   StatusResponse,
 } from './protocol/types.ts';
-import { openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
+import { openProxiedBroker, type ProxiedBroker } from './proxied-broker.test.support.ts';
 import { framed } from './transport/message-reader.ts';
 
 const group = { name: 'readers' };
 const endpoints = { scheme: 3, addresses: [{ host: 'broker.example', port: 443 }] };
 
-async function open(t: TestContext): Promise<{ world: ProxyWorld; client: RawClient }> {
-  const world = await openProxyWorld(t, {}, { enableMixedMessageType: true, recallMessageEnable: true });
+async function open(t: TestContext): Promise<{ world: ProxiedBroker; client: RawClient }> {
+  const world = await openProxiedBroker(t, {}, { enableMixedMessageType: true, recallMessageEnable: true });
   const client = new RawClient(world.endpoints);
   world.clients.push(client);
   return { world, client };
@@ -278,7 +278,7 @@ test('a message that is forwarded becomes a dead letter', async (t) => {
 });
 
 test('a receive waits no longer than its deadline, and one without time to wait is refused', async (t) => {
-  const world = await openProxyWorld(t, {
+  const world = await openProxiedBroker(t, {
     grpcClientConsumerMinLongPollingTimeoutMillis: 500,
     grpcClientConsumerMaxLongPollingTimeoutMillis: 3_600_000,
   });
@@ -315,7 +315,7 @@ test('clients see the certificate that the settings name', async (t) => {
   const tlsKeyPath = join(folder, 'key.pem');
   writeFileSync(tlsCertPath, cert);
   writeFileSync(tlsKeyPath, key);
-  const world = await openProxyWorld(t, { tlsTestModeEnable: false, tlsCertPath, tlsKeyPath });
+  const world = await openProxiedBroker(t, { tlsTestModeEnable: false, tlsCertPath, tlsKeyPath });
   const client = new RawClient(world.endpoints, 'secure', { tls: true });
   world.clients.push(client);
   await ask(client, 'Heartbeat', {});
@@ -324,7 +324,7 @@ test('clients see the certificate that the settings name', async (t) => {
 });
 
 test('the certificate that the proxy makes is for the loopback, because the C++ client compares the name', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   const client = new RawClient(world.endpoints, 'secure', { tls: true });
   world.clients.push(client);
   await ask(client, 'Heartbeat', {});

@@ -11,18 +11,18 @@ import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
 import { ClientType, Code, Encoding } from './protocol/codes.ts';
 import type { PullMessageResponse } from './protocol/responses.test.support.ts';
 import type { ChangeInvisibleDurationResponse } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker, type ProxiedBroker } from './proxied-broker.test.support.ts';
 
 const topic = 'orders';
 
 async function open(t: TestContext, name = topic, type = 'NORMAL', queues = 1) {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   await world.createTopic(name, type, queues);
   return { world, client: new TestCaller(t, world.proxy.port) };
 }
 
 /** Stores a message as a producer of the remoting protocol does. */
-async function store({ broker }: ProxyWorld, body: string | Buffer, fields: object = {}): Promise<void> {
+async function store({ broker }: ProxiedBroker, body: string | Buffer, fields: object = {}): Promise<void> {
   const peer = { remoteAddress: '127.0.0.1:1', remoteHost: hostBytes('127.0.0.1', 1), localAddress: broker.address };
   const channel = broker.connectLoopback({ ...peer, languageCode: 0, version: MQ_VERSION, asked: () => undefined });
   const ext = { a: 'PG', b: topic, c: 'TBW102', d: 4, e: 0, f: 0, g: 1, h: 0, i: '', j: 0, ...fields };
@@ -74,7 +74,7 @@ test("a push consumer that returns a message at once gets the pause of its group
 
 for (const enableBatchAck of [false, true]) {
   test(`a push consumer that asks for two hours can still acknowledge, with enableBatchAck=${enableBatchAck}`, async (t) => {
-    const world = await openProxyWorld(t, { enableBatchAck });
+    const world = await openProxiedBroker(t, { enableBatchAck });
     const client = new TestCaller(t, world.proxy.port);
     await world.createTopic(topic, 'NORMAL', 1);
     await world.createGroup(GROUP);
@@ -110,8 +110,8 @@ test("a push consumer's retry may wait for days, but a simple consumer's invisib
 });
 
 /** Receives one message as a push consumer. `jobs` returns the states of the entries that the broker has for it. */
-async function withJob(t: TestContext, config: Parameters<typeof openProxyWorld>[1] = {}) {
-  const world = await openProxyWorld(t, config);
+async function withJob(t: TestContext, config: Parameters<typeof openProxiedBroker>[1] = {}) {
+  const world = await openProxiedBroker(t, config);
   await world.createTopic(topic, 'NORMAL', 1);
   const client = new TestCaller(t, world.proxy.port);
   await store(world, 'x');
@@ -159,7 +159,7 @@ test("a push consumer's failure is no renewal if the proxy has not been renewing
 });
 
 test('a member of a batch record comes back alone', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   const batches = new TopicConfig(topic, { readQueueNums: 1, writeQueueNums: 1 });
   world.broker.internals.topics.update([{ topic: batches, attributes: new Map([['+queue.type', 'BatchCQ']]) }]);
   const members = [...'abc'].map((body) => ({
@@ -257,7 +257,7 @@ test('a broker that finds the pops of the proxy too late is named as a finding',
 
 test('a namespace is named as a finding, also to the brokers behind a proxy of its own', async (t) => {
   const nameServer = await nameServerOf(t);
-  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+  const world = await openProxiedBroker(t, {}, {}, false, nameServer.address);
   await world.createTopic(topic);
   const heartbeat = { clientType: ClientType.PRODUCER };
   await new TestCaller(t, world.proxy.port).call('Heartbeat', heartbeat, { 'x-mq-namespace': 'test' });
@@ -279,7 +279,7 @@ test('a namespace is named as a finding, also to the brokers behind a proxy of i
 
 test('a consumer gets the settings of a group that was deleted and made again', async (t) => {
   const nameServer = await nameServerOf(t);
-  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+  const world = await openProxiedBroker(t, {}, {}, false, nameServer.address);
   await world.createTopic(topic);
   await world.createGroup(GROUP, { consumeMessageOrderly: true });
   const client = new TestCaller(t, (await clusterProxyOf(t, nameServer)).port);

@@ -9,7 +9,7 @@ import { outcomeOf, RawClient } from './grpc-client.test.support.ts';
 import { codecOf } from './protocol/codec.ts';
 import { Code } from './protocol/codes.ts';
 import type { ReceiveMessageResponse, SendMessageResponse } from './protocol/responses.test.support.ts';
-import { openProxyWorld } from './proxied-broker.test.support.ts';
+import { openProxiedBroker } from './proxied-broker.test.support.ts';
 import { framed } from './transport/message-reader.ts';
 
 const topic = { name: 'topic' };
@@ -28,7 +28,7 @@ function sendOf(body: Uint8Array): object {
 }
 
 test('a thousand receives wait, and each message wakes one of them', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   await world.createTopic('topic');
   const waiting = new RawClient(world.endpoints, 'waiting');
   const sender = new RawClient(world.endpoints, 'sender');
@@ -47,7 +47,7 @@ test('a thousand receives wait, and each message wakes one of them', async (t) =
 });
 
 test('a flood of cancelled calls ends its own connection', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   await world.createTopic('topic');
   const flood = new RawClient(world.endpoints, 'flood');
   const other = new RawClient(world.endpoints, 'other');
@@ -69,7 +69,7 @@ test('a flood of cancelled calls ends its own connection', async (t) => {
 });
 
 test('what is no HTTP/2 is hung up on', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   for (const bytes of [
     Buffer.from('GET / HTTP/1.1\r\n\r\n'),
     Buffer.alloc(100),
@@ -84,7 +84,7 @@ test('what is no HTTP/2 is hung up on', async (t) => {
 });
 
 test('who takes no messages is given no more of them', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   await world.createTopic('topic');
   const other = new RawClient(world.endpoints, 'other');
   const lazy = new RawClient(world.endpoints, 'lazy', { window: 1000 });

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type MessageView, Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
-import { openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
+import { openProxiedBroker, type ProxiedBroker } from './proxied-broker.test.support.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-async function producerOf({ clients, endpoints }: ProxyWorld, topic: string): Promise<Producer> {
+async function producerOf({ clients, endpoints }: ProxiedBroker, topic: string): Promise<Producer> {
   const producer = new Producer({ endpoints, namespace: '', topic, logger });
   await producer.startup();
   clients.push(producer);
@@ -15,7 +15,7 @@ async function producerOf({ clients, endpoints }: ProxyWorld, topic: string): Pr
 }
 
 async function consumerOf(
-  { clients, endpoints }: ProxyWorld,
+  { clients, endpoints }: ProxiedBroker,
   topic: string,
   expression = '*',
 ): Promise<SimpleConsumer> {
@@ -34,7 +34,7 @@ async function receiveAll(consumer: SimpleConsumer, count: number): Promise<Mess
 }
 
 test('a message comes as it was sent, and not again once it is acknowledged', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   await world.createTopic('greetings');
   const producer = await producerOf(world, 'greetings');
   const properties = new Map([['colour', 'green']]);
@@ -60,7 +60,7 @@ test('a message comes as it was sent, and not again once it is acknowledged', as
 });
 
 test('a consumer gets the tags that it asks for', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   await world.createTopic('tagged');
   const producer = await producerOf(world, 'tagged');
   for (const tag of ['a', 'b', 'c', 'a']) await producer.send({ topic: 'tagged', tag, body: Buffer.from(tag) });
@@ -70,7 +70,7 @@ test('a consumer gets the tags that it asks for', async (t) => {
 });
 
 test('with gantryCreateTopics a producer needs no topic, and may send messages of every type to it', async (t) => {
-  const world = await openProxyWorld(t, {}, {}, true);
+  const world = await openProxiedBroker(t, {}, {}, true);
   const producer = await producerOf(world, 'fresh');
   await producer.send({ topic: 'fresh', body: Buffer.from('plain') });
   await producer.send({ topic: 'fresh', messageGroup: 'customer-17', body: Buffer.from('in order') });
@@ -79,7 +79,7 @@ test('with gantryCreateTopics a producer needs no topic, and may send messages o
 });
 
 test('a consumer of many topics starts, although its settings are answered before its last route', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   const topics = Array.from({ length: 20 }, (_, n) => `topic-${n}`);
   for (const topic of topics) await world.createTopic(topic);
   const subscriptions = new Map(topics.map((topic) => [topic, '*']));

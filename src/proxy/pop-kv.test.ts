@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type MessageView, Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
 import { readRows, withLibrary } from '../io/rocksdb/rows.test.support.ts';
-import { openProxyWorld } from './proxied-broker.test.support.ts';
+import { openProxiedBroker } from './proxied-broker.test.support.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const topic = 'orders';
 
 test('a gRPC consumer receives, changes and acknowledges rows of kvStore', withLibrary(), async (t) => {
-  const world = await openProxyWorld(t, {}, { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true });
+  const world = await openProxiedBroker(t, {}, { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true });
   const { fs, store } = world.broker.internals;
   const rowCount = async () => (await readRows(fs, `${store.config.storePathRootDir}/kvStore`))['popState']!.length;
   await world.createTopic(topic, 'NORMAL', 1);
@@ -30,7 +30,7 @@ test('a gRPC consumer receives, changes and acknowledges rows of kvStore', withL
 });
 
 test('kvStore cannot be turned on while a broker runs that has not opened it', async (t) => {
-  const { config, settings } = (await openProxyWorld(t)).broker.internals;
+  const { config, settings } = (await openProxiedBroker(t)).broker.internals;
   assert.throws(
     () => settings.update(Buffer.from('popConsumerKVServiceEnable=true'), 'a test', 0),
     /popConsumerKVServiceInit/,

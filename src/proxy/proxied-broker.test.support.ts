@@ -24,7 +24,7 @@ import { clusterBrokers, GrpcProxy, localBrokers, type ProxyConfig } from './ind
 const HOST = '127.0.0.1';
 const SILENT = { clock: systemClock, random: systemRandom, ...onlyLogging(silentLogger) };
 
-export interface ProxyWorld {
+export interface ProxiedBroker {
   /** Those that are started; they are shut down before the proxy. */
   readonly clients: Array<{ shutdown(): Promise<void> }>;
   readonly broker: Broker;
@@ -39,14 +39,14 @@ export interface ProxyWorld {
   createGroup(name: string, fields?: JsonObject): Promise<unknown>;
 }
 
-export async function openProxyWorld(
+export async function openProxiedBroker(
   t: TestContext,
   config: Partial<ProxyConfig> = {},
   brokerConfig: Partial<BrokerConfig> = {},
   createTopics = false,
   namesrvAddrs = '',
   storeConfig: Partial<MessageStoreConfig> = {},
-): Promise<ProxyWorld> {
+): Promise<ProxiedBroker> {
   const root = mkdtempSync(join(tmpdir(), 'gantry-proxy-'));
   const logger = new CollectingLogger();
   const deps = { clock: systemClock, random: systemRandom, ...onlyLogging(logger) };

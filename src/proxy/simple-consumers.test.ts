@@ -5,15 +5,15 @@ import { type TestContext, test } from 'node:test';
 import { until } from '../common/until.test.support.ts';
 import { RequestCode } from '../remoting/index.ts';
 import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker, type ProxiedBroker } from './proxied-broker.test.support.ts';
 
 const topic = 'orders';
 
 async function twoBrokers(t: TestContext, where: string) {
   const nameServer = await nameServerOf(t);
-  const worlds: ProxyWorld[] = [];
+  const worlds: ProxiedBroker[] = [];
   for (const brokerName of ['broker-a', 'broker-b']) {
-    const world = await openProxyWorld(t, {}, { brokerName }, false, nameServer.address);
+    const world = await openProxiedBroker(t, {}, { brokerName }, false, nameServer.address);
     await world.createTopic(topic, 'NORMAL', 1);
     await world.createGroup(GROUP, { consumeMessageOrderly: true });
     worlds.push(world);

@@ -9,10 +9,10 @@ import { startBroker } from '../testing/index.ts';
 import { TestCaller } from './caller.test.support.ts';
 import { localBrokers } from './index.ts';
 import { Code } from './protocol/codes.ts';
-import { openProxyWorld } from './proxied-broker.test.support.ts';
+import { openProxiedBroker } from './proxied-broker.test.support.ts';
 
 test('a client that connects while the proxy is suspended is not refused, and is served afterwards', async (t) => {
-  const { broker, createTopic, proxy } = await openProxyWorld(t);
+  const { broker, createTopic, proxy } = await openProxiedBroker(t);
   await createTopic('orders');
   await proxy.suspend();
   const client = new TestCaller(t, proxy.port);

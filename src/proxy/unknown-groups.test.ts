@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { RawClient } from './grpc-client.test.support.ts';
 import { ClientType, Code } from './protocol/codes.ts';
 import type { StatusResponse } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker } from './proxied-broker.test.support.ts';
 
 const topic = { name: 'topic' };
 
@@ -14,7 +14,7 @@ for (const mode of ['local', 'cluster']) {
     const what = autoCreateSubscriptionGroup ? 'taken where groups are made' : 'refused where groups are not made';
     test(`a consumer of a group that does not exist is ${what} (${mode} mode)`, async (t) => {
       const nameServer = await nameServerOf(t);
-      const world = await openProxyWorld(t, {}, { autoCreateSubscriptionGroup }, false, nameServer.address);
+      const world = await openProxiedBroker(t, {}, { autoCreateSubscriptionGroup }, false, nameServer.address);
       await world.createTopic('topic');
       const proxy = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer);
       const client = new RawClient(`127.0.0.1:${proxy.port}`);

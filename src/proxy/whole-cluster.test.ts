@@ -11,28 +11,28 @@ import { RemotingClient, RequestCode, ResponseCode } from '../remoting/index.ts'
 import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
 import { Code } from './protocol/codes.ts';
 import type { OffsetResponse } from './protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker, type ProxiedBroker } from './proxied-broker.test.support.ts';
 
 const topic = 'orders';
 /** The first is the refusal of a slave, and the second stands for a master that can't be reached. */
 const RETRIED: readonly number[] = [Code.TOO_MANY_REQUESTS, Code.INTERNAL_SERVER_ERROR];
 
 async function masterOf(t: TestContext, { address }: NameServer, brokerName: string, type = 'NORMAL') {
-  const world = await openProxyWorld(t, {}, { brokerName }, false, address);
+  const world = await openProxiedBroker(t, {}, { brokerName }, false, address);
   await world.createTopic(topic, type, 1);
   return world;
 }
 
 /** A slave of broker-a that copies nothing. It is enough to show where requests go. */
-async function slaveOf(t: TestContext, { address }: NameServer, type = 'NORMAL'): Promise<ProxyWorld> {
-  const world = await openProxyWorld(t, {}, { brokerId: 1, slaveReadEnable: true }, false, address, {
+async function slaveOf(t: TestContext, { address }: NameServer, type = 'NORMAL'): Promise<ProxiedBroker> {
+  const world = await openProxiedBroker(t, {}, { brokerId: 1, slaveReadEnable: true }, false, address, {
     brokerRole: 'SLAVE',
   });
   await world.createTopic(topic, type, 1);
   return world;
 }
 
-function stored({ broker }: ProxyWorld): number {
+function stored({ broker }: ProxiedBroker): number {
   return broker.internals.stats.putMessages;
 }
 
@@ -44,7 +44,7 @@ function remotingClient(t: TestContext, port: number) {
 }
 
 for (const where of ['beside a broker', 'alone']) {
-  const portOf = async (t: TestContext, nameServer: NameServer, beside: ProxyWorld): Promise<number> =>
+  const portOf = async (t: TestContext, nameServer: NameServer, beside: ProxiedBroker): Promise<number> =>
     (where === 'alone' ? await clusterProxyOf(t, nameServer) : beside.proxy).port;
 
   test(`a gRPC group gets the messages of two masters, and both know its member (proxy ${where})`, async (t) => {
@@ -178,7 +178,7 @@ for (const where of ['beside it', 'alone']) {
     });
     const waiting = client.receive(topic);
     await arrived;
-    const next = await openProxyWorld(t, {}, {}, false, nameServer.address);
+    const next = await openProxiedBroker(t, {}, {}, false, nameServer.address);
     next.broker.internals.topics.dataVersion.stateVersion = 2;
     await next.createTopic(topic, 'NORMAL', 1);
     // A timeout would have the code PROXY_TIMEOUT.

@@ -10,14 +10,14 @@ import { PullConsumer, PushConsumer, type ReceivedMessage, replayDeadLetters, Wo
 import { dlqTopic, type ReplayTarget } from '../protocol/index.ts';
 import { RemotingClient, RequestCode } from '../remoting/index.ts';
 import { storeLetters } from './dead-letters.test.support.ts';
-import { type JobWorld, start, topic } from './jobs.test.support.ts';
+import { type JobBroker, start, topic } from './jobs.test.support.ts';
 
 const group = 'mailer';
 const DEAD = { state: 'dead' } as const;
 const WAYS = ['without order', 'in order', 'in order on a shared topic', 'by pulling'] as const;
 
 /** Lets the group fail each body once. It then succeeds with every body, which it adds to the returned list. */
-async function incident(w: JobWorld, way: (typeof WAYS)[number], bodies: string[]): Promise<string[]> {
+async function incident(w: JobBroker, way: (typeof WAYS)[number], bodies: string[]): Promise<string[]> {
   const runs: string[] = [];
   const seen = new Set<string>();
   const handler = (message: ReceivedMessage): void => {
@@ -37,7 +37,7 @@ async function incident(w: JobWorld, way: (typeof WAYS)[number], bodies: string[
   return runs;
 }
 
-async function leftInReport({ mq }: JobWorld): Promise<number | undefined> {
+async function leftInReport({ mq }: JobBroker): Promise<number | undefined> {
   return (await groupSnapshots(mq.broker.internals, group))[0]!.deadLettersWaiting;
 }
 
@@ -112,7 +112,7 @@ test('letters that no retry topic reaches stay, and the result says why', async 
 });
 
 /** A group that pops without order, and has a dead letter for each error. No consumer is running. */
-async function withLetters(t: TestContext, errors: readonly string[]): Promise<JobWorld> {
+async function withLetters(t: TestContext, errors: readonly string[]): Promise<JobBroker> {
   const w = await start(t);
   await w.work(group, 1);
   await w.send('bad');
@@ -122,7 +122,7 @@ async function withLetters(t: TestContext, errors: readonly string[]): Promise<J
   return w;
 }
 
-function copiesOf({ mq }: JobWorld): number {
+function copiesOf({ mq }: JobBroker): number {
   // The first record of the retry topic is the retry of `bad`.
   return mq.broker.internals.store.maxOffsetInQueue(`%RETRY%${group}_${topic}`, 0, false) - 1;
 }

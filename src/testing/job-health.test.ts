@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { groupSnapshots } from '../broker/operate/diagnosis/group-snapshots.ts';
 import { until } from '../common/until.test.support.ts';
-import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobWorld, start } from './jobs.test.support.ts';
+import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobBroker, start } from './jobs.test.support.ts';
 
 const bodies = (count: number, word: string): string[] =>
   Array.from({ length: count }, (_, n) => `${word}${n} ${word}`);
 
-async function failingGroups({ mq }: JobWorld): Promise<string[]> {
+async function failingGroups({ mq }: JobBroker): Promise<string[]> {
   const snapshots = await groupSnapshots(mq.broker.internals);
   return snapshots.flatMap(({ group, topics }) => (topics.some(({ failures }) => failures?.isFailing) ? group : []));
 }

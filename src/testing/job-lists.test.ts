@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { groupSnapshots } from '../broker/operate/diagnosis/group-snapshots.ts';
 import { SimpleConsumer } from '../client/index.ts';
 import { until } from '../common/until.test.support.ts';
-import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobWorld, start, topic } from './jobs.test.support.ts';
+import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobBroker, start, topic } from './jobs.test.support.ts';
 
 interface Row {
   readonly isRunning: boolean;
@@ -16,7 +16,7 @@ interface Row {
 
 const ERROR = 'RetryLaterError: no 1';
 
-async function assertBothList({ mq }: JobWorld, expected: Row): Promise<void> {
+async function assertBothList({ mq }: JobBroker, expected: Row): Promise<void> {
   const rowOf = ({ attempt, isRunning, key, lastError }: Partial<Row>) => ({ isRunning, attempt, key, lastError });
   const listed = (await mq.listJobs('G')).jobs.map((job) => rowOf({ ...job, isRunning: job.state === 'running' }));
   const [snapshot] = await groupSnapshots(mq.broker.internals, 'G');
@@ -24,7 +24,7 @@ async function assertBothList({ mq }: JobWorld, expected: Row): Promise<void> {
   assert.deepEqual({ listed, inSnapshot }, { listed: [expected], inSnapshot: [expected] });
 }
 
-async function receiveOne({ base, started }: JobWorld, fifo: boolean): Promise<SimpleConsumer> {
+async function receiveOne({ base, started }: JobBroker, fifo: boolean): Promise<SimpleConsumer> {
   const simple = await started(new SimpleConsumer({ ...base, group: 'G', fifo }));
   await simple.subscribe(topic);
   await until(async () => (await simple.receive(1, 60_000)).length === 1);

@@ -6,14 +6,14 @@ import { keyName } from '../broker/consume/popped/key-names.ts';
 import { until } from '../common/until.test.support.ts';
 import { type JobSelection, Producer, type ReceivedMessage, SimpleConsumer } from '../entry/client.ts';
 import { RemotingClient, RequestCode } from '../entry/remoting.ts';
-import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobWorld, start, topic } from './jobs.test.support.ts';
+import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobBroker, start, topic } from './jobs.test.support.ts';
 
 const failWithBody = (message: ReceivedMessage): never => {
   throw new Error(message.text());
 };
 
 /** Returns the errors of the selected jobs, which are their bodies. */
-async function selected({ admin }: JobWorld, selection: JobSelection): Promise<string[]> {
+async function selected({ admin }: JobBroker, selection: JobSelection): Promise<string[]> {
   return (await admin.listJobs('G', selection)).jobs.map(({ lastError }) => lastError!.replace('Error: ', '')).sort();
 }
 

@@ -13,18 +13,18 @@ import { type ReceivedMessage, RetryLaterError, Worker } from '../entry/client.t
 import { RemotingClient, RequestCode } from '../entry/remoting.ts';
 import type { MessageFate } from '../protocol/index.ts';
 import { startCluster } from './index.ts';
-import { AS_DELAYED_RETRY, type JobWorld, start, topic } from './jobs.test.support.ts';
+import { AS_DELAYED_RETRY, type JobBroker, start, topic } from './jobs.test.support.ts';
 
 const ONE_QUEUE = { topics: { [topic]: { readQueueNums: 1, writeQueueNums: 1 } } };
 
 /** Returns a time three hours ahead, in the middle of a slot of the timer. */
-function laterSecond({ mq }: JobWorld): number {
+function laterSecond({ mq }: JobBroker): number {
   return (Math.floor(mq.now() / 1000) + 3 * 3600) * 1000 + 500;
 }
 
 /** Starts a Worker whose first `failures` attempts wait until `dueMs`. Returns the messages of all attempts. */
 async function failUntil(
-  { mq, work }: JobWorld,
+  { mq, work }: JobBroker,
   group: string,
   dueMs: number,
   failures = 1,
@@ -40,7 +40,7 @@ async function failUntil(
 }
 
 /** Stores a retry of the topic's first message as version 0.9.0 does, under the id of the message. */
-async function storeAsRelease({ admin, mq }: JobWorld, group: string, dueMs: number, attempts = 1): Promise<void> {
+async function storeAsRelease({ admin, mq }: JobBroker, group: string, dueMs: number, attempts = 1): Promise<void> {
   await admin.createSubscriptionGroup(group);
   const context = mq.broker.internals;
   const message = await messageInQueue(context.store, { topic, queueId: 0 }, 0);

@@ -5,12 +5,12 @@ import { type TestContext, test } from 'node:test';
 import { JobTracker } from '../broker/consume/unordered/job-tracker.ts';
 import { until } from '../common/until.test.support.ts';
 import { Producer, type ReceivedMessage, RetryLaterError, SimpleConsumer } from '../entry/client.ts';
-import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobWorld, start, topic } from './jobs.test.support.ts';
+import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobBroker, start, topic } from './jobs.test.support.ts';
 
 const BODIES = ['a', 'b', 'c'];
 
 /** Stores a batch. The next pop gets a check point that lists only the batch's first offset, as in those brokers. */
-async function withBatch(t: TestContext): Promise<JobWorld> {
+async function withBatch(t: TestContext): Promise<JobBroker> {
   const world = await start(t, { topics: [] });
   await world.admin.createTopic(topic, {
     readQueueNums: 1,

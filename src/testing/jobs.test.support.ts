@@ -15,7 +15,7 @@ export const AS_DELAYED_RETRY: number = 2 * HOUR_MS;
 
 type Client = { start(): Promise<void>; close(): Promise<unknown> };
 
-export interface JobWorld {
+export interface JobBroker {
   readonly mq: TestBroker;
   readonly base: { namesrvAddr: string; logger: Logger };
   readonly admin: AdminClient;
@@ -30,7 +30,7 @@ export interface JobWorld {
   fate(id: string, group: string): Promise<MessageFate['groups'][number]>;
 }
 
-export async function start(t: TestContext, options: StartBrokerOptions = {}): Promise<JobWorld> {
+export async function start(t: TestContext, options: StartBrokerOptions = {}): Promise<JobBroker> {
   const mq = await startBroker({ topics: [topic], ...options });
   const base = { namesrvAddr: mq.namesrvAddress, logger: silentLogger };
   const open: Client[] = [];

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TimerWorld } from '../../src/broker/produce/timer/timer-broker.test.support.ts';
+import { TimerBroker } from '../../src/broker/produce/timer/timer-broker.test.support.ts';
 import { FakeClock } from '../../src/common/index.ts';
 import { type HexRows, loadRows, readRows } from '../../src/io/rocksdb/rows.test.support.ts';
 import { type GoldenManifest, goldenFiles, goldenManifest, unpack } from './golden.ts';
@@ -13,10 +13,10 @@ const manifest = goldenManifest(NAME) as GoldenManifest & { rocksdbAfterJavaShut
 const java = manifest.rocksdbAfterJavaShutdown.rocksdbstore;
 const isRow = ([key]: readonly string[]): boolean => key!.startsWith('00');
 
-function worldAt(nowMs: number): TimerWorld {
+function worldAt(nowMs: number): TimerBroker {
   const sizes = Object.entries(manifest.brokerConf).filter(([key]) => /^(mappedFileSize|maxHash|maxIndex)/.test(key));
   const conf = Object.fromEntries(sizes.map(([key, value]) => [key, Number(value)]));
-  const w = new TimerWorld(conf, { ...conf, indexRocksDBEnable: true, timerRocksDBEnable: true });
+  const w = new TimerBroker(conf, { ...conf, indexRocksDBEnable: true, timerRocksDBEnable: true });
   w.clock = new FakeClock(nowMs);
   unpack(w.fs, '/store', goldenFiles(NAME));
   return w;

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ReviveWorld, ROUNDS_MS } from '../../src/broker/consume/unordered/revive/revive-broker.test.support.ts';
+import { ReviveBroker, ROUNDS_MS } from '../../src/broker/consume/unordered/revive/revive-broker.test.support.ts';
 import { FakeClock } from '../../src/common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../src/io/index.ts';
 import { REVIVE_GROUP } from '../../src/protocol/index.ts';
@@ -14,9 +14,9 @@ const REVIVE_TOPIC = 'rmq_sys_REVIVE_LOG_GoldenCluster';
 const OFFSETS = '/store/config/consumerOffset.json';
 
 /** A broker on a golden store, some seconds after the Java broker was gone. */
-async function openGolden(name: string, forgetPosition: boolean): Promise<ReviveWorld> {
+async function openGolden(name: string, forgetPosition: boolean): Promise<ReviveBroker> {
   const { brokerConf, messages } = goldenManifest(name);
-  const w = new ReviveWorld(
+  const w = new ReviveBroker(
     {
       brokerName: 'golden-a',
       brokerClusterName: 'GoldenCluster',

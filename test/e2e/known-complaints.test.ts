@@ -18,7 +18,7 @@ import { FakeClock, type StartBrokerOptions, startBroker, type TestBroker } from
 import { withProducer } from '../../src/testing/with-producer.test.support.ts';
 import { type Fields, type Frame, sendFields, WirePeer } from './wire-peer.ts';
 
-interface World {
+interface BrokerAndClients {
   readonly server: TestBroker;
   readonly admin: AdminClient;
   /** Asks the broker with a request of its own. */
@@ -32,7 +32,7 @@ interface Consume {
   instanceName?: string;
 }
 
-async function inWorld(options: StartBrokerOptions, run: (world: World) => Promise<void>): Promise<void> {
+async function withBroker(options: StartBrokerOptions, run: (world: BrokerAndClients) => Promise<void>): Promise<void> {
   const server = await startBroker(options);
   const admin = new AdminClient({ namesrvAddr: server.namesrvAddress, logger: silentLogger });
   await admin.start();
@@ -91,7 +91,7 @@ async function readAll(server: TestBroker, topic: string, count: number): Promis
 }
 
 test('what is set on a batch reaches each of its messages, beside its own', async () => {
-  await inWorld({}, async ({ server, ask }) => {
+  await withBroker({}, async ({ server, ask }) => {
     const texts = ['own\u0001a', 'own\u0001b\u0002', '', 'shared\u0001mine\u0002TAGS\u0001T1'];
     const members = texts.map((text) => ({ flag: 0, body: Buffer.from('x'), properties: Buffer.from(text) }));
     const shared = 'shared\u0001all\u0002KEYS\u0001k\u0002UNIQ_KEY\u0001batch\u0002WAIT\u0001true';
@@ -119,7 +119,7 @@ test('what is set on a batch reaches each of its messages, beside its own', asyn
 
 test('after a group gets more retry queues every failed message comes back', async () => {
   const clock = new FakeClock();
-  await inWorld({ clock }, async ({ server, admin, consume }) => {
+  await withBroker({ clock }, async ({ server, admin, consume }) => {
     await admin.createTopic('R', { readQueueNums: 1, writeQueueNums: 1 });
     await admin.createSubscriptionGroup('G', { retryQueueNums: 1, retryMaxTimes: 16, consumeEnable: true });
     const failed = new Set<string>();
@@ -141,7 +141,7 @@ test('after a group gets more retry queues every failed message comes back', asy
 });
 
 test('dead letters are read and found by their key as they are', async () => {
-  await inWorld({}, async ({ server, admin, ask }) => {
+  await withBroker({}, async ({ server, admin, ask }) => {
     const sent = await withProducer(server, (producer) =>
       producer.send({ topic: 'D', body: 'dead', keys: ['k1', 'k2'] }),
     );
@@ -157,7 +157,7 @@ test('dead letters are read and found by their key as they are', async () => {
 
 test('two members of a group with different topics each go on reading, and the log says that they disagree', async () => {
   const logger = new CollectingLogger();
-  await inWorld({ logger }, async ({ server, admin, consume }) => {
+  await withBroker({ logger }, async ({ server, admin, consume }) => {
     for (const topic of ['A', 'B']) await admin.createTopic(topic, { readQueueNums: 2, writeQueueNums: 2 });
     const seen: string[] = [];
     const note = (message: ReceivedMessage): undefined => void seen.push(message.text());
@@ -186,7 +186,7 @@ test('two members of a group with different topics each go on reading, and the l
 });
 
 test('the offsets of a group that is offline are reset, and the group starts there', async () => {
-  await inWorld({}, async ({ server, admin, consume }) => {
+  await withBroker({}, async ({ server, admin, consume }) => {
     await admin.createTopic('O', { readQueueNums: 1, writeQueueNums: 1 });
     const first: string[] = [];
     const before = await consume('G', ['O'], { seen: (message) => void first.push(message.text()) });
@@ -210,7 +210,7 @@ test('the offsets of a group that is offline are reset, and the group starts the
 });
 
 test('a topic that was deleted and made anew delivers its first message at once, also to who never stopped', async () => {
-  await inWorld({}, async ({ server, admin, ask, consume }) => {
+  await withBroker({}, async ({ server, admin, ask, consume }) => {
     const make = (): Promise<void> => admin.createTopic('N', { readQueueNums: 1, writeQueueNums: 1 });
     const send = (...bodies: string[]): Promise<void> =>
       withProducer(server, async (producer) => {
@@ -238,7 +238,7 @@ test('a topic that was deleted and made anew delivers its first message at once,
 
 test('a compressed half message is readable after several checks', async () => {
   const clock = new FakeClock();
-  await inWorld(
+  await withBroker(
     { clock, config: { transactionCheckInterval: 1_000, transactionTimeOut: 1_000 } },
     async ({ server }) => {
       const text = 'long '.repeat(2_000);
@@ -261,7 +261,7 @@ test('a compressed half message is readable after several checks', async () => {
 });
 
 test('a message is found by each of its keys, whatever its producer’s clock said', async () => {
-  await inWorld({}, async ({ admin, ask }) => {
+  await withBroker({}, async ({ admin, ask }) => {
     const DAY = 86_400_000;
     for (const [i, born] of [0, 1, Date.now() - 400 * DAY, Date.now() + 400 * DAY, Number.MAX_SAFE_INTEGER].entries()) {
       const id = `${i}`.repeat(32);
@@ -289,7 +289,7 @@ test('a message is found by each of its keys, whatever its producer’s clock sa
 });
 
 test('a refusal names the limit in force, of body and properties apart', async () => {
-  await inWorld({ storeConfig: { maxMessageSize: 2_000 } }, async ({ ask }) => {
+  await withBroker({ storeConfig: { maxMessageSize: 2_000 } }, async ({ ask }) => {
     const long = await ask(RequestCode.SEND_MESSAGE_V2, sendFields('L'), 'x'.repeat(2_001));
     assert.equal(long.code, ResponseCode.MESSAGE_ILLEGAL);
     assert.match(
@@ -304,7 +304,7 @@ test('a refusal names the limit in force, of body and properties apart', async (
 });
 
 test('taking the write permission from a broker shows in its routes at once, and giving it back restores them', async () => {
-  await inWorld({}, async ({ server, admin, ask }) => {
+  await withBroker({}, async ({ server, admin, ask }) => {
     await admin.createTopic('Both');
     await admin.createTopic('Read', { perm: 4 });
     const perms = async (): Promise<unknown[]> =>

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ColdWorld } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
+import { BucketBrokers } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
 import { Group, stored } from '../../src/broker/cluster/replication/role/group.test.support.ts';
 import { PullConsumer } from '../../src/client/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
@@ -53,7 +53,7 @@ test('a crash repeats what was consumed since the last save, and a graceful shut
 });
 
 test('without its bucket a broker warns, and consumers skip the cold tier', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 100);
   await world.freeze();

@@ -4,14 +4,14 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Broker } from '../../src/broker/index.ts';
 import { Producer } from '../../src/client/index.ts';
-import { World as Controllers } from '../../src/cluster/controller/controller.test.support.ts';
+import { LoopbackControllers } from '../../src/cluster/controller/controller.test.support.ts';
 import { parseJson } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { createTopic, ok, sendFields, World } from '../security/configured-cluster.ts';
+import { ConfiguredCluster, createTopic, ok, sendFields } from '../security/configured-cluster.ts';
 import { Gantry } from './gantry.ts';
 
 async function twoMasters(t: TestContext) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const a = await world.broker({ traceTopicEnable: true });
   const b = await world.broker({ brokerName: 'b' }, '/store-b');
   return { world, a, b, gantry: new Gantry(world.namesrvAddr) };
@@ -100,7 +100,7 @@ test('modes and attributes of groups, figures, traces and maintenance reach the 
 });
 
 test('replicas are listed, elected and forgotten through the controller', async (t) => {
-  const world = new Controllers(t);
+  const world = new LoopbackControllers(t);
   const controller = await world.start();
   const [, , third] = await world.brokers(controller, [1, 2]);
   // The controller answers in the place of a name server too, with a refusal.

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
-import { ColdWorld } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
+import { BucketBrokers } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
 import { GROUP, HOUR_MS, stored } from '../../src/broker/cluster/replication/role/group.test.support.ts';
 import { brokerSnapshot, groupSnapshots } from '../../src/broker/index.ts';
 import { Patience } from '../../src/broker/operate/diagnosis/patience.ts';
@@ -20,7 +20,7 @@ const LIMIT_MS = 2000;
 const never = <T>(): Promise<T> => new Promise(() => {});
 
 /** Makes the bucket's reads wait, and returns the function that lets them go on. */
-function hang({ bucket }: ColdWorld): () => void {
+function hang({ bucket }: BucketBrokers): () => void {
   let release!: () => void;
   const released = new Promise<void>((resolve) => {
     release = resolve;
@@ -29,13 +29,13 @@ function hang({ bucket }: ColdWorld): () => void {
   return release;
 }
 
-async function agesOf({ broker: { internals } }: ColdWorld): Promise<Record<string, number | undefined>> {
+async function agesOf({ broker: { internals } }: BucketBrokers): Promise<Record<string, number | undefined>> {
   const groups = await groupSnapshots(internals, GROUP);
   return Object.fromEntries(groups[0]!.topics.map(({ topic, lagMs }) => [topic, lagMs]));
 }
 
-async function withGroupBehind(t: Parameters<typeof ColdWorld.start>[0]): Promise<ColdWorld> {
-  const world = await ColdWorld.start(t);
+async function withGroupBehind(t: Parameters<typeof BucketBrokers.start>[0]): Promise<BucketBrokers> {
+  const world = await BucketBrokers.start(t);
   for (const topic of ['Old', 'New']) await world.setTopic(topic);
   await world.fill('Old', 50);
   await world.freeze();
@@ -83,7 +83,7 @@ test('however many reads of a snapshot are slow, together they keep to the limit
 
 for (const part of ['replica', 'name server'] as const) {
   test(`a ${part} that hangs is named, and its one unanswered request has a limit within 2 s`, async (t) => {
-    const world = await ColdWorld.start(t);
+    const world = await BucketBrokers.start(t);
     const slave = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } });
     await world.group.copied(world.broker, slave);
     const nameServers = [await world.group.namesrvAddr(), '127.0.0.1:9'].slice(0, part === 'replica' ? 1 : 2);
@@ -168,7 +168,7 @@ test('a disk that hangs makes the count of waiting retries incomplete', async (t
 });
 
 test('a timed message in a bucket that hangs holds up none on the disk, and its recall still applies', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   const { broker, group } = world;
   const dueMs = world.clock.now() + HOUR_MS;
   const timed = (key: string, ms: number) => ({ TIMER_DELIVER_MS: String(ms), UNIQ_KEY: key });

@@ -7,7 +7,15 @@ import { HOUR_MS, silentLogger } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import type { JobList } from '../../src/protocol/index.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, createShop, createTopic, grant, SHOP, World } from '../security/configured-cluster.ts';
+import {
+  ACL_CONF,
+  ADMIN,
+  ConfiguredCluster,
+  createShop,
+  createTopic,
+  grant,
+  SHOP,
+} from '../security/configured-cluster.ts';
 import { Gantry } from './gantry.ts';
 
 const topic = 'orders';
@@ -16,7 +24,7 @@ const FIRST = { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
 
 /** Each broker has three waiting jobs, with keys such as `a0`. Those that end in 0 have another error than the rest. */
 async function withWaitingJobs(t: TestContext, names: readonly string[], conf: Record<string, string> = {}) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const credentials = 'authenticationEnabled' in conf ? ADMIN : undefined;
   const brokers = [];
   for (const brokerName of names) {

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { World as Controllers } from '../../src/cluster/controller/controller.test.support.ts';
+import { LoopbackControllers } from '../../src/cluster/controller/controller.test.support.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { ControllerMetrics, defaultMetricsConfig, Monitoring } from '../../src/monitoring/metrics/index.ts';
 import { buildSubscription } from '../../src/protocol/filter/index.ts';
-import { createTopic, ok, sendFields, World } from '../security/configured-cluster.ts';
+import { ConfiguredCluster, createTopic, ok, sendFields } from '../security/configured-cluster.ts';
 import { Scrape } from './scrape.ts';
 
 async function open(t: TestContext) {
@@ -21,7 +21,7 @@ async function open(t: TestContext) {
 test("a controller counts its requests, appends and elections under RocketMQ's names", async (t) => {
   const { monitoring, scrape } = await open(t);
   const metrics = new ControllerMetrics();
-  const world = new Controllers(t);
+  const world = new LoopbackControllers(t);
   const controller = await world.start(undefined, undefined, metrics);
   await monitoring.watch(metrics.sourceFor(controller));
   await world.brokers(controller, [1, 2]);
@@ -44,7 +44,7 @@ test("a controller counts its requests, appends and elections under RocketMQ's n
 
 test('the lag of a group counts only what passes its filter, and is estimated beyond a sample', async (t) => {
   const { monitoring, scrape } = await open(t);
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const broker = await world.broker({ enablePropertyFilter: true, enableLmq: true, enableMultiDispatch: true });
   await monitoring.watchBroker(broker);
   const ask = world.asker(broker.address);

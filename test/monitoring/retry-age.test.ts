@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PopWorld } from '../../src/broker/consume/pop/pop-broker.test.support.ts';
+import { PopBroker } from '../../src/broker/consume/pop/pop-broker.test.support.ts';
 import { groupSnapshots } from '../../src/broker/operate/diagnosis/group-snapshots.ts';
 import { registerSendBack } from '../../src/broker/produce/send/send-back.ts';
 import { lagColumns, lagRows } from '../../src/cli/commands/lag.ts';
@@ -13,7 +13,7 @@ const AGE = lagColumns(false).find(({ title }) => title === 'AGE')!;
 
 for (const how of ['popped', 'sent back']) {
   test(`a message that was ${how} and waits for its retry has an age, and does not make its group late`, async () => {
-    const w = await PopWorld.open();
+    const w = await PopBroker.open();
     registerSendBack(w.broker, w.context);
     await w.send(['m0']);
     if (how === 'popped') await w.change((await w.pop()).popped[0]!, 300_000, { gantryFailed: true });

@@ -5,12 +5,12 @@ import { type TestContext, test } from 'node:test';
 import type { Broker } from '../../src/broker/index.ts';
 import { AdminClient, SimpleConsumer } from '../../src/client/index.ts';
 import { silentLogger } from '../../src/common/index.ts';
-import { createTopic, ok, sendFields, World } from '../security/configured-cluster.ts';
+import { ConfiguredCluster, createTopic, ok, sendFields } from '../security/configured-cluster.ts';
 import { Gantry } from './gantry.ts';
 
 /** The static topic `s` has one queue on the broker a, with the message "old". */
 async function staticTopic(t: TestContext) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const a = await world.broker({});
   const b = await world.broker({ brokerName: 'b' }, '/store-b');
   const gantry = new Gantry(world.namesrvAddr);

@@ -10,7 +10,7 @@ import { nodeFileSystem } from '../../src/io/index.ts';
 import { RequestCode, type Responder, ResponseCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { Gantry } from '../monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from '../security/configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, ok, SHOP, sendFields } from '../security/configured-cluster.ts';
 
 const FILE = `topics:
   orders: { queues: 2, keep: 2h }
@@ -31,7 +31,7 @@ function fileWith(text: string | Buffer): string {
 }
 
 /** Only the first broker has the definitions. */
-async function twoBrokers(world: World) {
+async function twoBrokers(world: ConfiguredCluster) {
   const a = await world.broker(ACL_CONF);
   const b = await world.broker({ ...ACL_CONF, brokerName: 'b' }, '/b');
   const keys = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey, SHOP: SHOP.secretKey };
@@ -46,7 +46,7 @@ function heartbeat(groupName: string): object {
 }
 
 test('an added broker takes groups and topics from the others, doctor names the rest, and apply adds it', async (t) => {
-  const { a, askB, b, gantry } = await twoBrokers(new World(t));
+  const { a, askB, b, gantry } = await twoBrokers(new ConfiguredCluster(t));
   await ok(askB('HEART_BEAT', {}, heartbeat('shop')));
   assert.deepEqual(b.internals.groups.find('shop'), a.internals.groups.find('shop'));
   const sends = await Promise.all([0, 1, 2].map(() => ok(askB('SEND_MESSAGE_V2', sendFields('orders'), 'x'))));
@@ -73,7 +73,7 @@ test('an added broker takes groups and topics from the others, doctor names the 
 });
 
 test('a silent master does not keep a group from being created, and its late answer still counts', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const a = await world.broker({});
   const b = await world.broker({ brokerName: 'b' }, '/b');
   const asked: Responder[] = [];
@@ -90,7 +90,7 @@ test('a silent master does not keep a group from being created, and its late ans
 });
 
 test('heartbeats that have waited for the same answer are not all handled in one turn', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const a = await world.broker({});
   const b = await world.broker({ brokerName: 'b' }, '/b');
   a.server.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => void request.defer());

@@ -10,7 +10,7 @@ import { until } from '../../src/common/until.test.support.ts';
 import { world } from '../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { Gantry } from '../monitoring/gantry.ts';
-import { ok, World } from '../security/configured-cluster.ts';
+import { ConfiguredCluster, ok } from '../security/configured-cluster.ts';
 
 const group = 'shipping';
 const topic = 'orders';
@@ -96,7 +96,7 @@ test('a file, the command and AdminClient name the same risks of a change to a t
 });
 
 test('a change that moves keys names the groups at risk, and no others', async (t) => {
-  const cluster = new World(t);
+  const cluster = new ConfiguredCluster(t);
   const a = await cluster.broker({});
   await cluster.broker({ brokerName: 'b' }, '/b');
   const gantry = new Gantry(cluster.namesrvAddr);
@@ -135,7 +135,7 @@ test('a change that moves keys names the groups at risk, and no others', async (
 });
 
 test('a trial broker gets only the topics for which it is named', async (t) => {
-  const cluster = new World(t);
+  const cluster = new ConfiguredCluster(t);
   await cluster.broker({});
   const { topics } = (await cluster.broker({ brokerName: 'trial', gantryTrialBroker: true }, '/b')).internals;
   const gantry = new Gantry(cluster.namesrvAddr);
@@ -155,7 +155,7 @@ test('a trial broker gets only the topics for which it is named', async (t) => {
 });
 
 async function twoBrokers(t: TestContext) {
-  const cluster = new World(t);
+  const cluster = new ConfiguredCluster(t);
   const a = await cluster.broker({});
   const b = await cluster.broker({ brokerName: 'b' }, '/b');
   const logger = new CollectingLogger();

@@ -12,12 +12,12 @@ import { Gantry } from '../monitoring/gantry.ts';
 import {
   ACL_CONF,
   ADMIN,
+  ConfiguredCluster,
   createShop,
   createTopic,
   ok,
   SHOP,
   sendFields,
-  World,
 } from '../security/configured-cluster.ts';
 
 const topic = 'orders';
@@ -25,7 +25,7 @@ const KEYS = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.
 
 /** The topic is on the broker a, where the group `shop` has read it. */
 async function shop(t: TestContext) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const start = (brokerName: string) => world.broker({ ...ACL_CONF, brokerName }, `/${brokerName}`);
   const a = await start('a');
   const b = await start('b');

@@ -18,21 +18,21 @@ const FIRST_FILE_SYSTEM =
   'open stat list makeDirectory remove removeLater removeTree rename syncDirectory syncDirectoryLater createSized bootId openSyncLane usedFraction partitionBytes';
 
 /** A test broker of one package, and its clients. */
-class World {
+class PackageBroker {
   readonly gantry: Package;
   readonly client: Client;
   readonly server: Awaited<ReturnType<Testing['startBroker']>>;
   readonly #open: Array<{ close(): Promise<void> }> = [];
 
-  constructor(gantry: Package, client: Client, server: World['server']) {
+  constructor(gantry: Package, client: Client, server: PackageBroker['server']) {
     this.gantry = gantry;
     this.client = client;
     this.server = server;
   }
 
-  static async start(gantry: Package): Promise<World> {
+  static async start(gantry: Package): Promise<PackageBroker> {
     const { startBroker } = await gantry.load<Testing>('gantry/testing');
-    const world = new World(gantry, await gantry.load<Client>('gantry/client'), await startBroker());
+    const world = new PackageBroker(gantry, await gantry.load<Client>('gantry/client'), await startBroker());
     await world.send();
     return world;
   }
@@ -100,7 +100,7 @@ class World {
   }
 }
 
-type Calls = Readonly<Record<string, (world: World) => Promise<unknown>>>;
+type Calls = Readonly<Record<string, (world: PackageBroker) => Promise<unknown>>>;
 
 const CLIENT_CALLS: Calls = {
   'NaN as retryTimesWhenSendFailed': (world) => world.send({ retryTimesWhenSendFailed: UNSET }),
@@ -154,7 +154,7 @@ const CLIENT_CALLS: Calls = {
 };
 
 /** Runs the package's command against the world's broker, and returns what it prints. */
-function command({ gantry, server }: Pick<World, 'gantry' | 'server'>, line: string): Promise<string> {
+function command({ gantry, server }: Pick<PackageBroker, 'gantry' | 'server'>, line: string): Promise<string> {
   return succeed(process.execPath, [gantry.bin, ...line.split(' '), '-n', server.namesrvAddress]);
 }
 
@@ -216,7 +216,7 @@ const CALLS: Readonly<Record<string, Calls>> = {
 };
 
 async function failuresOf(calls: Calls, gantry: Package): Promise<Break[]> {
-  const world = await World.start(gantry);
+  const world = await PackageBroker.start(gantry);
   const breaks: Break[] = [];
   for (const [name, call] of Object.entries(calls)) {
     await call(world).catch((error: Error) => breaks.push({ id: `call with ${name}`, detail: error.message }));

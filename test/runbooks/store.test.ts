@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import * as fs from 'node:fs';
-import { ColdWorld } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
+import { BucketBrokers } from '../../src/broker/cluster/replication/backup/bucket-brokers.test.support.ts';
 import { base, succeed } from '../../src/cli/run.test.support.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
@@ -131,7 +131,7 @@ follow('Backup failing', 'a bucket whose disk is not mounted', async (book) => {
 });
 
 follow('Cold tier failing', 'a bucket that is away, and then has lost an object', async (book, t) => {
-  const world = await ColdWorld.start(t, { config: { brokerIP1: '127.0.0.1' } });
+  const world = await BucketBrokers.start(t, { config: { brokerIP1: '127.0.0.1' } });
   book.use({ namesrvAddress: await world.group.namesrvAddr() }, { GROUP: 'G', TOPIC: 'T' });
   await world.setTopic('T');
   await world.fill('T', 100);

@@ -12,6 +12,7 @@ import { HostileFrames } from '../e2e/hostile-frames.ts';
 import {
   ACL_CONF,
   ADMIN,
+  ConfiguredCluster,
   createShop,
   grant,
   type Name,
@@ -19,11 +20,10 @@ import {
   SHOP,
   STATEFUL,
   sendFields,
-  World,
 } from './configured-cluster.ts';
 
 async function setUp(t: TestContext, conf: Record<string, string> = {}) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const broker = await world.broker({ ...ACL_CONF, ...conf });
   const as = (user?: typeof SHOP) => world.asker(broker.address, user);
   const admin = as(ADMIN);
@@ -261,7 +261,7 @@ test('our clients work with Pub and Sub alone, retries included', async (t) => {
 });
 
 test('a start that would be open or locked for all is refused', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   await assert.rejects(world.broker({ authenticationEnabled: true }), /no user .* set initAuthenticationUser/);
   await assert.rejects(world.broker({ ...ACL_CONF, authorizationProvider: 'com.example.Ldap' }), /cannot load Java/);
   await assert.rejects(world.broker({ ...ACL_CONF, initAuthenticationUser: '{a:hush' }), /^(?!.*hush).*line \d+/);

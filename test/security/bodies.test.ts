@@ -15,6 +15,7 @@ import {
   ACL_CONF,
   ADMIN,
   type Ask,
+  ConfiguredCluster,
   createShop,
   grant,
   ok,
@@ -22,7 +23,6 @@ import {
   sendFields,
   settingsOf,
   signed,
-  World,
 } from './configured-cluster.ts';
 
 const NO_PERMISSION = 16;
@@ -37,7 +37,7 @@ const until = (condition: () => boolean | undefined) => untilTrue(condition, { e
 type Way = 'broker' | 'local proxy' | 'cluster proxy';
 
 async function setUp(t: TestContext, way: Way, more: Record<string, string | number> = {}) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const broker = await world.broker({
     ...ACL_CONF,
     enableMixedMessageType: true,

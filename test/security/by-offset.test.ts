@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { RemotingClient, RequestCode } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, createShop, grant, ok, SHOP, sendFields, World } from './configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, createShop, grant, ok, SHOP, sendFields } from './configured-cluster.ts';
 
 async function setUp(t: TestContext) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const { address } = await world.broker(ACL_CONF);
   const admin = world.asker(address, ADMIN);
   await createShop(admin);
@@ -36,7 +36,13 @@ const OFFSET_AT = 28;
 const BODY_AT = 88;
 
 /** Sends the log's first message. Its body looks like a record that claims `more` bytes of properties than it has. */
-async function sendImage(world: World, address: string, topic: string, properties: string, more = 0): Promise<void> {
+async function sendImage(
+  world: ConfiguredCluster,
+  address: string,
+  topic: string,
+  properties: string,
+  more = 0,
+): Promise<void> {
   const names = Buffer.from(`${String.fromCharCode(topic.length)}${topic}\0\0${properties}`);
   const image = Buffer.concat([Buffer.alloc(BODY_AT), names]);
   image.writeInt32BE(image.length + more);

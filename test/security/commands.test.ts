@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Gantry } from '../monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, createShop, grant, ok, SHOP, sendFields, World } from './configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, createShop, grant, ok, SHOP, sendFields } from './configured-cluster.ts';
 
 const SIGNED = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey };
 
 async function twoBrokers(t: TestContext, second: Record<string, string> = {}) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const a = await world.broker(ACL_CONF);
   const b = await world.broker({ ...ACL_CONF, brokerName: 'b', ...second }, '/store-b');
   const gantry = new Gantry(world.namesrvAddr, { ...SIGNED, GANTRY_PASSWORD: SHOP.secretKey });

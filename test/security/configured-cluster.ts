@@ -58,7 +58,7 @@ export function pem(name: string): string {
 }
 
 /** Mutual TLS with the certificate of a fixture. Both the authority of applications and that of replicas are trusted. */
-export function mutualTls(world: World, own: string): Record<string, string> {
+export function mutualTls(world: ConfiguredCluster, own: string): Record<string, string> {
   for (const name of [own, 'replicas.pem']) writeWhole(world.fs, `/conf/${name}`, pem(name));
   writeWhole(world.fs, '/conf/both.pem', pem('apps.pem') + pem('replicas.pem'));
   return {
@@ -109,7 +109,7 @@ export async function createShop(admin: Ask): Promise<void> {
   await grant(admin, 'Group:shop*', 'Sub');
 }
 
-export class World {
+export class ConfiguredCluster {
   readonly logger: CollectingLogger = new CollectingLogger();
   /** Added to the monotonic time. */
   skippedMs = 0;
@@ -123,7 +123,7 @@ export class World {
     test?.after(() => this.close());
   }
 
-  get deps(): Pick<World, 'clock' | 'fs' | 'logger' | 'random'> {
+  get deps(): Pick<ConfiguredCluster, 'clock' | 'fs' | 'logger' | 'random'> {
     return { clock: this.clock, fs: this.fs, logger: this.logger, random: this.random };
   }
 

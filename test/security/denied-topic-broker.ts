@@ -10,7 +10,7 @@ import { until } from '../../src/common/until.test.support.ts';
 import { Producer, type ReceivedMessage, RetryLaterError, Worker } from '../../src/entry/client.ts';
 import { decodeMessages, type StoredMessage } from '../../src/message/index.ts';
 import type { Credentials } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, type Ask, ok, sendFields, World } from './configured-cluster.ts';
+import { ACL_CONF, ADMIN, type Ask, ConfiguredCluster, ok, sendFields } from './configured-cluster.ts';
 
 export const DENIED = 'payroll';
 export const ALLOWED = 'mails';
@@ -20,8 +20,8 @@ export const MARK = 'classified';
 /** The failed jobs of these groups wait as check points, as delayed retries, in order, and in the retry topic. */
 export const GROUPS: readonly string[] = ['short', 'long', 'ordered', 'due'];
 
-export interface DeniedTopicWorld {
-  readonly world: World;
+export interface DeniedTopicBroker {
+  readonly world: ConfiguredCluster;
   readonly broker: Broker;
   readonly admin: Ask;
   readonly support: Ask;
@@ -44,8 +44,8 @@ export const OPERATOR_RIGHTS: readonly object[] = [
   rule('Group:*', 'Allow', 'Get,List,Sub,Update'),
 ];
 
-export async function deniedTopicWorld(t: TestContext): Promise<DeniedTopicWorld> {
-  const world = new World(t);
+export async function deniedTopicBroker(t: TestContext): Promise<DeniedTopicBroker> {
+  const world = new ConfiguredCluster(t);
   // A check of the open transaction would store its message again.
   const broker = await world.broker({
     ...ACL_CONF,

@@ -24,8 +24,8 @@ import { ACL_CONF, ADMIN, type Ask, ok, settingsOf, signed } from './configured-
 import {
   ALLOWED,
   DENIED,
-  type DeniedTopicWorld,
-  deniedTopicWorld,
+  type DeniedTopicBroker,
+  deniedTopicBroker,
   GROUPS,
   MARK,
   SUPPORT,
@@ -172,7 +172,7 @@ class Answers {
 /** Sends one kind of request for every aim, in the name of a user. */
 type Sender = (name: string, user: Credentials) => Promise<Answers>;
 
-async function walk(w: DeniedTopicWorld, effects: ReadonlyMap<string, Effect>, send: Sender): Promise<void> {
+async function walk(w: DeniedTopicBroker, effects: ReadonlyMap<string, Effect>, send: Sender): Promise<void> {
   for (const hasLeft of [false, true]) {
     const before = await w.state();
     for (const [name, effect] of effects) {
@@ -273,7 +273,7 @@ function bodyFor({ group, record, topic }: Aim): object {
  * A request that names no single message is sent once for each group and topic. The administrator consumes only in a
  * group whose jobs are not compared.
  */
-function aimsFor(w: DeniedTopicWorld, name: string, user: Credentials): Aim[] {
+function aimsFor(w: DeniedTopicBroker, name: string, user: Credentials): Aim[] {
   const all = aimsAt(w.records);
   const isAboutMessage = /MESSAGE|_MSG_|TRANSACTION|DEAD_LETTER|PART|QUEUE$|Message|Duration/.test(name);
   const byNames = new Map(all.map((aim) => [`${aim.group} ${aim.topic}`, aim]));
@@ -282,7 +282,7 @@ function aimsFor(w: DeniedTopicWorld, name: string, user: Credentials): Aim[] {
   return user === ADMIN && movesGroup ? aims.filter(({ group }) => group === 'other') : aims;
 }
 
-function remotingSender(w: DeniedTopicWorld): Sender {
+function remotingSender(w: DeniedTopicBroker): Sender {
   return async (name, user) => {
     const ask: Ask = user === ADMIN ? w.admin : w.support;
     const answers = new Answers();
@@ -319,7 +319,7 @@ function callFor({ group, record, topic = '' }: Aim): object {
   };
 }
 
-async function grpcSender(w: DeniedTopicWorld): Promise<Sender> {
+async function grpcSender(w: DeniedTopicBroker): Promise<Sender> {
   const brokers = () => localBrokers(w.broker);
   const config = { grpcClientConsumerMinLongPollingTimeoutMillis: 0 };
   const proxy = await GrpcProxy.start({ ...w.world.deps, host: '127.0.0.1', port: 0, stopGraceMs: 0, brokers, config });
@@ -357,7 +357,7 @@ function valuesFor(name: string, { group, record, topic }: Aim): Array<Record<st
   return [{ name: group, group, order: 'none', resource: `Topic:${DENIED}`, until: Date.now() + 60_000 }];
 }
 
-function dashboardSender(w: DeniedTopicWorld, api: ApiClient): Sender {
+function dashboardSender(w: DeniedTopicBroker, api: ApiClient): Sender {
   const tokens = new Map<Credentials, string>();
   return async (name, user) => {
     if (!tokens.has(user)) await api.logIn(user.secretKey, user.accessKey);
@@ -375,8 +375,8 @@ function dashboardSender(w: DeniedTopicWorld, api: ApiClient): Sender {
   };
 }
 
-async function setUp(t: TestContext): Promise<DeniedTopicWorld> {
-  const w = await deniedTopicWorld(t);
+async function setUp(t: TestContext): Promise<DeniedTopicBroker> {
+  const w = await deniedTopicBroker(t);
   t.after(serveParts(w.broker, new FakeClock()));
   return w;
 }

@@ -7,10 +7,10 @@ import { complete } from '../../src/cli/run.test.support.ts';
 import { serve, serveInFront } from '../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
 import { ACL_CONF, ADMIN, type Ask, ok, settingsOf } from './configured-cluster.ts';
-import { ALLOWED, DENIED, deniedTopicWorld, MARK, OPERATOR_RIGHTS, rule, SUPPORT } from './denied-topic-broker.ts';
+import { ALLOWED, DENIED, deniedTopicBroker, MARK, OPERATOR_RIGHTS, rule, SUPPORT } from './denied-topic-broker.ts';
 
 test('a user without a right on any topic of a group is refused, and told which right is missing', async (t) => {
-  const w = await deniedTopicWorld(t);
+  const w = await deniedTopicBroker(t);
   await w.setRights([rule('Group:long', 'Allow', 'Get,Update')]);
   const client = await w.clientOf(SUPPORT);
   const refusal = { responseCode: ResponseCode.NO_PERMISSION, message: /no permission to access Topic:mails/ };
@@ -29,7 +29,7 @@ test('a user without a right on any topic of a group is refused, and told which 
 });
 
 test('the dashboard counts the dead letters of a group for a user who may not read them', async (t) => {
-  const w = await deniedTopicWorld(t);
+  const w = await deniedTopicBroker(t);
   await (await w.clientOf(ADMIN)).deadLetterJobs('long');
   await w.setRights([rule('Group:long', 'Allow', 'Get')]);
   const api = await serve(t, { broker: w.broker });
@@ -39,7 +39,7 @@ test('the dashboard counts the dead letters of a group for a user who may not re
 });
 
 test('a master on which every topic is hidden does not hide the jobs of another master', async (t) => {
-  const w = await deniedTopicWorld(t);
+  const w = await deniedTopicBroker(t);
   const second = await w.world.broker({ ...ACL_CONF, brokerName: 'b' }, '/second');
   const admin = w.world.asker(second.address, ADMIN);
   const subject = `User:${SUPPORT.accessKey}`;
@@ -61,7 +61,7 @@ test(
   "both dashboards count the errors of the other topics, and apply a rule for the visitor's address",
   ON_LINUX,
   async (t) => {
-    const w = await deniedTopicWorld(t);
+    const w = await deniedTopicBroker(t);
     // The dashboard in front of the cluster reaches the broker from 127.0.0.1, to which this rule does not apply.
     await w.setRights([...OPERATOR_RIGHTS, rule(`Topic:${DENIED}`, 'Deny', 'All', { sourceIps: ['127.0.0.2'] })]);
     const dashboards = [
@@ -78,7 +78,7 @@ test(
 );
 
 test('a user who may read a topic, but is denied Update on it, changes none of its jobs', async (t) => {
-  const w = await deniedTopicWorld(t);
+  const w = await deniedTopicBroker(t);
   await w.setRights([...OPERATOR_RIGHTS, rule(`Topic:${DENIED}`, 'Deny', 'Update')]);
   const before = await w.state();
   const api = await serve(t, { broker: w.broker });
@@ -95,7 +95,7 @@ test('a user who may read a topic, but is denied Update on it, changes none of i
 });
 
 test('the report has the same counts and findings for a user who may not read a topic', async (t) => {
-  const w = await deniedTopicWorld(t);
+  const w = await deniedTopicBroker(t);
   const reportFor = async (ask: Ask) => {
     const { body } = await ok(ask('GET_BROKER_RUNTIME_INFO', { gantryReport: true, consumerGroup: 'ordered' }));
     const { findings, groups }: BrokerReport = JSON.parse(`${Buffer.from(body)}`);
@@ -110,7 +110,7 @@ test('the report has the same counts and findings for a user who may not read a 
 });
 
 test("the broker's own topics are open to a user who is denied no topic, or is allowed them by name", async (t) => {
-  const w = await deniedTopicWorld(t);
+  const w = await deniedTopicBroker(t);
   const topic = 'RMQ_SYS_TRANS_HALF_TOPIC';
   const fields = { consumerGroup: 'reader', topic, queueId: 0, queueOffset: 0, maxMsgNums: 1, sysFlag: 4 };
   const pull = () => w.support('PULL_MESSAGE', { ...fields, subscription: '*' });
@@ -126,7 +126,7 @@ test("the broker's own topics are open to a user who is denied no topic, or is a
 });
 
 test('a replay of a dead letter needs the right to read the dead letters', async (t) => {
-  const w = await deniedTopicWorld(t);
+  const w = await deniedTopicBroker(t);
   await ok(w.admin('GANTRY_CHANGE_JOBS', { group: 'long', topic: DENIED, action: 'dead-letter' }));
   const { store } = w.broker.internals;
   const [letter] = await (await w.clientOf(ADMIN)).queryMessage('%DLQ%long', `${MARK}-key`);
@@ -139,7 +139,7 @@ test('a replay of a dead letter needs the right to read the dead letters', async
 });
 
 test('dead letters are selected with the rights of jobs, and on the page with the right to their topic', async (t) => {
-  const w = await deniedTopicWorld(t);
+  const w = await deniedTopicBroker(t);
   await ok(w.admin('GANTRY_CHANGE_JOBS', { group: 'long', action: 'dead-letter' }));
   const client = await w.clientOf(SUPPORT);
   const list = await client.listJobs('long', { state: 'dead' });

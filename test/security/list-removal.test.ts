@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../src/common/until.test.support.ts';
-import { ACL_CONF, ADMIN, createShop, createTopic, grant, ok, SHOP, World } from './configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, createShop, createTopic, grant, ok, SHOP } from './configured-cluster.ts';
 
 test('a list is deleted only if every name is allowed and valid', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const broker = await world.broker(ACL_CONF);
   const { groups, offsets, topics } = broker.internals;
   const admin = world.asker(broker.address, ADMIN);
@@ -41,7 +41,7 @@ test('a list is deleted only if every name is allowed and valid', async (t) => {
 });
 
 test('a list waits between deletions, and a stop of the broker ends it', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const broker = await world.broker({ batchDeleteTopicMaxRate: 0.001 });
   const ask = world.asker(broker.address);
   for (const topic of ['one', 'two']) await createTopic(ask, topic);

@@ -10,7 +10,7 @@ import { readNamesrvSettings, type Settings } from '../../src/common/config/inde
 import { table } from '../../src/common/config/setting.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import type { Credentials } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, ok, sendFields, World } from './configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, ok, sendFields } from './configured-cluster.ts';
 
 const OPERATOR = { accessKey: 'operator', secretKey: 'operator-secret' };
 const NEXT = { accessKey: 'cluster-2', secretKey: 'next-secret' };
@@ -27,7 +27,7 @@ function settingsOf(conf: Record<string, string>): Settings {
 }
 
 async function setUp(t: TestContext) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const { deps } = world;
   const signed = (inner: Credentials) => ({ gantrySignatureRequired: 'true', ...usersOf(inner) });
   const nameServer = async (port = 0, inner = ADMIN): Promise<NameServer> => {
@@ -164,7 +164,7 @@ test('a name server that gets the next inner user before the brokers still takes
 });
 
 test('no start brings a deleted administrator back, but a new name in the file lets the owner in', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const conf = { ...ACL_CONF, ...usersOf(ADMIN) };
   const first = await world.broker(conf);
   await ok(world.asker(first.address, ADMIN)('AUTH_DELETE_USER', { username: OPERATOR.accessKey }));

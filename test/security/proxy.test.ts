@@ -3,7 +3,17 @@ import { test } from 'node:test';
 import { authConfigOf } from '../../src/auth/index.ts';
 import { RawClient } from '../../src/proxy/grpc-client.test.support.ts';
 import { clusterBrokers, GrpcProxy, localBrokers } from '../../src/proxy/index.ts';
-import { ACL_CONF, ADMIN, createShop, ok, SHOP, sendFields, settingsOf, signed, World } from './configured-cluster.ts';
+import {
+  ACL_CONF,
+  ADMIN,
+  ConfiguredCluster,
+  createShop,
+  ok,
+  SHOP,
+  sendFields,
+  settingsOf,
+  signed,
+} from './configured-cluster.ts';
 
 const OK = 20000;
 const UNAUTHORIZED = 40100;
@@ -13,7 +23,7 @@ const METHODS =
 
 for (const mode of ['local', 'cluster']) {
   test(`a ${mode} proxy checks gRPC and remoting clients, all over TLS`, async (t) => {
-    const world = new World(t);
+    const world = new ConfiguredCluster(t);
     const conf = { ...ACL_CONF, gantrySignatureMaxAgeSecond: 3600, 'tls.server.mode': 'enforcing' };
     const broker = await world.broker(conf);
     const { tls } = broker.server;
@@ -75,7 +85,7 @@ for (const mode of ['local', 'cluster']) {
 }
 
 test('a proxy beside a broker signs its requests to the other brokers, and says so if it cannot', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const brokers = [await world.broker(ACL_CONF), await world.broker({ ...ACL_CONF, brokerName: 'b' }, '/other')];
   for (const broker of brokers) {
     await createShop(world.asker(broker.address, ADMIN));

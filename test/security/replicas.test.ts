@@ -17,6 +17,7 @@ import {
   ACL_CONF,
   ADMIN,
   type Ask,
+  ConfiguredCluster,
   createShop,
   mutualTls,
   ok,
@@ -24,7 +25,6 @@ import {
   sendFields,
   settingsOf,
   showing,
-  World,
 } from './configured-cluster.ts';
 
 const HA = { ...ACL_CONF, brokerRole: 'ASYNC_MASTER' };
@@ -39,7 +39,7 @@ async function bytesForStranger(haAddress: string): Promise<number> {
 }
 
 test('a slave copies log and topics over mutual TLS with signed requests; a stranger gets nothing', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const { cert, key } = selfSignedCertificate(Date.now());
   writeWhole(world.fs, '/conf/pem', key + cert);
   const paths = ['server.keyPath', 'server.certPath', 'server.trustCertPath', 'client.trustCertPath'];
@@ -56,14 +56,14 @@ test('a slave copies log and topics over mutual TLS with signed requests; a stra
 });
 
 test('gantryHaAllowedAddresses keeps other machines from the log', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const admin = world.asker((await world.broker({ ...HA, gantryHaAllowedAddresses: '192.0.2.0/24' })).address, ADMIN);
   await ok(admin('SEND_MESSAGE_V2', sendFields('orders'), 'x'));
   assert.equal(await bytesForStranger((await ok(admin('EXCHANGE_BROKER_HA_INFO'))).ext['masterHaAddress']!), 0);
 });
 
 /** Asks for the log over TLS, and returns whether the message of `withMessage` came before the close. */
-async function readsLog(world: World, master: Broker, tls: ConnectionOptions): Promise<boolean> {
+async function readsLog(world: ConfiguredCluster, master: Broker, tls: ConnectionOptions): Promise<boolean> {
   const socket = connectTls({ ...splitAddress(master.haAddress!), ...tls });
   // Too many bytes without a login end the wait for one. A master that serves this peer reads them as the offset 0.
   socket.write(Buffer.alloc(8192));
@@ -74,19 +74,23 @@ async function readsLog(world: World, master: Broker, tls: ConnectionOptions): P
   return text.includes('a secret');
 }
 
-async function withMessage(world: World, conf: Record<string, string>): Promise<Broker> {
+async function withMessage(world: ConfiguredCluster, conf: Record<string, string>): Promise<Broker> {
   const master = await world.broker({ brokerRole: 'ASYNC_MASTER', ...conf });
   await ok(world.asker(master.address, ADMIN, master.server.tls)('SEND_MESSAGE_V2', sendFields('orders'), 'a secret'));
   return master;
 }
 
-async function startSlave(world: World, conf: Record<string, string>, store = '/slave'): Promise<() => boolean> {
+async function startSlave(
+  world: ConfiguredCluster,
+  conf: Record<string, string>,
+  store = '/slave',
+): Promise<() => boolean> {
   const { internals: context } = await world.broker({ ...conf, brokerRole: 'SLAVE', brokerId: 1 }, store);
   return () => context.store.maxOffsetInQueue('orders', 0) === 1;
 }
 
 test("with mutual TLS and access control, a slave logs in, and an application's certificate gets no log", async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const master = await withMessage(world, { ...ACL_CONF, ...mutualTls(world, 'broker-0.pem') });
   await until(await startSlave(world, { ...ACL_CONF, ...mutualTls(world, 'broker-1.pem') }));
   assert.equal(await readsLog(world, master, showing('app.pem')), false);
@@ -102,7 +106,7 @@ test('named subjects or an authority decide which certificates may copy the log'
     [{ gantryHaTrustCertPath: '/conf/replicas.pem' }, [true, false]],
     [{ gantryHaTrustCertPath: '/conf/replicas.pem', gantryHaTrustedSubjects: 'CN=app' }, [false, false]],
   ] as const) {
-    const world = new World(t);
+    const world = new ConfiguredCluster(t);
     const master = await withMessage(world, { ...mutualTls(world, 'broker-0.pem'), ...rule });
     const reads = ['broker-1.pem', 'app.pem'].map((own) => readsLog(world, master, showing(own)));
     assert.deepEqual(await Promise.all(reads), expected, JSON.stringify(rule));
@@ -110,7 +114,7 @@ test('named subjects or an authority decide which certificates may copy the log'
 });
 
 test('gantryHaLoginRequired works without TLS, and a slave with another password is told so', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const inner = (secretKey: string) => ({
     innerClientAuthenticationCredentials: JSON.stringify({ ...ADMIN, secretKey }),
   });
@@ -129,7 +133,7 @@ function outcome(asked: ReturnType<Ask>): Promise<number | 'closed'> {
 }
 
 test("DLedger's port serves only the allowed addresses, certificates and signatures", async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const SERVED = 3;
   const REFUSED = 16;
   const named = { ...ACL_CONF, gantryHaTrustedSubjects: 'CN=broker-1' };
@@ -155,7 +159,7 @@ test("DLedger's port serves only the allowed addresses, certificates and signatu
 });
 
 test('the members of a DLedger group log in to each other, and a stranger is refused', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const dLegerPeers = await ledgerPeers(t, 2);
   const conf = { ...ACL_CONF, gantryHaLoginRequired: true, enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers };
   const brokers: Broker[] = [];
@@ -180,7 +184,7 @@ function namesrvSettings(conf: Record<string, string>) {
 }
 
 test('a name server that requires signatures lets anyone read, and only super users change anything', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const options = { host: '127.0.0.1', port: 0, kvConfigPath: '/kv.json', deps: world.deps };
   const namesrv = await NameServer.start({ ...options, settings: namesrvSettings(SIGNED) });
   world.atEnd.push(() => namesrv.stop());
@@ -200,7 +204,7 @@ test('a name server that requires signatures lets anyone read, and only super us
 });
 
 test('a controller takes changes from its users, and Raft messages only from replicas', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const group = { controllerDLegerSelfId: 'n0', controllerDLegerPeers: 'n0-127.0.0.1:0' };
   const conf = { ...group, ...SIGNED, ...mutualTls(world, 'broker-0.pem'), gantryHaTrustedSubjects: 'CN=broker-1' };
   const controller = await Controller.start({ settings: namesrvSettings(conf), storePath: '/c', deps: world.deps });
@@ -221,7 +225,7 @@ test('a controller takes changes from its users, and Raft messages only from rep
 });
 
 test('ports that bypass access control are named at the start', (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const idsOf = (host: string, conf: Record<string, string>): string[] => {
     const settings = settingsOf(conf);
     const logger = world.logger;

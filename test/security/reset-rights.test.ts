@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { complete } from '../../src/cli/run.test.support.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, createShop, grant, ok, SHOP, World } from './configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, createShop, grant, ok, SHOP } from './configured-cluster.ts';
 
 test('the reset of a stopped group needs no rights on GROUP@broadcast', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const { address } = await world.broker(ACL_CONF);
   const admin = world.asker(address, ADMIN);
   await createShop(admin);

@@ -8,7 +8,7 @@ import { explain } from '../../src/cli/explain.ts';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { convertStore, journaled, StoreDirectory, undoLast } from '../../src/offline/index.ts';
 import { golden } from '../offline/stores.ts';
-import { ADMIN, ok, sendFields, World } from './configured-cluster.ts';
+import { ADMIN, ConfiguredCluster, ok, sendFields } from './configured-cluster.ts';
 
 function newFolder(t: TestContext): string {
   const folder = mkdtempSync(`${tmpdir()}/gantry-secrets-`);
@@ -36,7 +36,7 @@ test('only their owner can read the passwords of a converted store', async (t) =
 });
 
 test('a broker does not start on a half-changed store, so the change can still be undone', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const first = await world.broker({});
   await ok(world.asker(first.address)('SEND_MESSAGE_V2', sendFields('orders'), 'x'));
   await first.stop();

@@ -11,7 +11,7 @@ import { until } from '../../src/common/until.test.support.ts';
 import { writeWhole } from '../../src/io/index.ts';
 import { RemotingServer, selfSignedCertificate } from '../../src/remoting/index.ts';
 import { RawPeer, requestFrame, stop } from '../../src/remoting/raw-peer.test.support.ts';
-import { mutualTls, ok, pem, settingsOf, showing, World } from './configured-cluster.ts';
+import { ConfiguredCluster, mutualTls, ok, pem, settingsOf, showing } from './configured-cluster.ts';
 
 const OURS = selfSignedCertificate(Date.now());
 const OTHER = selfSignedCertificate(Date.now());
@@ -27,12 +27,12 @@ const MUTUAL = {
 const ANY = { rejectUnauthorized: false };
 const trusting = ({ cert }: typeof OURS): ConnectionOptions => ({ ca: cert, servername: 'gantry' });
 
-function install(world: World, files: Record<string, string> | typeof OURS): World {
+function install(world: ConfiguredCluster, files: Record<string, string> | typeof OURS): ConfiguredCluster {
   for (const [name, text] of Object.entries(files)) writeWhole(world.fs, `/conf/${name}`, text);
   return world;
 }
 
-async function echo(world: World, conf: Record<string, string>, reading: 'onread' | 'data' = 'onread') {
+async function echo(world: ConfiguredCluster, conf: Record<string, string>, reading: 'onread' | 'data' = 'onread') {
   const server = new RemotingServer({ ...world.deps, reading, tls: tlsOf(settingsOf(conf), world.deps) });
   server.setDefault((request) => request.respond(0, request.channel.remoteAddress, null, request.bodyCopy()));
   world.atEnd.push(() => server.close(0));
@@ -53,14 +53,14 @@ async function echo(world: World, conf: Record<string, string>, reading: 'onread
 test('tls.server.mode decides which clients one port serves', async (t) => {
   const modes = { disabled: [true, false], permissive: [true, true], enforcing: [false, true] };
   for (const [mode, expected] of Object.entries(modes)) {
-    const { serves } = await echo(new World(t), { 'tls.server.mode': mode });
+    const { serves } = await echo(new ConfiguredCluster(t), { 'tls.server.mode': mode });
     assert.deepEqual(await serves(false, ANY), expected, mode);
   }
 });
 
 for (const reading of ['onread', 'data'] as const) {
   test(`many and large frames pass TLS unchanged, reading by ${reading}`, async (t) => {
-    const { client } = await echo(new World(t), {}, reading);
+    const { client } = await echo(new ConfiguredCluster(t), {}, reading);
     const clients = [client(ANY), client(ANY), client()];
     const bodies = Array.from({ length: 3000 }, (_, i) =>
       randomBytes(i % 700 === 0 ? 3_000_000 : i % 50).toString('hex'),
@@ -71,7 +71,7 @@ for (const reading of ['onread', 'data'] as const) {
 }
 
 test('TLS may follow a PROXY header, and its end closes the channel', async (t) => {
-  const { port, server } = await echo(new World(t), { 'tls.server.mode': 'enforcing' });
+  const { port, server } = await echo(new ConfiguredCluster(t), { 'tls.server.mode': 'enforcing' });
   const socket = connect(port, '127.0.0.1');
   await new Promise((resolve) => socket.write('PROXY TCP4 192.0.2.7 127.0.0.1 1 2\r\n', resolve));
   const secure = connectTls({ socket, ...ANY }).end(requestFrame(1, 1));
@@ -85,7 +85,7 @@ test('mutual TLS refuses missing, foreign and expired certificates', async (t) =
     ['optional', OURS, [true, true, false, false]],
     ['require', EXPIRED, [false, false, false, false]],
   ] as const) {
-    const world = install(new World(t), { ...OURS, ca: ca.cert });
+    const world = install(new ConfiguredCluster(t), { ...OURS, ca: ca.cert });
     const { serves } = await echo(world, { ...MUTUAL, 'tls.server.need.client.auth': need });
     assert.deepEqual(await serves(...[OURS, {}, OTHER, EXPIRED].map((own) => ({ ...ANY, ...own }))), expected);
     if (ca === EXPIRED) await until(() => /CERT_HAS_EXPIRED/.test(world.logger.texts('warn').join()));
@@ -93,7 +93,7 @@ test('mutual TLS refuses missing, foreign and expired certificates', async (t) =
 });
 
 test('a new certificate is used without a restart, a broken or expired one is not', async (t) => {
-  const world = install(new World(t), EXPIRED);
+  const world = install(new ConfiguredCluster(t), EXPIRED);
   const { client, serves } = await echo(world, FILES);
   assert.match(world.logger.texts('warn').join(), /certificate \/conf\/cert expired on/);
   await assert.rejects(client(trusting(EXPIRED))(1), /CERT_HAS_EXPIRED/);
@@ -124,7 +124,7 @@ test("tls.properties sets a key's password, versions and ciphers by Java's names
   const key = String(createPrivateKey(OURS.key).export({ type: 'pkcs8', format: 'pem', ...encryption }));
   const tls =
     'tls.server.keyPassword = pw\r\ntls.protocols=TLSv1.2\r\ntls.ciphers=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384';
-  const { serves } = await echo(install(new World(t), { ...OURS, key, tls }), {
+  const { serves } = await echo(install(new ConfiguredCluster(t), { ...OURS, key, tls }), {
     ...FILES,
     'tls.config.file': '/conf/tls',
   });
@@ -134,7 +134,7 @@ test("tls.properties sets a key's password, versions and ciphers by Java's names
 
 test('keys that are encrypted in the old ways that Java reads work, and a wrong password is named', async (t) => {
   for (const scheme of ['PBE-SHA1-RC4-128', 'PBE-SHA1-RC4-40', 'PBE-MD5-DES', 'PBE-SHA1-3DES']) {
-    const world = install(new World(t), { key: pem(`${scheme}.key`), cert: pem('broker-0.pem') });
+    const world = install(new ConfiguredCluster(t), { key: pem(`${scheme}.key`), cert: pem('broker-0.pem') });
     const { serves } = await echo(world, { ...FILES, 'tls.server.keyPassword': '123456' });
     world.skippedMs += 1000;
     assert.deepEqual(await serves(ANY), [true], scheme);
@@ -145,7 +145,7 @@ test('keys that are encrypted in the old ways that Java reads work, and a wrong 
 });
 
 test('an intermediate authority is trusted without its root, and its sibling is not', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const conf = { ...mutualTls(world, 'broker-0.pem'), 'tls.server.trustCertPath': '/conf/replicas.pem' };
   const { serves, server } = await echo(world, conf);
   const checking = (ca: string) => ({
@@ -159,7 +159,7 @@ test('an intermediate authority is trusted without its root, and its sibling is 
 });
 
 test('a client is told why its handshake has failed', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const { client } = await echo(world, { ...mutualTls(world, 'broker-0.pem'), 'tls.protocols': 'TLSv1.3' });
   for (const [options, cause] of [
     [true, /the server's certificate is not trusted; name its authority in GANTRY_TLS_CA/],
@@ -175,7 +175,7 @@ test('a client is told why its handshake has failed', async (t) => {
 });
 
 test('TLS settings that cannot work prevent the start', () => {
-  const { deps } = install(new World(), { key: OURS.key, cert: OTHER.cert, ca: 'text' });
+  const { deps } = install(new ConfiguredCluster(), { key: OURS.key, cert: OTHER.cert, ca: 'text' });
   for (const [conf, message] of [
     [FILES, /cannot use \/conf\/key, \/conf\/cert: .*mismatch/],
     [MUTUAL, /\/conf\/ca holds no certificate/],
@@ -190,7 +190,7 @@ test('TLS settings that cannot work prevent the start', () => {
 });
 
 test('a broker registers over mutual TLS, and a client finds it with settings from the environment', async (t) => {
-  const world = install(new World(t), { ...OURS, ca: OURS.cert });
+  const world = install(new ConfiguredCluster(t), { ...OURS, ca: OURS.cert });
   await world.broker(MUTUAL);
   const environment = { GANTRY_TLS_CA: '/conf/ca', GANTRY_TLS_CERT: '/conf/cert', GANTRY_TLS_KEY: '/conf/key' };
   const { tls } = clientSecurity(world.deps, environment);

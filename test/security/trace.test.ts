@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { BrokerTrace } from '../../src/protocol/index.ts';
-import { ACL_CONF, ADMIN, createShop, ok, SHOP, sendFields, World } from './configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, createShop, ok, SHOP, sendFields } from './configured-cluster.ts';
 
 test('a trace leaves out the topics and groups of others, and says so', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const { address } = await world.broker(ACL_CONF);
   const admin = world.asker(address, ADMIN);
   const shop = world.asker(address, SHOP);

@@ -9,7 +9,7 @@ import { openStore, smallConfig } from './engine.ts';
 import type { HistoryOptions, HistoryReport } from './history-options.ts';
 import { checkRefusal, contents, durableMark, invert, type Rot, rot } from './rot.ts';
 import type { Ending, FlushDiskType } from './settings.ts';
-import type { World } from './store-host.ts';
+import type { StoreHost } from './store-host.ts';
 import type { Tables } from './tables.ts';
 
 export class BetweenRuns {
@@ -22,7 +22,7 @@ export class BetweenRuns {
   isRotten = false;
   /** The next start will meet this damage. */
   rot: Rot | undefined;
-  readonly #world: World;
+  readonly #world: StoreHost;
   /** Decides on damage of derived files. It is undefined if there is none. */
   readonly #extra: Random | undefined;
   /** Decides on damage of the log. */
@@ -33,7 +33,7 @@ export class BetweenRuns {
   readonly #trace: (line: string) => void;
 
   constructor(
-    world: World,
+    world: StoreHost,
     seed: number,
     { damage }: HistoryOptions,
     extra: Random | undefined,

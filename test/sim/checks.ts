@@ -7,7 +7,7 @@ import { dispatched, drain, INDEX_SLOTS, openStore, pull, query, ROOT } from './
 import { indexHashes, type Model, sameMessage, tagsCode } from './model.ts';
 import { readSide, wholeSides } from './queue-layouts.ts';
 import { logFiles, readConsumeQueue, readIndex, readLog, segmentNames } from './store-files.ts';
-import type { World } from './store-host.ts';
+import type { StoreHost } from './store-host.ts';
 
 const LOG = `${ROOT}/commitlog`;
 
@@ -16,7 +16,7 @@ const LOG = `${ROOT}/commitlog`;
  * message is read, so all caches stay empty.
  */
 export async function checkStarted(
-  world: World,
+  world: StoreHost,
   store: MessageStore,
   model: Model,
   promisedTo: number,
@@ -76,7 +76,12 @@ export function checkMinimums(store: MessageStore, model: Model): void {
  * Reads every queue through the store's API, and expects each message once, in order and unchanged (I1, I2). Everything
  * must be dispatched.
  */
-export async function checkQueues(world: World, store: MessageStore, model: Model, withRecords = true): Promise<void> {
+export async function checkQueues(
+  world: StoreHost,
+  store: MessageStore,
+  model: Model,
+  withRecords = true,
+): Promise<void> {
   for (const { topic, queueId } of store.queues()) {
     const expected = model.queue(topic, queueId).length;
     assert.equal(store.maxOffsetInQueue(topic, queueId), expected, `maximum of ${topic}/${queueId}`);
@@ -102,7 +107,7 @@ export async function checkQueues(world: World, store: MessageStore, model: Mode
 }
 
 /** Looks up keys through the store's API. A key must give its messages, each once, and nothing else. */
-export async function checkKeys(world: World, store: MessageStore, model: Model): Promise<void> {
+export async function checkKeys(world: StoreHost, store: MessageStore, model: Model): Promise<void> {
   const wanted = new Map<string, number[]>();
   const torn = new Set<number>();
   for (const entry of model.live()) {
@@ -183,7 +188,7 @@ function checkSide(fs: MemoryFileSystem, model: Model, side: string): void {
 }
 
 /** Checks on a copy of a closed store that a start rebuilds the derived files, byte for byte. */
-export async function checkRebuild(world: World, model: Model, config: MessageStoreConfig): Promise<void> {
+export async function checkRebuild(world: StoreHost, model: Model, config: MessageStoreConfig): Promise<void> {
   const copy = world.copyDisk();
   copy.removeTree(`${ROOT}/consumequeue`);
   copy.removeTree(`${ROOT}/index`);

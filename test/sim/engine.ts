@@ -11,7 +11,7 @@ import {
   type TagFilter,
 } from '../../src/store/index.ts';
 import { type LogRecord, parseRecord } from './store-files.ts';
-import type { World } from './store-host.ts';
+import type { StoreHost } from './store-host.ts';
 
 export const ROOT: string = '/store';
 export const LOG_FILE_BYTES: number = 16 * 1024;
@@ -44,7 +44,7 @@ interface OpenOptions {
 
 /** Opens a store in `world`; completions and time move on until it is open or the power goes. */
 export async function openStore(
-  world: World,
+  world: StoreHost,
   config: MessageStoreConfig,
   options: OpenOptions = {},
 ): Promise<MessageStore> {
@@ -62,7 +62,7 @@ export async function openStore(
 }
 
 /** Waits until all that may be dispatched is. */
-export async function dispatched(world: World, store: MessageStore): Promise<void> {
+export async function dispatched(world: StoreHost, store: MessageStore): Promise<void> {
   await world.until(
     () => store.watermarks.dispatched >= store.watermarks.confirmed,
     'dispatch reaches the confirm offset',
@@ -79,7 +79,7 @@ export interface Pull {
 
 /** Pulls once, through a cursor. */
 export async function pull(
-  world: World,
+  world: StoreHost,
   store: MessageStore,
   topic: string,
   queueId: number,
@@ -109,7 +109,7 @@ export async function pull(
 
 /** Reads the whole queue from `offset`, or from its minimum. */
 export async function drain(
-  world: World,
+  world: StoreHost,
   store: MessageStore,
   topic: string,
   queueId: number,
@@ -130,7 +130,7 @@ export async function drain(
 
 /** Returns the records that a key leads to. `type` is K for keys and T for tags. */
 export async function query(
-  world: World,
+  world: StoreHost,
   store: MessageStore,
   topic: string,
   key: string,

@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { GantryError } from '../../src/common/index.ts';
 import { readWhole, saveDurably } from '../../src/io/index.ts';
 import { ROOT } from './engine.ts';
-import type { World } from './store-host.ts';
+import type { StoreHost } from './store-host.ts';
 
 const PATH = `${ROOT}/config/consumerOffset.json`;
 
 export class PlainOffsets {
-  readonly #world: World;
+  readonly #world: StoreHost;
   /** The state saved last, and the one whose save was under way. */
   #saved = '';
   #saving = '';
   #saves = 0;
 
-  constructor(world: World) {
+  constructor(world: StoreHost) {
     this.#world = world;
   }
 

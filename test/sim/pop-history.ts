@@ -13,7 +13,7 @@ import { SeededRandom } from '../../src/common/index.ts';
 import { parseReceiptHandle } from '../../src/message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2, REVIVE_GROUP } from '../../src/protocol/index.ts';
 import type { FlushDiskType } from '../../src/store/index.ts';
-import { PopSimWorld } from './simulated-pop-broker.ts';
+import { SimulatedPopBroker } from './simulated-pop-broker.ts';
 
 const GROUPS = ['G', 'H'];
 /** Topics and their queues; the last one is deleted now and then. */
@@ -87,7 +87,7 @@ class History {
     deletions: 0,
   };
   readonly #random: SeededRandom;
-  readonly #world: PopSimWorld;
+  readonly #world: SimulatedPopBroker;
   readonly #syncFlush: boolean;
   /** Acknowledgements are kept in memory for a while. */
   readonly #isMerged: boolean;
@@ -110,7 +110,7 @@ class History {
     this.#isMerged = this.#random.int(3) === 0;
     this.#trace = trace;
     const flushDiskType: FlushDiskType = this.#syncFlush ? 'SYNC_FLUSH' : 'ASYNC_FLUSH';
-    this.#world = new PopSimWorld(
+    this.#world = new SimulatedPopBroker(
       seed,
       {
         reviveQueueNum: 1 + this.#random.int(3),

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { STRIDE, seedCount } from '../../src/common/seeds.test.support.ts';
 import { type PopReport, runPopHistory } from './pop-history.ts';
-import { PopSimWorld } from './simulated-pop-broker.ts';
+import { SimulatedPopBroker } from './simulated-pop-broker.ts';
 
 /** From 100 on, pops go to kvStore, and switch between it and the log. */
 const SEEDS = 150;
@@ -56,8 +56,8 @@ test('one seed is one history of pops', async () => {
   assert.deepEqual(await trace(), await trace());
 });
 
-async function opened(seed: number, queues = 1): Promise<PopSimWorld> {
-  const w = new PopSimWorld(seed, { reviveQueueNum: 2 }, { flushDiskType: 'SYNC_FLUSH' });
+async function opened(seed: number, queues = 1): Promise<SimulatedPopBroker> {
+  const w = new SimulatedPopBroker(seed, { reviveQueueNum: 2 }, { flushDiskType: 'SYNC_FLUSH' });
   await w.settle(w.start());
   w.context.topics.createInSend('T', 'TBW102', 'sim', queues, 0);
   w.context.topics.persistIfChanged();

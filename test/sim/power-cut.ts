@@ -44,7 +44,7 @@ import { advisedLayout, layoutOfRun } from './queue-layouts.ts';
 import { Readers } from './readers.ts';
 import { drawFolders, type Ending, type FlushDiskType, SettingsDraw } from './settings.ts';
 import { readLog } from './store-files.ts';
-import { PowerLost, World } from './store-host.ts';
+import { PowerLost, StoreHost } from './store-host.ts';
 import { Tables } from './tables.ts';
 import { Troubles } from './troubles.ts';
 
@@ -60,7 +60,7 @@ const REFUSALS: ReadonlySet<PutMessageStatus> = new Set<PutMessageStatus>([
 
 class History {
   readonly report: HistoryReport = emptyReport();
-  readonly #world: World;
+  readonly #world: StoreHost;
   readonly #model = new Model(LOG_FILE_BYTES);
   readonly #queues: string;
   readonly #segments: SegmentsUnderTest;
@@ -95,7 +95,7 @@ class History {
   readonly #opening: { logger: Logger; recoverySaveMs?: number; selfRepair: boolean };
 
   constructor(seed: number, options: HistoryOptions) {
-    this.#world = new World(seed);
+    this.#world = new StoreHost(seed);
     this.#extra = options.plain || options.damage !== undefined ? undefined : new SeededRandom(~seed);
     this.#starts = new SeededRandom(seed ^ 0x2545f491);
     this.#retention = options.retention ? new SeededRandom(seed ^ 0x2e7e) : undefined;

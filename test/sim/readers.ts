@@ -7,18 +7,18 @@ import { type Pull, pull } from './engine.ts';
 import { QUEUES } from './messages.ts';
 import { type Entry, type Model, sameMessage } from './model.ts';
 import { parseRecord } from './store-files.ts';
-import type { World } from './store-host.ts';
+import type { StoreHost } from './store-host.ts';
 
 const ALL: TagFilter = { all: true, codes: new Set() };
 
 export class Readers {
-  readonly #world: World;
+  readonly #world: StoreHost;
   #runNumber = 0;
   #failures: unknown[] = [];
   /** Pulls under way. */
   count = 0;
 
-  constructor(world: World) {
+  constructor(world: StoreHost) {
     this.#world = world;
   }
 

@@ -6,7 +6,7 @@ import type { BrokerConfig } from '../../src/broker/base/broker-config.ts';
 import { saveInTurn } from '../../src/broker/base/config-manager.ts';
 import type { Answer } from '../../src/broker/broker-fixture.test.support.ts';
 import { messageWith } from '../../src/broker/broker-fixture.test.support.ts';
-import { type Fields, type Popped, PopWorld, poppedOf } from '../../src/broker/consume/pop/pop-broker.test.support.ts';
+import { type Fields, PopBroker, type Popped, poppedOf } from '../../src/broker/consume/pop/pop-broker.test.support.ts';
 import { encodeBatchAcks, parseReceiptHandle } from '../../src/message/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';
@@ -14,7 +14,7 @@ import type { MessageStoreConfig } from '../../src/store/index.ts';
 /** A request is waited for during so many loop turns. */
 const MAX_TURNS = 60;
 
-export class PopSimWorld extends PopWorld {
+export class SimulatedPopBroker extends PopBroker {
   readonly seed: number;
 
   constructor(seed: number, config: Partial<BrokerConfig>, store: Partial<MessageStoreConfig>) {

@@ -15,7 +15,7 @@ import {
 } from '../../src/store/index.ts';
 import { dispatched, drain, openStore, ROOT, smallConfig } from './engine.ts';
 import { type LogContent, type LogRecord, readLog } from './store-files.ts';
-import { World } from './store-host.ts';
+import { StoreHost } from './store-host.ts';
 
 export const LOG: string = `${ROOT}/commitlog`;
 const HOST = hostField('127.0.0.1', 10911);
@@ -31,7 +31,7 @@ export interface Sending {
 }
 
 export class SmallStore {
-  readonly world: World;
+  readonly world: StoreHost;
   readonly fs: MemoryFileSystem;
   /** The lines that the latest run has logged. */
   log: CollectingLogger = new CollectingLogger();
@@ -41,7 +41,7 @@ export class SmallStore {
   #store: MessageStore | undefined;
 
   private constructor(settings: Partial<MessageStoreConfig>, seed: number) {
-    this.world = new World(seed);
+    this.world = new StoreHost(seed);
     this.fs = this.world.fs;
     this.settings = settings;
   }

@@ -15,7 +15,7 @@ export class PowerLost extends Error {}
 const MAX_TURNS = 500;
 const MAX_STEPS = 20_000;
 
-export class World {
+export class StoreHost {
   readonly random: Random;
   readonly fs: MemoryFileSystem;
   /** The simulation moves this clock. */

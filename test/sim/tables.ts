@@ -14,7 +14,7 @@ import { readWhole, writeWhole } from '../../src/io/index.ts';
 import { parseJson } from '../../src/remoting/index.ts';
 import { ROOT } from './engine.ts';
 import type { Ending } from './settings.ts';
-import type { World } from './store-host.ts';
+import type { StoreHost } from './store-host.ts';
 
 const GROUP = 'simulated';
 const TOPIC = 'Simulated';
@@ -51,13 +51,13 @@ interface Table {
 }
 
 export class Tables {
-  readonly #world: World;
+  readonly #world: StoreHost;
   readonly #random: Random;
   #tables: Table[] = [];
   #state = 0;
   #runNumber = 0;
 
-  constructor(world: World, random: Random) {
+  constructor(world: StoreHost, random: Random) {
     this.#world = world;
     this.#random = random;
   }

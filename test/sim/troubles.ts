@@ -2,7 +2,7 @@
 
 import type { Random } from '../../src/common/index.ts';
 import type { Hold, InjectedFault } from '../../src/io/index.ts';
-import type { World } from './store-host.ts';
+import type { StoreHost } from './store-host.ts';
 
 export class Troubles {
   /**
@@ -12,7 +12,7 @@ export class Troubles {
   syncFailed = false;
   /** A derived file has failed in this run: the index may have gaps until the next start. */
   derivedFailed = false;
-  readonly #world: World;
+  readonly #world: StoreHost;
   readonly #trace: (line: string) => void;
   /** A file of the gantry folder has failed in this run. */
   #gantryFailed = false;
@@ -20,7 +20,7 @@ export class Troubles {
   readonly #faults: InjectedFault[] = [];
   #hold: Hold | undefined;
 
-  constructor(world: World, trace: (line: string) => void) {
+  constructor(world: StoreHost, trace: (line: string) => void) {
     this.#world = world;
     this.#trace = trace;
   }

@@ -51,13 +51,13 @@ class Table extends ConfigManager {
   }
 }
 
-interface World {
+interface TableOnDisk {
   fs: MemoryFileSystem;
   logger: CollectingLogger;
   table: Table;
 }
 
-function world(fs: MemoryFileSystem = new MemoryFileSystem({ directories: [FOLDER] })): World {
+function world(fs: MemoryFileSystem = new MemoryFileSystem({ directories: [FOLDER] })): TableOnDisk {
   const logger = new CollectingLogger();
   return { fs, logger, table: new Table({ fs, clock: new FakeClock(), ...onlyLogging(logger), folder: FOLDER }) };
 }

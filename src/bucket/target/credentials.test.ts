@@ -120,9 +120,9 @@ function sts(action: string, accepts: (form: URLSearchParams, asked: Asked) => b
 }
 
 const OF_AWS = metadata('iam', 'x-aws-ec2-metadata-token', awsJson);
-type World = Awaited<ReturnType<typeof setUp>>;
+type CredentialServers = Awaited<ReturnType<typeof setUp>>;
 
-const ROLES: Record<string, [Service, (world: World) => ReturnType<World['open']>]> = {
+const ROLES: Record<string, [Service, (world: CredentialServers) => ReturnType<CredentialServers['open']>]> = {
   'an instance of AWS': [OF_AWS, ({ open }) => open({ instanceRole: 'aws' })],
   'an instance of Alibaba': [
     metadata('ram', 'x-aliyun-ecs-metadata-token', alibabaJson),

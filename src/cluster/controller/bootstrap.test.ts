@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RemotingServer, RequestCode } from '../../remoting/index.ts';
 import { ABSENT_PEER_MS } from './bootstrap.ts';
-import { World } from './controller.test.support.ts';
+import { LoopbackControllers } from './controller.test.support.ts';
 import type { Controller } from './controller.ts';
 
 /** Returns the lists of peers with one, two and three members. */
-async function peerLists(world: World): Promise<string[]> {
+async function peerLists(world: LoopbackControllers): Promise<string[]> {
   const probes = [0, 1, 2].map(() => new RemotingServer(world));
   const peers = await Promise.all(
     probes.map(async (probe, at) => `n${at}-127.0.0.1:${await probe.listen('127.0.0.1', 0)}`),
@@ -20,7 +20,7 @@ function leaders(controllers: readonly Controller[]): string {
 }
 
 test('two empty controllers wait to be added to an existing one, also while it is away and after a restart', async (t) => {
-  const world = new World(t);
+  const world = new LoopbackControllers(t);
   const [one, two, three] = await peerLists(world);
   const startNew = () => Promise.all(['n1', 'n2'].map((id) => world.start(id, three)));
   const old = await world.start('n0', one);
@@ -45,7 +45,7 @@ test('two empty controllers wait to be added to an existing one, also while it i
 });
 
 test('two members with empty logs do not elect each other beside a member that has a history', async (t) => {
-  const world = new World(t);
+  const world = new LoopbackControllers(t);
   const [, , three] = await peerLists(world);
   const original = await world.start('n0', three);
   const { ext } = await world.ask(original, 'CONTROLLER_GET_METADATA_INFO');
@@ -69,7 +69,7 @@ test('two members with empty logs do not elect each other beside a member that h
 });
 
 test('a new group starts with a member down, which later votes although its log is empty', async (t) => {
-  const world = new World(t);
+  const world = new LoopbackControllers(t);
   const [, , three] = await peerLists(world);
   const pair = await Promise.all(['n0', 'n1'].map((id) => world.start(id, three)));
   await world.until(() => /n0,n0|n1,n1/.test(leaders(pair)), 50);
@@ -80,7 +80,7 @@ test('a new group starts with a member down, which later votes although its log 
 });
 
 test('a controller does not start beside newcomers that have formed a group in its absence', async (t) => {
-  const world = new World(t);
+  const world = new LoopbackControllers(t);
   const [one, , three] = await peerLists(world);
   await (await world.start('n0', one)).stop();
   const pair = await Promise.all(['n1', 'n2'].map((id) => world.start(id, three)));

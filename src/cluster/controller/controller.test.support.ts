@@ -84,7 +84,7 @@ export class FakeBroker extends Caller {
   }
 }
 
-export class World extends Caller {
+export class LoopbackControllers extends Caller {
   readonly clock: FakeClock = new FakeClock();
   readonly logger: CollectingLogger = new CollectingLogger();
   readonly findings: Findings = loggedFindings(new CollectingLogger());

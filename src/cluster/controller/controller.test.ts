@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { RemotingServer, ResponseCode } from '../../remoting/index.ts';
-import { World } from './controller.test.support.ts';
+import { LoopbackControllers } from './controller.test.support.ts';
 import { decodeRaftMessage } from './raft-wire.ts';
 
 const LOG = '/store/gantry-n0/raft.log';
 
 async function setUp(t: TestContext, inSync = [1, 2, 3]) {
-  const world = new World(t);
+  const world = new LoopbackControllers(t);
   const controller = await world.start();
   const [first, second, third] = await world.brokers(controller, inSync);
   return { world, controller, first, second, third };
@@ -187,7 +187,7 @@ test('one controller grows to three, and the other two carry on without it', asy
 });
 
 test('settings with other members than the log cause a warning, and unusable ones refuse the start', async (t) => {
-  const world = new World(t);
+  const world = new LoopbackControllers(t);
   const controller = await world.start();
   await controller.stop();
   const peers = `n0-${controller.address};n1-127.0.0.1:1;n2-127.0.0.1:2`;
@@ -206,7 +206,7 @@ test('a Raft message with a gap or a command that cannot be applied is refused',
 });
 
 test('a controller whose disk was full decides again when there is room, and its log is intact', async (t) => {
-  const world = new World(t);
+  const world = new LoopbackControllers(t);
   const controller = await world.start();
   const [first] = await world.brokers(controller, [1, 2]);
   world.fs.fillAfter(0);

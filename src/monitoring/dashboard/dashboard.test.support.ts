@@ -106,7 +106,7 @@ export function position({ internals: context }: Broker, group: string, topic: s
 }
 
 /** A broker with ACL, and the topics "orders" and "secret". "root" may do all, "reader" only look at "orders". */
-export async function guardedWorld(
+export async function guardedDashboard(
   t: Ends,
 ): Promise<{ api: ApiClient; broker: Broker; admin(code: number, body: object): Promise<void> }> {
   const root = JSON.stringify({ username: 'root', password: PASSWORD });

@@ -4,7 +4,7 @@ import { replayDeadLetters, Worker } from '../../client/index.ts';
 import { silentLogger } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { storeLetters } from '../../testing/dead-letters.test.support.ts';
-import { guardedWorld, PASSWORD, position, world } from './dashboard.test.support.ts';
+import { guardedDashboard, PASSWORD, position, world } from './dashboard.test.support.ts';
 
 const name = 'billing';
 const POLL = { everyMs: 10 };
@@ -104,7 +104,7 @@ test('a blocking message is moved to the dead letters, and delayed ones are canc
 });
 
 test('a user who may only look can neither move nor cancel, nor read the dead letters of others', async (t) => {
-  const { api } = await guardedWorld(t);
+  const { api } = await guardedDashboard(t);
   await api.logIn(PASSWORD, 'reader');
   const place = { topic: 'orders', queue: 0, offset: 0 };
   await assert.rejects(api.post('move', { ...place, group: name }), /403 .* Update on Group/);

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { test } from 'node:test';
 import { FakeClock, SeededRandom, systemClock } from '../../common/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
-import { guardedWorld, PASSWORD, position, serve, world } from './dashboard.test.support.ts';
+import { guardedDashboard, PASSWORD, position, serve, world } from './dashboard.test.support.ts';
 
 const MESSAGE = { topic: 'orders', body: 'hello' };
 const SEND = { method: 'POST', path: '/api/send' };
@@ -124,7 +124,7 @@ test('odd values are answered or refused, but never fail inside', async (t) => {
 });
 
 test('under ACL nothing is shown without a login, and a login ends with its password', async (t) => {
-  const { api, admin } = await guardedWorld(t);
+  const { api, admin } = await guardedDashboard(t);
   await assert.rejects(api.logIn(PASSWORD, 'operator'), /401/);
   await api.logIn(PASSWORD, 'reader');
   assert.equal((await api.get('session')).user, 'reader');
@@ -136,7 +136,7 @@ test('under ACL nothing is shown without a login, and a login ends with its pass
 });
 
 test('under ACL no answer names or holds what the user may not see', async (t) => {
-  const { api } = await guardedWorld(t);
+  const { api } = await guardedDashboard(t);
   const place = { topic: 'secret', queue: 0, offset: 0 };
   const views = async (): Promise<string[]> => {
     const answers = await Promise.all([

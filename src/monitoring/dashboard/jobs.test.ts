@@ -8,7 +8,7 @@ import { until } from '../../common/until.test.support.ts';
 import { RetryLaterError, Worker } from '../../entry/client.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { startCluster } from '../../testing/index.ts';
-import { type ApiClient, guardedWorld, PASSWORD, serveInFront, world } from './dashboard.test.support.ts';
+import { type ApiClient, guardedDashboard, PASSWORD, serveInFront, world } from './dashboard.test.support.ts';
 import { serveParts } from './index.ts';
 import { Input } from './server/input.ts';
 
@@ -247,7 +247,7 @@ test('the answer says why there is no list: the broker does not know the request
 });
 
 test('under ACL a user needs the rights on group and topics, and the event names the user', async (t) => {
-  const { admin, api, broker } = await guardedWorld(t);
+  const { admin, api, broker } = await guardedDashboard(t);
   await api.post('reset', { group, topic, apply: true });
   const events = broker.internals.history.all().filter((event) => event.group === group);
   assert.deepEqual([...new Set(events.map(({ by }) => by))], ['root@127.0.0.1']);

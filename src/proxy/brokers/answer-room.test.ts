@@ -5,7 +5,7 @@ import { until } from '../../common/until.test.support.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { MemoryBudget, RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { TestCaller } from '../caller.test.support.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker } from '../proxied-broker.test.support.ts';
 import { askWithRoom } from './answer-room.ts';
 
 const LIMIT = 8 * 1024 * 1024;
@@ -18,7 +18,7 @@ const REQUESTS = [
 ];
 
 test('a long message stays at its broker until the proxy has room for it', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
   t.after(() => client.close());
   await world.order(RequestCode.SEND_MESSAGE_V2, SEND, BODY);
@@ -48,7 +48,7 @@ test('a long message stays at its broker until the proxy has room for it', async
 
 test('a gRPC consumer that waits at a proxy of its own gets a long message', async (t) => {
   const nameServer = await nameServerOf(t);
-  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+  const world = await openProxiedBroker(t, {}, {}, false, nameServer.address);
   await world.createTopic('T', 'NORMAL', 1);
   const caller = new TestCaller(t, (await clusterProxyOf(t, nameServer)).port);
   const receiving = caller.receive('T');

@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { RawClient } from '../grpc-client.test.support.ts';
 import { Code } from '../protocol/codes.ts';
 import type { QueryAssignmentResponse } from '../protocol/types.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker } from '../proxied-broker.test.support.ts';
 
 test('topics and groups are looked up at another broker when the first one cannot be reached', async (t) => {
   const nameServer = await nameServerOf(t);
   for (const brokerName of ['broker-a', 'broker-b']) {
-    const world = await openProxyWorld(t, {}, { brokerName }, false, nameServer.address);
+    const world = await openProxiedBroker(t, {}, { brokerName }, false, nameServer.address);
     await world.createTopic('orders');
     if (brokerName === 'broker-a') await world.broker.server.close();
   }

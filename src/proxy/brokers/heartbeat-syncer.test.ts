@@ -7,14 +7,14 @@ import { until } from '../../common/until.test.support.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { RemotingClient, RequestCode } from '../../remoting/index.ts';
 import { GROUP, TestCaller } from '../caller.test.support.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker } from '../proxied-broker.test.support.ts';
 import { heartbeatBody } from './heartbeat.ts';
 
 const SHARED = 'DefaultHeartBeatSyncerTopic';
 
 async function open(t: TestContext, heartbeatSyncerTopicClusterName = '') {
   const nameServer = await nameServerOf(t);
-  const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+  const world = await openProxiedBroker(t, {}, {}, false, nameServer.address);
   await world.createTopic('orders');
   const grpcProxy = await clusterProxyOf(t, nameServer, { heartbeatSyncerTopicClusterName });
   const { port } = grpcProxy;

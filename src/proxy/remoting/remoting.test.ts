@@ -6,7 +6,7 @@ import { type ClientOptions, Producer, PushConsumer, type ReceivedMessage } from
 import { silentLogger, systemClock } from '../../common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { RawClient } from '../grpc-client.test.support.ts';
-import { clusterProxyOf, nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
+import { clusterProxyOf, nameServerOf, openProxiedBroker } from '../proxied-broker.test.support.ts';
 
 const HOST = '127.0.0.1';
 const deps = { clock: systemClock, logger: silentLogger };
@@ -21,7 +21,7 @@ function later<T>(): { readonly promise: Promise<T>; resolve(value: T): void } {
 async function proxyOf(t: TestContext, mode: string): Promise<{ address: string; second: string }> {
   const nameServer = await nameServerOf(t);
   const config = { remotingListenPort: 0 };
-  const world = await openProxyWorld(t, config, {}, false, nameServer.address);
+  const world = await openProxiedBroker(t, config, {}, false, nameServer.address);
   await world.createTopic('orders');
   const proxy = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer, config);
   return { address: `${HOST}:${proxy.port}`, second: `${HOST}:${await proxy.openRemotingPort()}` };
@@ -84,7 +84,7 @@ test('a request that names no broker, or a message that its topic does not take,
 
 test("the proxy's regionId and traceOn replace the broker's in the answer to a send", async (t) => {
   const nameServer = await nameServerOf(t);
-  await (await openProxyWorld(t, {}, {}, false, nameServer.address)).createTopic('orders');
+  await (await openProxiedBroker(t, {}, {}, false, nameServer.address)).createTopic('orders');
   const proxy = await clusterProxyOf(t, nameServer, { regionId: 'north', traceOn: false });
   const client = new RemotingClient(deps);
   t.after(() => client.close());
@@ -102,7 +102,7 @@ test("the proxy's regionId and traceOn replace the broker's in the answer to a s
 for (const spelling of ['as in Java', 'capitalised']) {
   test(`a client that has left one group is announced to a new broker with its other groups (${spelling})`, async (t) => {
     const nameServer = await nameServerOf(t);
-    const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+    const world = await openProxiedBroker(t, {}, {}, false, nameServer.address);
     await world.createTopic('orders');
     const { port } = await clusterProxyOf(t, nameServer);
     const client = new RemotingClient(deps);
@@ -138,7 +138,7 @@ for (const mode of ['local', 'cluster']) {
   for (const isKnown of [true, false]) {
     test(`a client ${isKnown ? 'with' : 'without'} a heartbeat starts over in a recreated topic (${mode} mode)`, async (t) => {
       const nameServer = await nameServerOf(t);
-      const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+      const world = await openProxiedBroker(t, {}, {}, false, nameServer.address);
       const { port } = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer);
       const client = new RemotingClient(deps);
       t.after(() => client.close());

@@ -10,7 +10,7 @@ import { RawClient } from '../grpc-client.test.support.ts';
 import { clusterBrokers, GrpcProxy } from '../index.ts';
 import { Code } from '../protocol/codes.ts';
 import type { StatusResponse } from '../protocol/types.ts';
-import { nameServerOf, openProxyWorld } from '../proxied-broker.test.support.ts';
+import { nameServerOf, openProxiedBroker } from '../proxied-broker.test.support.ts';
 import { ServingStatus } from './health.ts';
 import { framed } from './message-reader.ts';
 
@@ -36,7 +36,7 @@ test('a proxy with access control tells its health to anybody, and serves once i
   const { messages } = await client.call<StatusResponse>('QueryRoute', { topic: { name: 'T' } });
   assert.equal(messages[0]!.status.code, Code.UNAUTHORIZED);
   assert.equal(await healthOf(client), ServingStatus.NOT_SERVING);
-  await openProxyWorld(t, {}, {}, false, address);
+  await openProxiedBroker(t, {}, {}, false, address);
   // A check waits only briefly for the name server, so on a busy machine it may take more than one.
   let status: number | undefined;
   do status = await healthOf(client);
@@ -45,7 +45,7 @@ test('a proxy with access control tells its health to anybody, and serves once i
 });
 
 test('a connection that the proxy closes for its first bytes is named in the log', async (t) => {
-  const world = await openProxyWorld(t, { remotingListenPort: 0, enableRemotingLocalProxyGrpc: false });
+  const world = await openProxiedBroker(t, { remotingListenPort: 0, enableRemotingLocalProxyGrpc: false });
   const cases = [
     [world.proxy.port, 'PROXY nonsense\r\n', 'its PROXY header cannot be read'],
     [await world.proxy.openRemotingPort(), 'PRI * HTTP/2.0\r\n', 'enableRemotingLocalProxyGrpc'],
@@ -59,7 +59,7 @@ test('a connection that the proxy closes for its first bytes is named in the log
 });
 
 test('a long gRPC send waits for the memory that requests to the broker beside the proxy hold', async (t) => {
-  const world = await openProxyWorld(t);
+  const world = await openProxiedBroker(t);
   await world.createTopic('T');
   const client = new RawClient(world.endpoints);
   world.clients.push(client);

@@ -43,7 +43,7 @@ interface Stored {
   readonly bytes: Buffer;
 }
 
-class World {
+class StoreOnFaultyDisk {
   readonly clock = new FakeClock();
   readonly fs = new MemoryFileSystem({ clock: this.clock, directories: ['/store'] });
   readonly random: SeededRandom;
@@ -216,7 +216,12 @@ class World {
   }
 }
 
-async function pull(world: World, { topic, offset }: Stored, filter: TagFilter, maxMessages = 32): Promise<number> {
+async function pull(
+  world: StoreOnFaultyDisk,
+  { topic, offset }: Stored,
+  filter: TagFilter,
+  maxMessages = 32,
+): Promise<number> {
   const cursor = world.store.cursor();
   const { result } = cursor;
   await cursor.select({ topic, queueId: 0, offset, maxMessages, maxBytes: 1 << 20, filter });
@@ -238,7 +243,7 @@ async function pull(world: World, { topic, offset }: Stored, filter: TagFilter, 
   return result.totalBytes;
 }
 
-const READERS: ReadonlyArray<(world: World, message: Stored) => Promise<unknown>> = [
+const READERS: ReadonlyArray<(world: StoreOnFaultyDisk, message: Stored) => Promise<unknown>> = [
   (world, message) => pull(world, message, ALL, 1 + world.random.int(32)),
   (world, message) => pull(world, message, BY_TAG),
   (world, message) => pull(world, message, BY_PROPERTY),
@@ -278,7 +283,7 @@ for (let seed = 1; seed <= 18; seed++) {
   const name = `seed ${seed}${refusesFlag ? ', RWF_NOWAIT refused' : ''}`;
   test(`every reader gets the model's bytes, or an error that has a cause (${name})`, async () => {
     const hasExt = seed % 2 === 0;
-    const world = await Object.assign(new World(seed), { refusesFlag }).restart(hasExt);
+    const world = await Object.assign(new StoreOnFaultyDisk(seed), { refusesFlag }).restart(hasExt);
     const { random } = world;
     await world.fill(900);
     let succeeded = 0;
@@ -309,8 +314,8 @@ for (let seed = 1; seed <= 18; seed++) {
   });
 }
 
-async function coldWorld(hasChecksums = true): Promise<World> {
-  const world = await Object.assign(new World(1), { hasChecksums }).restart();
+async function coldStore(hasChecksums = true): Promise<StoreOnFaultyDisk> {
+  const world = await Object.assign(new StoreOnFaultyDisk(1), { hasChecksums }).restart();
   await world.fill(900);
   await world.restart();
   Object.assign(world, { readBytes: 0, peakBytes: 0, trips: 0 });
@@ -318,8 +323,8 @@ async function coldWorld(hasChecksums = true): Promise<World> {
 }
 
 /** Its messages were written by the running store, and have left that store's own memory. */
-async function hotWorld(refusesFlag: boolean): Promise<World> {
-  const world = await Object.assign(new World(1), { refusesFlag }).restart();
+async function hotStore(refusesFlag: boolean): Promise<StoreOnFaultyDisk> {
+  const world = await Object.assign(new StoreOnFaultyDisk(1), { refusesFlag }).restart();
   await world.fill(900);
   const put = new PutResult();
   for (let i = 0; i < 100; i++) world.store.put(putRequest('Other', new Uint8Array(200 * KIB)), put);
@@ -331,8 +336,8 @@ async function hotWorld(refusesFlag: boolean): Promise<World> {
 }
 
 /** Stores `count` records in each of the topics in turn, and starts the store again. */
-async function interleavedWorld(count: number, sizes: Record<string, number>): Promise<World> {
-  const world = await new World(1).restart();
+async function interleavedStore(count: number, sizes: Record<string, number>): Promise<StoreOnFaultyDisk> {
+  const world = await new StoreOnFaultyDisk(1).restart();
   const put = new PutResult();
   for (let i = 0; i < count; i++) {
     for (const [topic, size] of Object.entries(sizes)) world.store.put(putRequest(topic, new Uint8Array(size)), put);
@@ -344,7 +349,7 @@ async function interleavedWorld(count: number, sizes: Record<string, number>): P
 }
 
 /** Reads a topic to its end, and returns its bytes. */
-async function catchUp({ store }: World, topic: string): Promise<number> {
+async function catchUp({ store }: StoreOnFaultyDisk, topic: string): Promise<number> {
   const cursor = store.cursor();
   const { result } = cursor;
   let bytes = 0;
@@ -357,7 +362,7 @@ async function catchUp({ store }: World, topic: string): Promise<number> {
 }
 
 test('scattered records cost their own bytes, and many readers together keep to the budget', async () => {
-  const world = await coldWorld();
+  const world = await coldStore();
   const starts = world.kept('Sparse').slice(0, 20);
   const sizes = await Promise.all(Array.from({ length: 300 }, (_, i) => pull(world, starts[i % 20]!, ALL)));
   const asked = sizes.reduce((sum, size) => sum + size + 32 * 20, 0);
@@ -367,7 +372,7 @@ test('scattered records cost their own bytes, and many readers together keep to 
 });
 
 test('a filter has the blocks of scattered records verified, since no CRC covers their properties', async () => {
-  const world = await coldWorld();
+  const world = await coldStore();
   const red = world.kept('Sparse').find(({ isRed }) => isRed)!;
   world.corrupt(red, red.bytes.indexOf('red'));
   await world.store
@@ -378,7 +383,7 @@ test('a filter has the blocks of scattered records verified, since no CRC covers
 });
 
 test('a filter reads each candidate once, and searches the whole queue in one pull', async () => {
-  const world = await coldWorld(false);
+  const world = await coldStore(false);
   const sparse = world.kept('Sparse');
   const bytesOf = (list: Stored[]): number => list.reduce((sum, { bytes }) => sum + bytes.length, 0);
   assert.equal(await pull(world, sparse[0]!, BY_PROPERTY), bytesOf(sparse.filter(({ isRed }) => isRed)));
@@ -388,7 +393,7 @@ test('a filter reads each candidate once, and searches the whole queue in one pu
 });
 
 test('dense readers of a cold log share few large reads', async () => {
-  const world = await coldWorld();
+  const world = await coldStore();
   world.missPercent = 0;
   const dense = world.kept('Dense');
   for (let i = 0; i < dense.length; i += 32) await Promise.all([1, 2, 3].map(() => pull(world, dense[i]!, ALL)));
@@ -398,7 +403,7 @@ test('dense readers of a cold log share few large reads', async () => {
 });
 
 test('a queue with a tenth of the log costs its own bytes', async () => {
-  const world = await interleavedWorld(40, { Tenth: 16_000, Other: 144_000 });
+  const world = await interleavedStore(40, { Tenth: 16_000, Other: 144_000 });
   const bytes = await catchUp(world, 'Tenth');
   assert.ok(world.readBytes < 1.1 * bytes, `${world.readBytes} bytes were read for ${bytes}`);
   await world.store.close();
@@ -406,7 +411,7 @@ test('a queue with a tenth of the log costs its own bytes', async () => {
 
 test('scattered readers that miss in the same stretches share their loads', async () => {
   const topics = Array.from({ length: 8 }, (_, i) => `Eighth${i}`);
-  const world = await interleavedWorld(96, Object.fromEntries(topics.map((topic) => [topic, 16_000])));
+  const world = await interleavedStore(96, Object.fromEntries(topics.map((topic) => [topic, 16_000])));
   // The page cache has a log file's bytes only once they have been read.
   world.refusesFlag = true;
   await Promise.all(topics.map((topic) => catchUp(world, topic)));
@@ -417,7 +422,7 @@ test('scattered readers that miss in the same stretches share their loads', asyn
 
 for (const topic of ['Sparse', 'Batch']) {
   test(`on a slow disk a filter answers after about a second, and no message is passed over (${topic})`, async () => {
-    const world = await coldWorld();
+    const world = await coldStore();
     world.tripMs = 50;
     const cursor = world.store.cursor();
     const { result } = cursor;
@@ -442,7 +447,7 @@ for (const topic of ['Sparse', 'Batch']) {
 }
 
 test('a scan ends when its store has closed', async () => {
-  const world = await coldWorld();
+  const world = await coldStore();
   const held: Array<() => void> = [];
   const cursor = world.store.cursor();
   const request = { topic: 'Sparse', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: BY_PROPERTY };
@@ -460,7 +465,7 @@ test('a scan ends when its store has closed', async () => {
 for (const refusesFlag of [false, true]) {
   const way = refusesFlag ? 'by a blocking read' : 'after a miss';
   test(`a hot record that may have come from the disk ${way} must pass its CRC`, async () => {
-    const world = await hotWorld(refusesFlag);
+    const world = await hotStore(refusesFlag);
     const sparse = world.kept('Sparse').slice(0, 8);
     const corrupt = sparse[3]!;
     world.corrupt(corrupt, corrupt.bytes.indexOf(corrupt.key[0]!, 88));
@@ -474,7 +479,7 @@ for (const refusesFlag of [false, true]) {
 }
 
 test('with RWF_NOWAIT refused, hot records are read on the loop until that proves slow', async () => {
-  const world = await hotWorld(true);
+  const world = await hotStore(true);
   const [first] = world.kept('Sparse');
   const costOfPull = async (): Promise<{ blocks: number; hasTrips: boolean }> => {
     Object.assign(world, { blockingReads: 0, trips: 0 });
@@ -496,7 +501,7 @@ test('with RWF_NOWAIT refused, hot records are read on the loop until that prove
 });
 
 test('with RWF_NOWAIT refused, old bytes are read on the loop only just after a thread has read them', async () => {
-  const world = await coldWorld();
+  const world = await coldStore();
   world.refusesFlag = true;
   const message = world.kept('Sparse')[5]!;
   const readAll = async (): Promise<{ blocks: boolean; hasTrips: boolean }> => {
@@ -512,7 +517,7 @@ test('with RWF_NOWAIT refused, old bytes are read on the loop only just after a 
 });
 
 test('a program that starts over after each wait gets its records, also without reads from the page cache', async () => {
-  const world = await coldWorld();
+  const world = await coldStore();
   const { store } = world;
   const rejectsAll = { ...ALL, record: { mayMatch: () => true, matches: () => false } };
   const abandoned = { topic: 'Sparse', queueId: 0, offset: 0, maxMessages: 9, maxBytes: 1 << 20, filter: rejectsAll };

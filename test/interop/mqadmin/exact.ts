@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Credentials, parseJson } from '../../../src/remoting/index.ts';
-import { ACL_CONF, ADMIN, createShop, grant, SHOP, World } from '../../security/configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, createShop, grant, SHOP } from '../../security/configured-cluster.ts';
 import { call } from '../probe.ts';
 import type { Env, Scenario } from '../runner.ts';
 import { CLUSTER_NAME, type RunningBroker } from '../system.ts';
@@ -174,7 +174,7 @@ async function withTwoGroups(env: Env): Promise<void> {
 
 async function withAccessControl(env: Env): Promise<void> {
   const broker = await env.startBroker(env.sutKind, { conf: ACL_CONF });
-  const world = new World();
+  const world = new ConfiguredCluster();
   const admin = world.asker(broker.brokerAddr, ADMIN);
   await createShop(admin);
   await grant(admin, 'Topic:orders*', 'Create');

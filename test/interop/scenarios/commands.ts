@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { Gantry } from '../../monitoring/gantry.ts';
-import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from '../../security/configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, ok, SHOP, sendFields } from '../../security/configured-cluster.ts';
 import type { Env, Scenario } from '../runner.ts';
 
 async function run(env: Env): Promise<void> {
-  const world = new World();
+  const world = new ConfiguredCluster();
   const a = await env.startBroker('java', { conf: ACL_CONF, brokerName: 'a' });
   const b = await env.startBroker('java', { conf: ACL_CONF, brokerName: 'b', namesrvAddr: a.namesrvAddr });
   const gantry = new Gantry(a.namesrvAddr, {

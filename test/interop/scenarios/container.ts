@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ACL_CONF, ADMIN, createShop, SHOP, World } from '../../security/configured-cluster.ts';
+import { ACL_CONF, ADMIN, ConfiguredCluster, createShop, SHOP } from '../../security/configured-cluster.ts';
 import { Child } from '../child.ts';
 import { GANTRY_ENTRY } from '../gantry-system.ts';
 import { isRegistered } from '../probe.ts';
@@ -57,7 +57,7 @@ export const container: Suite = {
     {
       name: 'two brokers with access control serve a gRPC producer and a Java consumer',
       async run(env) {
-        const world = new World();
+        const world = new ConfiguredCluster();
         try {
           const broker = await env.startBroker('gantry', { brokers: 2, conf: ACL_CONF, grpcPort: 0 });
           const second = broker.brokerAddr.replace(/\d+$/, (port) => String(Number(port) + 10));

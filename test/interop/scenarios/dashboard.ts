@@ -13,7 +13,7 @@ import { AdminClient, Producer, PushConsumer, TransactionProducer, Worker } from
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
 import {
   type ApiClient,
-  guardedWorld,
+  guardedDashboard,
   position,
   serveInFront,
   world,
@@ -379,7 +379,7 @@ async function otherSite(visit: Visit): Promise<void> {
 }
 
 async function underAcl(visit: Visit): Promise<void> {
-  const { api } = await guardedWorld(visit);
+  const { api } = await guardedDashboard(visit);
   const page = await visit.open(`${api.url.replace('http:', 'https:')}/#/topics`, { ignoreHTTPSErrors: true });
   await page.getByLabel('User').fill('reader');
   await checkLayout(page, 'login');

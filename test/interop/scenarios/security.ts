@@ -7,6 +7,7 @@ import { type Credentials, type ExtFields, selfSignedCertificate } from '../../.
 import {
   ACL_CONF,
   ADMIN,
+  ConfiguredCluster,
   createShop,
   createTopic,
   grant,
@@ -14,7 +15,6 @@ import {
   ok,
   SHOP,
   sendFields,
-  World,
 } from '../../security/configured-cluster.ts';
 import type { Child } from '../child.ts';
 import type { Options } from '../clients.ts';
@@ -27,8 +27,8 @@ import { adminCommands } from './commands.ts';
 const WRONG: Credentials = { ...SHOP, secretKey: 'wrong' };
 const SIGNED = { user: SHOP.accessKey, password: SHOP.secretKey };
 
-function scenario(name: string, run: (env: Env, world: World) => Promise<void>): Scenario {
-  const world = new World();
+function scenario(name: string, run: (env: Env, world: ConfiguredCluster) => Promise<void>): Scenario {
+  const world = new ConfiguredCluster();
   return { name, run: (env) => run(env, world).finally(() => world.close()) };
 }
 
@@ -119,7 +119,7 @@ const QUESTIONS: Array<[Credentials | undefined, Name, ExtFields?, (object | str
   ),
 ];
 
-async function answersOf(world: World, { brokerAddr }: RunningBroker): Promise<string[]> {
+async function answersOf(world: ConfiguredCluster, { brokerAddr }: RunningBroker): Promise<string[]> {
   const lines: string[] = [];
   for (const [user, ...request] of QUESTIONS) {
     const { body, code, remark } = await world.asker(brokerAddr, user)(...request);
@@ -128,7 +128,7 @@ async function answersOf(world: World, { brokerAddr }: RunningBroker): Promise<s
   return lines;
 }
 
-async function sameFiles(env: Env, world: World): Promise<void> {
+async function sameFiles(env: Env, world: ConfiguredCluster): Promise<void> {
   const options = {
     conf: ACL_CONF,
     storeDir: join(env.dir, 'store'),
@@ -185,7 +185,7 @@ async function mqadmin(env: Env): Promise<void> {
   await java.close();
 }
 
-async function mutualTls(env: Env, world: World): Promise<void> {
+async function mutualTls(env: Env, world: ConfiguredCluster): Promise<void> {
   const pair = selfSignedCertificate(Date.now());
   const [key, cert, file] = ['key.pem', 'cert.pem', 'tls.properties'].map((name) => join(env.dir, name)) as [
     string,

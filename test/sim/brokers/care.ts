@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import type { Machine } from './machine.ts';
-import type { World } from './model/feature.ts';
+import type { FeatureContext } from './model/feature.ts';
 import { attempt, type Operator, type Problem } from './operator.ts';
 
 const LOOK_MS = 300;
@@ -72,7 +72,7 @@ const STEPS: readonly Step[] = [
   },
 ];
 
-export type Care = Pick<World, 'count' | 'operator' | 'time' | 'trace'>;
+export type Care = Pick<FeatureContext, 'count' | 'operator' | 'time' | 'trace'>;
 
 export async function untilHealthy(model: Care, steppedIn?: () => void): Promise<void> {
   const { operator, time, trace } = model;

@@ -15,7 +15,7 @@ const ADDRESS = '10.0.0.1:1000';
 /** A request of 10,000 bytes takes 10 s. */
 const THIN = { latencyMs: 10, bytesPerMs: 1, loss: 0 };
 
-class World {
+class ClientAndServer {
   readonly time = new Timeline();
   readonly random = new SeededRandom(1);
   readonly trace = undefined;
@@ -44,9 +44,9 @@ class World {
   }
 }
 
-function simulate(title: string, story: (world: World) => Promise<void>): void {
+function simulate(title: string, story: (world: ClientAndServer) => Promise<void>): void {
   test(title, () => {
-    const world = new World();
+    const world = new ClientAndServer();
     const played = world.start().then(() => story(world));
     return world.time.run(played, 600_000);
   });

@@ -38,7 +38,7 @@ const WAITS_MS = [0.75 * HOUR_MS, 2 * HOUR_MS, 2 * HOUR_MS, 3 * HOUR_MS];
 /** A consumer's progress is saved and copied after this time. An earlier crash may repeat it. */
 const SAVED_MS = 6000;
 
-class World {
+class OperatedJobs {
   changedJobs = 0;
   changedLetters = 0;
   readonly #s: Scenario;
@@ -276,7 +276,7 @@ class World {
 for (let seed = 0; seed < seedCount(20); seed++) {
   const options = { mode: 'controller', settings: { fileReservedTime: '1000' } } as const;
   scenario(`an action changes exactly the jobs that were named, seed ${seed}`, options, async (s) => {
-    const world = new World(s, seed);
+    const world = new OperatedJobs(s, seed);
     await world.run();
     assert.ok(world.changedJobs > 0 && world.changedLetters > 0, 'the actions have changed jobs and dead letters');
   });

@@ -32,7 +32,7 @@ interface Expected {
   readonly text: string;
 }
 
-class World {
+class ModelledJobs {
   readonly counts = { dropped: 0, copies: 0 };
   readonly #s: Scenario;
   readonly #random: SeededRandom;
@@ -327,7 +327,7 @@ class World {
 for (let seed = 0; seed < seedCount(20); seed++) {
   const options = { mode: 'controller', settings: { fileReservedTime: '1000' } } as const;
   scenario(`the table of jobs equals its model after every step, seed ${seed}`, options, async (s) => {
-    const world = new World(s, seed);
+    const world = new ModelledJobs(s, seed);
     await world.run();
     assert.ok(world.counts.dropped > 0, 'the timer has dropped finished pops');
   });

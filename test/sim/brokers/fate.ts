@@ -13,7 +13,15 @@ import {
 import { GantryError } from '../../../src/common/index.ts';
 import type { MessageFate } from '../../../src/protocol/index.ts';
 import { checkFate, isFinal, newParcel, type Parcel } from './fate-rules.ts';
-import { createGroup, createTopic, type Feature, mayHaveExpired, nameIn, pick, type World } from './model/feature.ts';
+import {
+  createGroup,
+  createTopic,
+  type Feature,
+  type FeatureContext,
+  mayHaveExpired,
+  nameIn,
+  pick,
+} from './model/feature.ts';
 import { attempt, REQUEST_MS } from './operator.ts';
 import { HOUR_MS } from './set-up.ts';
 
@@ -44,13 +52,13 @@ export class Fates implements Feature {
     differSince?: number | undefined;
     hasUnknown?: boolean;
   } = { parcels: new Map(), filters: ['red || blue'], expected: [] };
-  readonly #world: World;
+  readonly #world: FeatureContext;
   #members: Member[] = [];
   #producer: TransactionProducer | undefined;
   #serial = 0;
   #sentInEpisode = 0;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
   }
 

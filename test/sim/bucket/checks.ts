@@ -13,7 +13,7 @@ import {
 } from '../../../src/bucket/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
 import { drain, openStore, ROOT, smallConfig } from '../engine.ts';
-import { World } from '../store-host.ts';
+import { StoreHost } from '../store-host.ts';
 import { bytesOf, countsOf, FILE_BYTES, type Frame, lastIdOf, QUEUES } from './replica.ts';
 
 /** A manifest that was sent, with the log that its writer had then. */
@@ -86,7 +86,7 @@ export async function checkRestore(
   frames: readonly Frame[],
   untilMs: number | undefined,
 ): Promise<void> {
-  const world = new World(1);
+  const world = new StoreHost(1);
   const config = smallConfig({ mappedFileSizeCommitLog: FILE_BYTES, timerRocksDBEnable: false });
   const deps = { fs: world.fs, clock: world.clock, logger: silentLogger };
   const options = { untilMs, settings: { ...config, timerWheelEnable: false } };

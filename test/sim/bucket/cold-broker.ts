@@ -22,7 +22,7 @@ const LOOK_MS = 500;
 const LARGE_CACHE_BYTES = 1 << 24;
 
 /** What the brokers of one history share. */
-export interface ColdWorld {
+export interface SharedByBrokers {
   readonly clock: FakeClock;
   readonly random: Random;
   readonly fs: MemoryFileSystem;
@@ -63,13 +63,13 @@ export class ColdBroker {
   pausedUntil = 0;
   /** Called once, when the cold tier next changes the bucket. The request is under way by then. */
   atNextChange: (() => void) | undefined;
-  readonly #world: ColdWorld;
+  readonly #world: SharedByBrokers;
   /** The uploader's client of the bucket, and the cold tier's. */
   readonly #clients: readonly [MemoryBucket, MemoryBucket];
   readonly #queues = new Map<string, Queue>();
   #isCalm = false;
 
-  constructor(world: ColdWorld, disk: Disk) {
+  constructor(world: SharedByBrokers, disk: Disk) {
     const { clock, fs, random, sizes, trace } = world;
     this.#world = world;
     this.disk = disk;

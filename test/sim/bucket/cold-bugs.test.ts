@@ -7,7 +7,7 @@ import { type Bucket, Catalog, endOfKey } from '../../../src/bucket/index.ts';
 import { FakeClock, GantryError, SeededRandom } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import type { RawRead } from '../../../src/store/index.ts';
-import { ColdBroker, type ColdWorld } from './cold-broker.ts';
+import { ColdBroker, type SharedByBrokers } from './cold-broker.ts';
 import { COLD_FILE_BYTES, Disk, HOUR_MS, Model, RESERVED_HOURS } from './cold-model.ts';
 import { Objects } from './cold-objects.ts';
 import { Reader } from './cold-readers.ts';
@@ -22,7 +22,7 @@ class Group {
   readonly objects = new Objects();
   /** The lines that the brokers have logged. */
   readonly said: string[] = [];
-  readonly #world: ColdWorld = {
+  readonly #world: SharedByBrokers = {
     ...{ clock: this.clock, objects: this.objects, onPut: () => {}, onBroken: assert.ifError },
     trace: (line) => void this.said.push(line),
     random: new SeededRandom(1),

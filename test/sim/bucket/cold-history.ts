@@ -21,7 +21,7 @@ import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.supp
 import { drawProvider } from '../../../src/bucket/target/provider.test.support.ts';
 import { FakeClock, GantryError, SeededRandom } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
-import { ColdBroker, type ColdWorld } from './cold-broker.ts';
+import { ColdBroker, type SharedByBrokers } from './cold-broker.ts';
 import { COLD_FILE_BYTES, Disk, HOUR_MS, KEYS, Model, RESERVED_HOURS, TAGS, TOPICS } from './cold-model.ts';
 import { Objects } from './cold-objects.ts';
 import { Reader } from './cold-readers.ts';
@@ -42,7 +42,7 @@ class ColdHistory {
   readonly #clock = new FakeClock(1_700_000_000_000, { manual: true });
   readonly #objects = new Objects();
   readonly #model = new Model();
-  readonly #world: ColdWorld;
+  readonly #world: SharedByBrokers;
   readonly #hasEntries: boolean;
   /** Every process that has run, since its late requests may still arrive. */
   readonly #processes: ColdBroker[] = [];

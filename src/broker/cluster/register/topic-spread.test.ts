@@ -35,7 +35,7 @@ interface Other {
  * A name server that answers at once, brokers that do so unless `hold` is set, and the broker `a`, whose new topics
  * spread.
  */
-class World {
+class SpreadingCluster {
   readonly clock: FakeClock = new FakeClock();
   readonly logger: CollectingLogger = new CollectingLogger();
   /** Requests as `address what topic`. */
@@ -129,7 +129,7 @@ class World {
 }
 
 test('a new topic is created at every other master of the cluster, as a tool would create it', async () => {
-  const world = new World({ a: {}, b: {}, c: {}, d: { cluster: 'D' }, e: { brokerId: '1' } });
+  const world = new SpreadingCluster({ a: {}, b: {}, c: {}, d: { cluster: 'D' }, e: { brokerId: '1' } });
   world.create('T', 3);
   assert.deepEqual(world.asked, [], 'nothing is sent within the turn of the send');
   assert.deepEqual(
@@ -154,7 +154,7 @@ test('a new topic is created at every other master of the cluster, as a tool wou
 });
 
 test('it does not spread to brokers that create no topics, or that are out of service', async () => {
-  const world = new World({ a: {}, b: { autoCreate: false }, c: { perm: 5 } });
+  const world = new SpreadingCluster({ a: {}, b: { autoCreate: false }, c: { perm: 5 } });
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route', 'b:1 settings']);
   assert.deepEqual(world.logger.texts(), ['new topics do not spread to b: sends create none there']);
@@ -162,16 +162,16 @@ test('it does not spread to brokers that create no topics, or that are out of se
 });
 
 test('a topic that is there is left as it is', async () => {
-  const world = new World({ b: { topics: ['T'] } });
+  const world = new SpreadingCluster({ b: { topics: ['T'] } });
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route', 'b:1 settings', 'b:1 topic T']);
 });
 
 test('nothing is asked where nobody can be: no name server, no route of TBW102', async () => {
-  const alone = new World({}, []);
+  const alone = new SpreadingCluster({}, []);
   alone.create('T');
   assert.deepEqual(await alone.settle(), []);
-  const world = new World({});
+  const world = new SpreadingCluster({});
   world.answers.set('n:1 route', { code: ResponseCode.TOPIC_NOT_EXIST });
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route']);
@@ -181,14 +181,14 @@ test('nothing is asked where nobody can be: no name server, no route of TBW102',
 });
 
 test('the second name server is asked if the first one fails', async () => {
-  const world = new World({ b: {} }, ['n:1', 'n:2']);
+  const world = new SpreadingCluster({ b: {} }, ['n:1', 'n:2']);
   world.dead.add('n:1');
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route', 'n:2 route', 'b:1 settings', 'b:1 topic T', 'b:1 create T']);
 });
 
 test('a topic that was deleted or changed before its turn does not spread', async () => {
-  const world = new World({ b: {} });
+  const world = new SpreadingCluster({ b: {} });
   for (const name of ['Deleted', 'Changed', 'Same']) world.create(name);
   world.here.delete('Deleted');
   world.here.set('Changed', new TopicConfig('Changed', { writeQueueNums: 100 }));
@@ -206,7 +206,7 @@ test('a topic that was deleted or changed before its turn does not spread', asyn
 });
 
 test('a burst is one round: one look at the route and the settings, one request at a time', async () => {
-  const world = new World({ b: {} });
+  const world = new SpreadingCluster({ b: {} });
   for (let i = 0; i < 500; i++) world.create(`T${i}`);
   const asked = await world.settle();
   assert.deepEqual([asked[0], asked[1], asked.length], ['n:1 route', 'b:1 settings', 2 + 2 * 500]);
@@ -215,7 +215,7 @@ test('a burst is one round: one look at the route and the settings, one request 
 });
 
 test('however many topics a peer makes, a bounded number waits, and one line says that the rest does not spread', async () => {
-  const world = new World({ b: {} });
+  const world = new SpreadingCluster({ b: {} });
   for (let i = 0; i < 3 * MAX_WAITING; i++) world.create(`T${i}`);
   await world.settle();
   assert.equal(world.created.length, MAX_WAITING);
@@ -232,7 +232,7 @@ test('however many topics a peer makes, a bounded number waits, and one line say
 });
 
 test('a broker that does not answer holds up no other', async () => {
-  const world = new World({ b: {}, c: {} });
+  const world = new SpreadingCluster({ b: {}, c: {} });
   world.hold = true;
   world.create('T');
   await world.settle();
@@ -247,7 +247,7 @@ test('a broker that does not answer holds up no other', async () => {
 });
 
 test('what failed is tried once more, with what has come since, and then forgotten', async () => {
-  const world = new World({ b: {} });
+  const world = new SpreadingCluster({ b: {} });
   world.dead.add('b:1');
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route', 'b:1 settings']);
@@ -267,7 +267,7 @@ test('what failed is tried once more, with what has come since, and then forgott
 });
 
 test('a name server that fails is asked once more', async () => {
-  const world = new World({ b: {} });
+  const world = new SpreadingCluster({ b: {} });
   world.answers.set('n:1 route', { code: 1, remark: 'no' });
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route']);
@@ -280,7 +280,7 @@ test('a name server that fails is asked once more', async () => {
 });
 
 test('one topic that is refused does not stop those behind it; one that cannot be asked for is not created', async () => {
-  const world = new World({ b: {} });
+  const world = new SpreadingCluster({ b: {} });
   world.answers.set('b:1 create', { code: 1, remark: 'slave broker' });
   world.create('T');
   world.create('U');
@@ -295,7 +295,7 @@ test('one topic that is refused does not stop those behind it; one that cannot b
 });
 
 test('a stop ends it: nothing more is asked or said', async () => {
-  const world = new World({ b: {} });
+  const world = new SpreadingCluster({ b: {} });
   world.hold = true;
   for (const name of ['T', 'U', 'V']) world.create(name);
   await world.settle();
@@ -313,7 +313,7 @@ test('a stop ends it: nothing more is asked or said', async () => {
 
 for (const outcome of ['arrives', 'fails']) {
   test(`a route that ${outcome} after a stop leads to no request and no warning`, async () => {
-    const world = new World({ b: {} }, ['slow:1']);
+    const world = new SpreadingCluster({ b: {} }, ['slow:1']);
     if (outcome === 'fails') world.answers.set('slow:1 route', { code: ResponseCode.SYSTEM_ERROR });
     world.hold = true;
     world.create('T');

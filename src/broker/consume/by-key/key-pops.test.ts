@@ -4,7 +4,7 @@ import type { JsonObject } from '../../../common/index.ts';
 import { PropertyName, parseNumberInfo } from '../../../message/index.ts';
 import { parseJson, ROOM_BYTES } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { type Fields, type PopAnswer, PopWorld } from '../pop/pop-broker.test.support.ts';
+import { type Fields, type PopAnswer, PopBroker } from '../pop/pop-broker.test.support.ts';
 
 const BY_KEY = { order: true, gantryOrder: 'key', gantryLease: true, invisibleTime: 30_000 };
 const RENEWAL = { gantryLease: true, gantryFailed: false };
@@ -16,8 +16,8 @@ function attemptsOf({ ext, popped }: PopAnswer): number[] {
 }
 
 /** The first letter of a body is its key, and the rest its tag. */
-async function worldWith(bodies: readonly string[], group: Fields = {}): Promise<PopWorld> {
-  const world = await PopWorld.open({ queues: 4 });
+async function worldWith(bodies: readonly string[], group: Fields = {}): Promise<PopBroker> {
+  const world = await PopBroker.open({ queues: 4 });
   const { groups } = world.context;
   groups.update([{ ...groups.findOrCreate('G')!, ...group }]);
   await send(world, 0, bodies);
@@ -25,7 +25,7 @@ async function worldWith(bodies: readonly string[], group: Fields = {}): Promise
 }
 
 async function send(
-  world: PopWorld,
+  world: PopBroker,
   queueId: number,
   bodies: readonly string[],
   name: string = PropertyName.SHARDING_KEY,
@@ -40,11 +40,11 @@ async function send(
   await world.broker.dispatched();
 }
 
-function save({ context: { groups, offsets, orders } }: PopWorld): void {
+function save({ context: { groups, offsets, orders } }: PopBroker): void {
   for (const table of [groups, orders, orders.byKey, offsets]) table.persist();
 }
 
-async function crash(world: PopWorld): Promise<void> {
+async function crash(world: PopBroker): Promise<void> {
   await world.kill();
   for (const table of [world.context.orders, world.context.orders.byKey]) table.load();
 }
@@ -279,7 +279,7 @@ test('a slave saves the open keys that it has copied from its master', async () 
 });
 
 /** Pops and acknowledges until nothing comes. */
-async function workOff(world: PopWorld): Promise<string[]> {
+async function workOff(world: PopBroker): Promise<string[]> {
   const bodies: string[] = [];
   for (let answer = await world.pop(BY_KEY); answer.popped.length > 0; answer = await world.pop(BY_KEY)) {
     bodies.push(...bodiesOf(answer));

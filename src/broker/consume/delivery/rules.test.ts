@@ -21,7 +21,7 @@ import {
 } from '../../../remoting/index.ts';
 import { type Answer, FakeChannel } from '../../broker-fixture.test.support.ts';
 import { groupSnapshots } from '../../operate/diagnosis/group-snapshots.ts';
-import { type Fields, LiteWorld } from '../lite/lite-broker.test.support.ts';
+import { type Fields, LiteBroker } from '../lite/lite-broker.test.support.ts';
 
 const ALL = ['m0', 'm1', 'm2', 'm3', 'm4'];
 const WAITING: Fields = { pollTime: 20_000, suspendTimeoutMillis: 20_000, sysFlag: 6 };
@@ -34,14 +34,14 @@ const POP_ORDERS: Record<string, Fields> = {
 
 /** Group G reads in one way. Each message is in queue 0 of topic P, and in its lite topic. */
 class Reading {
-  readonly world: LiteWorld;
-  readonly context: LiteWorld['broker']['context'];
+  readonly world: LiteBroker;
+  readonly context: LiteBroker['broker']['context'];
   readonly code: number;
   readonly fields: Fields;
   readonly queue: string;
   readonly channel = new FakeChannel();
 
-  constructor(world: LiteWorld, code: number, fields: Fields) {
+  constructor(world: LiteBroker, code: number, fields: Fields) {
     this.fields = fields;
     this.world = world;
     this.context = world.broker.context;
@@ -245,7 +245,7 @@ for (const code of requestCodes(({ kind }) => ['pull', 'pop', 'look'].includes(k
   for (const [way, fields] of Object.entries(ways)) {
     for (const [title, rule] of Object.entries(RULES)) {
       test([requestName(code), way, title].filter(Boolean).join(' '), async (t) => {
-        const world = await LiteWorld.open();
+        const world = await LiteBroker.open();
         const { groups } = world.broker.context;
         await world.subscribe('c', ['s']);
         if (way !== '') groups.update([{ ...groups.find('G')!, attributes: new Map([['-lite.bind.topic', '']]) }]);

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { Fields } from './lite-broker.test.support.ts';
-import { LiteWorld } from './lite-broker.test.support.ts';
+import { LiteBroker } from './lite-broker.test.support.ts';
 
 test('administrators see lite topics as RocketMQ shows them', async () => {
-  const world = await LiteWorld.open({ broker: { liteLagLatencyCollectEnable: true } });
+  const world = await LiteBroker.open({ broker: { liteLagLatencyCollectEnable: true } });
   const { clock } = world.broker;
   world.makeGroup('W', { '+lite.sub.wildcard': 'true' });
   await world.subscribe('c1', ['a', 'b']);
@@ -60,7 +60,7 @@ test('administrators see lite topics as RocketMQ shows them', async () => {
 });
 
 test('what administrators ask of the wrong topics and groups is refused', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   world.makeTopic('N', {});
   world.makeGroup('E', {}, 'Elsewhere');
   const { groups } = world.broker.context;

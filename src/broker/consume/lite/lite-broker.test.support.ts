@@ -35,7 +35,7 @@ export interface Popped {
   readonly answer: Answer;
 }
 
-export class LiteWorld {
+export class LiteBroker {
   readonly broker: BrokerFixture;
   readonly #sender: Sender;
 
@@ -51,7 +51,7 @@ export class LiteWorld {
       broker?: Partial<BrokerConfig>;
       store?: Partial<MessageStoreConfig>;
     } = {},
-  ): Promise<LiteWorld> {
+  ): Promise<LiteBroker> {
     const store = { enableLmq: true, enableMultiDispatch: true, ...options.store };
     const broker = await BrokerFixture.open({ ...options, store });
     const { context } = broker;
@@ -59,7 +59,7 @@ export class LiteWorld {
     broker.registerRest();
     new AckMessageProcessor(context).register(broker);
     new ChangeInvisibleTimeProcessor(context).register(broker);
-    const world = new LiteWorld(broker);
+    const world = new LiteBroker(broker);
     context.pop.leases.start();
     context.lite.start();
     if (!context.topics.has('P')) world.makeTopic('P', { '+message.type': 'LITE' });

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
 import { interceptReads } from '../../../store/read/cursor.test.support.ts';
-import { LiteWorld } from './lite-broker.test.support.ts';
+import { LiteBroker } from './lite-broker.test.support.ts';
 
 const MINUTE = 60_000;
 
-async function later(world: LiteWorld, minutes: number): Promise<void> {
+async function later(world: LiteBroker, minutes: number): Promise<void> {
   for (let i = 0; i < minutes; i += 2) {
     await world.pass(2 * MINUTE);
     for (const client of world.broker.context.lite.subscriptions.clientsOf('G')) {
@@ -22,7 +22,7 @@ async function later(world: LiteWorld, minutes: number): Promise<void> {
 }
 
 test('a lite topic without a message for so long as its parent says is deleted, with all that is known of it', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { context } = world.broker;
   world.makeTopic('P', { '+lite.topic.expiration': '20' });
   world.makeTopic('Q', { '+message.type': 'LITE' });
@@ -46,14 +46,14 @@ test('a lite topic without a message for so long as its parent says is deleted, 
 });
 
 test('nothing is deleted in the first minutes of a broker, which may have been down for long', async () => {
-  const before = await LiteWorld.open();
+  const before = await LiteBroker.open();
   before.makeTopic('P', { '+lite.topic.expiration': '1' });
   await before.sends('a', 'a0');
   const { context, clock, fs } = before.broker;
   await context.lite.stop();
   await context.store.close();
   clock.advance(120 * MINUTE);
-  const world = await LiteWorld.open({ fs, clock });
+  const world = await LiteBroker.open({ fs, clock });
   await later(world, 12);
   assert.equal(world.broker.context.lite.lifecycle.lightQueues, 1);
   await later(world, 4);
@@ -61,7 +61,7 @@ test('nothing is deleted in the first minutes of a broker, which may have been d
 });
 
 test('a message that comes while its lite topic expires is kept, or refused', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { lite, store } = world.broker.context;
   world.makeTopic('P', { '+lite.topic.expiration': '20' });
   await world.subscribe('c1', ['a']);
@@ -81,7 +81,7 @@ test('a message that comes while its lite topic expires is kept, or refused', as
 });
 
 test('a send to a light queue whose deletion is under way is refused, and not lost with the queue', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { store } = world.broker.context;
   await world.sends('a', 'a0');
   const hold = world.broker.fs.hold('sync', 'commitlog');
@@ -96,7 +96,7 @@ test('a send to a light queue whose deletion is under way is refused, and not lo
 });
 
 test('the lite topics of a parent go with it, and the offsets of a lite group with the group', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { context } = world.broker;
   await world.subscribe('c1', ['a', 'b']);
   await world.sends('a', 'a0');
@@ -111,7 +111,7 @@ test('the lite topics of a parent go with it, and the offsets of a lite group wi
 });
 
 test('a repeated deletion removes the lite topics of a parent that a new master no longer lists', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { lite, topics } = world.broker.context;
   await world.sends('a', 'a0');
   topics.delete('P');
@@ -120,7 +120,7 @@ test('a repeated deletion removes the lite topics of a parent that a new master 
 });
 
 test('a lite topic that a send makes while its parent is being deleted goes with it', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { lite } = world.broker.context;
   await world.sends('a', 'a0');
   const hold = world.broker.fs.hold('sync', 'commitlog');
@@ -133,7 +133,7 @@ test('a lite topic that a send makes while its parent is being deleted goes with
 });
 
 test('a lite topic that is deleted leaves nothing behind for a client that was to look at it', async () => {
-  const world = await LiteWorld.open({ broker: { liteLagLatencyCollectEnable: true } });
+  const world = await LiteBroker.open({ broker: { liteLagLatencyCollectEnable: true } });
   const { lite } = world.broker.context;
   world.makeGroup('W', { '+lite.sub.wildcard': 'true' });
   await world.ctl('COMPLETE_ADD', 'w1', [], { group: 'W' });
@@ -152,7 +152,7 @@ test('a lite topic that is deleted leaves nothing behind for a client that was t
 });
 
 test('a lite topic that is deleted while a pop reads it: the pop has nothing of it, and a new one of that name loses nothing', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { context } = world.broker;
   const { lite, store } = context;
   await world.subscribe('c1', ['a']);
@@ -172,7 +172,7 @@ test('a lite topic that is deleted while a pop reads it: the pop has nothing of 
 });
 
 test('a lite topic that another master has deleted and made again does not expire by its earlier age', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { lite, store } = world.broker.context;
   world.makeTopic('P', { '+lite.topic.expiration': '20' });
   await world.sends('a', 'old');

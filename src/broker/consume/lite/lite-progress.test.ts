@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lightQueueOf } from '../../../protocol/index.ts';
 import { brokerSnapshot, diagnose, groupSnapshots } from '../../index.ts';
-import { LiteWorld } from './lite-broker.test.support.ts';
+import { LiteBroker } from './lite-broker.test.support.ts';
 
 /** Without this, every group gets all of a queue as short as those here. */
 const NEVER_YOUNG = { broker: { initPopOffsetByCheckMsgInMem: false } };
 
 test('a new lite group gets what was sent since it subscribed, and not the backlog', async () => {
-  const w = await LiteWorld.open(NEVER_YOUNG);
+  const w = await LiteBroker.open(NEVER_YOUNG);
   await w.sends('s', 'old', 'old');
   await w.pass(1000);
   await w.subscribe('c', ['s']);
@@ -17,7 +17,7 @@ test('a new lite group gets what was sent since it subscribed, and not the backl
 });
 
 test('a lite group from an older store gets all of a lite topic in which it has no offset', async () => {
-  const w = await LiteWorld.open(NEVER_YOUNG);
+  const w = await LiteBroker.open(NEVER_YOUNG);
   await w.sends('read', 'x');
   w.broker.context.offsets.commit('c', 'G', lightQueueOf('P', 'read'), 0, 1);
   await w.sends('s', 'a', 'b');
@@ -28,7 +28,7 @@ test('a lite group from an older store gets all of a lite topic in which it has 
 
 for (const conduct of ['fails', 'acknowledges', 'suspends', 'unsubscribes']) {
   test(`a lite consumer that ${conduct} is ${conduct === 'fails' ? '' : 'not '}named as stuck`, async () => {
-    const w = await LiteWorld.open();
+    const w = await LiteBroker.open();
     const { context } = w.broker;
     await w.subscribe('c', ['s']);
     await w.sends('s', 'a', 'b', 'c', 'd', 'e');
@@ -48,7 +48,7 @@ for (const conduct of ['fails', 'acknowledges', 'suspends', 'unsubscribes']) {
 
 for (const isWildcard of [true, false]) {
   test(`a group with ${isWildcard ? 'a wildcard' : 'a list'} catches up on more lite topics than it has events, and all count as lag`, async () => {
-    const w = await LiteWorld.open({ broker: { maxClientEventCount: 4 } });
+    const w = await LiteBroker.open({ broker: { maxClientEventCount: 4 } });
     w.makeGroup('W', isWildcard ? { '+lite.sub.wildcard': 'true' } : {});
     const names = Array.from({ length: 15 }, (_, i) => `s${i}`);
     for (const name of names) await w.sends(name, name);

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
-import { LiteWorld } from './lite-broker.test.support.ts';
+import { LiteBroker } from './lite-broker.test.support.ts';
 
 test('a body that says nothing, an unknown group and a quota are refused; an entry without client, group or topic is passed over', async () => {
-  const world = await LiteWorld.open({ broker: { maxLiteSubscriptionCount: 3 } });
+  const world = await LiteBroker.open({ broker: { maxLiteSubscriptionCount: 3 } });
   const { subscriptions } = world.broker.context.lite;
   const raw = (body: string) => world.broker.ask(RequestCode.LITE_SUBSCRIPTION_CTL, {}, body);
   assert.deepEqual([(await raw('')).code, (await raw('')).remark], [604, 'Request body is null.']);
@@ -29,7 +29,7 @@ test('a body that says nothing, an unknown group and a quota are refused; an ent
 });
 
 test('a client of a group may subscribe to as many lite topics as its group says', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   world.makeGroup('G', { '+lite.sub.client.quota': '2' });
   await world.subscribe('c1', ['a', 'b']);
   await world.subscribe('c2', ['a', 'b']);
@@ -39,7 +39,7 @@ test('a client of a group may subscribe to as many lite topics as its group says
 });
 
 test('subscriptions are added and taken in parts, set as a whole, and end together', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { subscriptions } = world.broker.context.lite;
   const has = (): string[] => [...(subscriptions.of('c1')?.queues ?? [])].sort();
   await world.subscribe('c1', ['a', 'b']);
@@ -53,13 +53,13 @@ test('subscriptions are added and taken in parts, set as a whole, and end togeth
 });
 
 test('names that can have no queue are left out', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   await world.subscribe('c1', ['a', 'a/b', 'a$b', 'a,b', '', 'x'.repeat(300)]);
   assert.equal(world.broker.context.lite.subscriptions.count, 1);
 });
 
 test('a lite topic for one client alone goes to the newest, and the former one is told', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   world.makeGroup('G', { '+lite.sub.model': 'Exclusive', '+lite.sub.reset.offset.exclusive': 'true' });
   const channel = new FakeChannel();
   assert.equal((await world.ctl('PARTIAL_ADD', 'c1', ['a', 'b'], {}, channel)).code, 0);
@@ -77,7 +77,7 @@ test('a lite topic for one client alone goes to the newest, and the former one i
 });
 
 test('a subscription may say where it begins, and leaving may begin anew', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   world.makeGroup('G', { '+lite.sub.reset.offset.unsubscribe': 'true' });
   await world.sends('a', 'a0', 'a1', 'a2');
   const from = (type: string, value: number) => ({ offsetOption: { type, value } });
@@ -100,7 +100,7 @@ test('a subscription may say where it begins, and leaving may begin anew', async
 });
 
 test('a group with a wildcard takes all lite topics of its parent, also new ones, and those that were there before', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   world.makeTopic('P2', { '+message.type': 'LITE' });
   world.makeGroup('W', { '+lite.sub.wildcard': 'true' });
   const wild = { group: 'W' };
@@ -125,7 +125,7 @@ test('a group with a wildcard takes all lite topics of its parent, also new ones
 });
 
 test('several clients share a lite topic; each group gets all of it', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   world.makeGroup('H');
   for (const client of ['c1', 'c2']) await world.subscribe(client, ['a']);
   await world.subscribe('h1', ['a'], { group: 'H' });
@@ -147,7 +147,7 @@ test('several clients share a lite topic; each group gets all of it', async () =
 });
 
 test('subscriptions that are not renewed end', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { subscriptions } = world.broker.context.lite;
   await world.subscribe('c1', ['a']);
   await world.subscribe('c2', ['a']);
@@ -158,7 +158,7 @@ test('subscriptions that are not renewed end', async () => {
 });
 
 test('what a client was given and does not fetch goes to another one', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { events } = world.broker.context.lite;
   await world.subscribe('c1', ['a']);
   await world.subscribe('c2', ['a']);
@@ -171,7 +171,7 @@ test('what a client was given and does not fetch goes to another one', async () 
 });
 
 test('a client that subscribes to more than it can be given gets all of it in time', async () => {
-  const world = await LiteWorld.open({ broker: { maxClientEventCount: 5 } });
+  const world = await LiteBroker.open({ broker: { maxClientEventCount: 5 } });
   const names = Array.from({ length: 30 }, (_, i) => `l${i}`);
   await world.subscribe('c1', names);
   for (const name of names) await world.sends(name, name);
@@ -187,7 +187,7 @@ test('a client that subscribes to more than it can be given gets all of it in ti
 });
 
 test('setting all that a client subscribes to is no way around the quotas, and keeps what it has', async () => {
-  const world = await LiteWorld.open({ broker: { maxLiteSubscriptionCount: 5 } });
+  const world = await LiteBroker.open({ broker: { maxLiteSubscriptionCount: 5 } });
   const { subscriptions } = world.broker.context.lite;
   world.makeGroup('G', { '+lite.sub.client.quota': '3' });
   assert.equal((await world.ctl('COMPLETE_ADD', 'c1', ['a', 'b', 'c'])).code, 0);
@@ -213,7 +213,7 @@ test('setting all that a client subscribes to is no way around the quotas, and k
 });
 
 test('clients that were refused, that left or lost what they had are not remembered', async () => {
-  const world = await LiteWorld.open({ broker: { maxLiteSubscriptionCount: 1 } });
+  const world = await LiteBroker.open({ broker: { maxLiteSubscriptionCount: 1 } });
   const { subscriptions } = world.broker.context.lite;
   world.makeGroup('G', { '+lite.sub.model': 'Exclusive' });
   await world.subscribe('c1', ['a']);
@@ -227,7 +227,7 @@ test('clients that were refused, that left or lost what they had are not remembe
 });
 
 test('a wildcard subscription to a topic whose name holds an "@" leaves nothing behind', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { subscriptions } = world.broker.context.lite;
   world.makeGroup('W', { '+lite.sub.wildcard': 'true' });
   for (const topic of ['P', 'a@b', 'a@W@c']) {

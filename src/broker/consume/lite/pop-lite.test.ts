@@ -5,10 +5,10 @@ import { lightQueueOf } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { interceptReads } from '../../../store/read/cursor.test.support.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
-import { LiteWorld } from './lite-broker.test.support.ts';
+import { LiteBroker } from './lite-broker.test.support.ts';
 
 test('what is sent to a lite topic comes to the client that subscribes to it, in order, until it is acknowledged', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   await world.subscribe('c1', ['a', 'b']);
   assert.equal((await world.pop('c1')).code, 210);
   await world.sends('a', 'a0', 'a1');
@@ -32,7 +32,7 @@ test('what is sent to a lite topic comes to the client that subscribes to it, in
 });
 
 test('what was not acknowledged in time comes again, counted; a pop that waits is woken by it, and by a message', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   await world.subscribe('c1', ['a']);
   await world.sends('a', 'a0', 'a1');
   const first = await world.pop('c1', { invisibleTime: 5000 });
@@ -57,7 +57,7 @@ test('what was not acknowledged in time comes again, counted; a pop that waits i
 });
 
 test('a pop that waits is answered when its time is over, and one whose client has gone is let go', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { hold } = world.broker.context.lite;
   await world.subscribe('c1', ['a']);
   const waiting = world.pop('c1', { pollTime: 15_000 });
@@ -77,7 +77,7 @@ test('a pop that waits is answered when its time is over, and one whose client h
 });
 
 test('a pop that waits on a connection that closes gives up its place at once', async () => {
-  const world = await LiteWorld.open({ broker: { maxPopPollingSize: 2 } });
+  const world = await LiteBroker.open({ broker: { maxPopPollingSize: 2 } });
   const { hold } = world.broker.context.lite;
   await world.subscribe('c1', ['a']);
   const gone = new FakeChannel();
@@ -96,7 +96,7 @@ test('a pop that waits on a connection that closes gives up its place at once', 
 });
 
 test('pops that may not be are refused in RocketMQ’s words', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { context } = world.broker;
   world.makeTopic('N', {});
   world.makeGroup('Q', {}, 'Elsewhere');
@@ -127,7 +127,7 @@ test('pops that may not be are refused in RocketMQ’s words', async () => {
 });
 
 test('forged, foreign, late and repeated acknowledgements move no offset that they should not', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   await world.subscribe('c1', ['a']);
   await world.sends('a', 'a0', 'a1', 'a2');
   const { got } = await world.pop('c1', { maxMsgNum: 2 });
@@ -153,7 +153,7 @@ test('forged, foreign, late and repeated acknowledgements move no offset that th
 });
 
 test('the invisible time of a message can be changed, and a whole lite topic be put off without counting', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   await world.subscribe('c1', ['a']);
   await world.sends('a', 'a0');
   const first = await world.pop('c1');
@@ -181,7 +181,7 @@ test('the invisible time of a message can be changed, and a whole lite topic be 
 });
 
 test('offsets are saved, and after a restart all that was not acknowledged comes again', async () => {
-  const before = await LiteWorld.open();
+  const before = await LiteBroker.open();
   await before.subscribe('c1', ['a@b.org']);
   await before.sends('a@b.org', 'a0', 'a1', 'a2');
   const { got } = await before.pop('c1');
@@ -191,7 +191,7 @@ test('offsets are saved, and after a restart all that was not acknowledged comes
   await context.lite.stop();
   await context.store.close();
   clock.advance(1000);
-  const world = await LiteWorld.open({ fs, clock });
+  const world = await LiteBroker.open({ fs, clock });
   assert.equal(world.offsetOf('a@b.org'), 1);
   // Unlike in RocketMQ, acknowledging the last message does not skip the one before.
   assert.equal((await world.ack(got[2]!)).code, 13);
@@ -205,7 +205,7 @@ test('offsets are saved, and after a restart all that was not acknowledged comes
 });
 
 test('after a restart, the handle of a lost message does not acknowledge the one that has its offset', async () => {
-  const before = await LiteWorld.open();
+  const before = await LiteBroker.open();
   await before.subscribe('c1', ['a']);
   await before.sends('a', 'a0');
   const [first] = (await before.pop('c1')).got;
@@ -215,14 +215,14 @@ test('after a restart, the handle of a lost message does not acknowledge the one
   await context.lite.stop();
   await context.store.close();
   clock.advance(1000);
-  const world = await LiteWorld.open({ fs, clock });
+  const world = await LiteBroker.open({ fs, clock });
   await world.sends('a', 'a1');
   assert.equal((await world.ack({ ...first!, offset: 1 })).code, 13);
   assert.equal(world.offsetOf('a'), 1);
 });
 
 test('a lite topic can be read by pulls, and searched by time', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   await world.sends('a', 'a0', 'a1');
   const search = { topic: 'P', queueId: 0, timestamp: 0, liteTopic: 'a' };
   const found = await world.broker.ask(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, search);
@@ -232,7 +232,7 @@ test('a lite topic can be read by pulls, and searched by time', async () => {
 });
 
 test('without events every pop looks at all that its client subscribes to', async () => {
-  const world = await LiteWorld.open({ broker: { enableLiteEventMode: false } });
+  const world = await LiteBroker.open({ broker: { enableLiteEventMode: false } });
   await world.subscribe('c1', ['a', 'b', 'c']);
   await world.sends('a', 'a0');
   await world.sends('c', 'c0');
@@ -241,7 +241,7 @@ test('without events every pop looks at all that its client subscribes to', asyn
 
 for (const kind of ['single lite topics', 'a wildcard'] as const) {
   test(`a message that cannot be read when a client of a group with ${kind} pops comes to it later`, async () => {
-    const world = await LiteWorld.open();
+    const world = await LiteBroker.open();
     const { lite, store } = world.broker.context;
     if (kind === 'a wildcard') {
       world.makeGroup('G', { '+lite.sub.wildcard': 'true' });
@@ -261,7 +261,7 @@ for (const kind of ['single lite topics', 'a wildcard'] as const) {
 }
 
 test('messages of lite topics that are popped and acknowledged are counted for their parent, and the figures stay', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { traffic } = world.broker.context;
   traffic.start();
   await world.subscribe('c1', ['a', 'b']);
@@ -279,7 +279,7 @@ test('messages of lite topics that are popped and acknowledged are counted for t
 
 for (const hasLed of [false, true]) {
   test(`a new master that ${hasLed ? 'has' : 'has not'} led before takes the acknowledgement of its predecessor's pop`, async () => {
-    const world = await LiteWorld.open();
+    const world = await LiteBroker.open();
     await world.subscribe('c1', ['a']);
     await world.sends('a', 'a0');
     if (hasLed) await world.pop('c1');
@@ -296,7 +296,7 @@ for (const hasLed of [false, true]) {
 }
 
 test('the reset of a lite topic wakes the pop that waits, without a new message', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   await world.subscribe('c1', ['a']);
   await world.sends('a', 'a0', 'a1');
   for (const got of (await world.pop('c1')).got) await world.ack(got);

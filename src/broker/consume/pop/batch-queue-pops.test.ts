@@ -15,8 +15,8 @@ import { registerConsumerManage } from '../../state/offset/consumer-manage.ts';
 import { TopicConfig } from '../../state/topic/topic-config.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
 import { popRetryOf } from '../popped/retry-message.ts';
-import { ReviveWorld, ROUNDS_MS } from '../unordered/revive/revive-broker.test.support.ts';
-import { type Fields, type Popped, PopWorld } from './pop-broker.test.support.ts';
+import { ReviveBroker, ROUNDS_MS } from '../unordered/revive/revive-broker.test.support.ts';
+import { type Fields, PopBroker, type Popped } from './pop-broker.test.support.ts';
 
 const RETRY = '%RETRY%G_B';
 const BATCH = SysFlag.NEED_UNWRAP | SysFlag.INNER_BATCH;
@@ -26,17 +26,17 @@ const FAILURE = { gantryFailed: true, gantryLastError: 'away' };
 const BY_KEY = { order: true, gantryOrder: 'key', gantryLease: true };
 const bodiesOf = (popped: readonly Popped[]): string[] => popped.map(({ body }) => body);
 
-type World = PopWorld | ReviveWorld;
+type BatchBroker = PopBroker | ReviveBroker;
 
-function makeTopic({ broker: { context } }: World): void {
+function makeTopic({ broker: { context } }: BatchBroker): void {
   const topic = new TopicConfig('B', { readQueueNums: 1, writeQueueNums: 1 });
   context.topics.update([{ topic, attributes: new Map([['+queue.type', 'BatchCQ']]) }]);
   context.groups.findOrCreate('G');
   for (const table of [context.topics, context.groups]) table.persistIfChanged();
 }
 
-async function opened(broker: Partial<BrokerConfig> = {}): Promise<PopWorld> {
-  const w = await PopWorld.open({ broker });
+async function opened(broker: Partial<BrokerConfig> = {}): Promise<PopBroker> {
+  const w = await PopBroker.open({ broker });
   w.context.revive.start();
   makeTopic(w);
   return w;
@@ -53,19 +53,19 @@ function batchOf(bodies: readonly string[], more: Record<string, string> = {}): 
   );
 }
 
-async function put(w: World, body: Uint8Array, count: number, sysFlag = BATCH): Promise<void> {
+async function put(w: BatchBroker, body: Uint8Array, count: number, sysFlag = BATCH): Promise<void> {
   const properties = new Map([['INNER_NUM', String(count)]]);
   await w.settle(w.broker.put(messageWith({ topic: 'B', sysFlag, properties, body })));
   await w.settle(w.broker.dispatched());
 }
 
-function send(w: World, bodies: readonly string[], isCompressed = false): Promise<void> {
+function send(w: BatchBroker, bodies: readonly string[], isCompressed = false): Promise<void> {
   const body = batchOf(bodies);
   if (!isCompressed) return put(w, body, bodies.length);
   return put(w, deflateSync(body), bodies.length, BATCH | SysFlag.COMPRESSED | SysFlag.COMPRESSION_ZLIB);
 }
 
-async function pop(w: PopWorld, fields: Fields = {}): Promise<Popped[]> {
+async function pop(w: PopBroker, fields: Fields = {}): Promise<Popped[]> {
   return (await w.pop({ topic: 'B', invisibleTime: INVISIBLE_MS, ...fields })).popped;
 }
 
@@ -120,14 +120,14 @@ const STORES: Record<string, Partial<BrokerConfig>> = {
 };
 
 /** Each way leaves a message unfinished, and returns after how long it is due. */
-const WAYS: Record<string, (w: PopWorld, one: Popped) => Promise<number>> = {
+const WAYS: Record<string, (w: PopBroker, one: Popped) => Promise<number>> = {
   'its invisible time ends': async () => INVISIBLE_MS,
   'it fails with a short wait': async (w, one) => changed(w, one, 2000, FAILURE),
   'it fails with a long wait': async (w, one) => changed(w, one, HOUR_MS, FAILURE),
   'its renewed lease ends': async (w, one) => changed(w, one, 40_000, { gantryLease: true, gantryFailed: false }),
 };
 
-async function changed(w: PopWorld, one: Popped, ms: number, fields: Fields): Promise<number> {
+async function changed(w: PopBroker, one: Popped, ms: number, fields: Fields): Promise<number> {
   assert.equal((await w.settle(w.change(one, ms, fields))).code, 0);
   return ms;
 }
@@ -284,7 +284,7 @@ test('a record that is no valid batch is one message, which comes back and block
 });
 
 test('in a check point of RocketMQ or of release 0.9, the first offset of a batch names all its members', async () => {
-  const w = await new ReviveWorld().start();
+  const w = await new ReviveBroker().start();
   makeTopic(w);
   await send(w, ['a', 'b', 'c']);
   await send(w, ['d', 'e'], true);
@@ -297,7 +297,7 @@ test('in a check point of RocketMQ or of release 0.9, the first offset of a batc
 });
 
 test('the least offset of a batch queue is -1 until it has a message, and that of another queue is 0', async () => {
-  const world = await PopWorld.open();
+  const world = await PopBroker.open();
   registerConsumerManage(world.broker, world.context);
   const topic = new TopicConfig('B', { readQueueNums: 1, writeQueueNums: 1 });
   world.context.topics.update([{ topic, attributes: new Map([['+queue.type', 'BatchCQ']]) }]);
@@ -309,7 +309,7 @@ test('the least offset of a batch queue is -1 until it has a message, and that o
   assert.equal(await least('B'), '0');
 });
 
-async function pull(w: PopWorld, sender: { language: string; version: number }, fields: Fields) {
+async function pull(w: PopBroker, sender: { language: string; version: number }, fields: Fields) {
   const asked = {
     consumerGroup: 'G',
     topic: 'B',
@@ -328,7 +328,7 @@ async function pull(w: PopWorld, sender: { language: string; version: number }, 
   return { messages: decodeMessages(body), next: Number(ext['nextBeginOffset']) };
 }
 
-async function openedForPulls(): Promise<PopWorld> {
+async function openedForPulls(): Promise<PopBroker> {
   const w = await opened();
   w.broker.registerRest();
   return w;

@@ -5,15 +5,15 @@ import { test } from 'node:test';
 import { encodeBits, receiptHandleText } from '../../../message/index.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 const LOG = '/store/commitlog/00000000000000000000';
 const POP = 200050;
 const WANTS = { consumerGroup: 'G', topic: 'T', queueId: 0, maxMsgNums: 4, invisibleTime: 60_000, bornTime: 0 };
 
 /** A pop that waits for the disk; `end` lets it continue. */
-async function underWay(): Promise<{ w: PopWorld; end: () => Promise<void> }> {
-  const w = await PopWorld.open();
+async function underWay(): Promise<{ w: PopBroker; end: () => Promise<void> }> {
+  const w = await PopBroker.open();
   await w.send(numbered(10));
   await w.pass(11_000);
   await w.kill();
@@ -58,7 +58,7 @@ test('a pop that waited while its topic was deleted takes nothing, and the next 
 });
 
 test('a message whose time changes three times within a millisecond comes back: no two of its check points bear one name', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['m']);
   const [popped] = (await w.pop()).popped;
   await w.pass(10);
@@ -82,7 +82,7 @@ test('a message whose time changes three times within a millisecond comes back: 
 });
 
 test('acknowledgements in the name of groups that there are not leave nothing behind in memory', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['m']);
   const [popped] = (await w.pop()).popped;
   const { pop, traffic } = w.context;
@@ -100,7 +100,7 @@ test('acknowledgements in the name of groups that there are not leave nothing be
 });
 
 test('messages whose check point could not be written are not in flight: the queue is not closed for them', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(10));
   w.fs.fail({ operation: 'write', path: /commitlog/, code: 'DISK_FULL' });
   const refused = await w.pop({ maxMsgNums: 5 });
@@ -110,7 +110,7 @@ test('messages whose check point could not be written are not in flight: the que
 });
 
 test('an acknowledgement of more messages than a record may name takes several, which are all read', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(1100));
   const bits = encodeBits(Array.from({ length: 1100 }, (_, i) => i));
   const now = w.clock.now();
@@ -121,7 +121,7 @@ test('an acknowledgement of more messages than a record may name takes several, 
 });
 
 test('a batch of acknowledgements that is made to name millions of messages is refused', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['m']);
   const all = Buffer.alloc(8192, 255).toString('base64');
   const ack = { c: 'G', t: 'T', r: '0', so: 0, q: 0, rq: 0, pt: w.clock.now(), it: 60_000, b: all };

@@ -4,24 +4,24 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 const RETRY = '%RETRY%G_T';
 const SHORT = { invisibleTime: 2000 };
 
-async function opened(broker: Partial<BrokerConfig> = {}): Promise<PopWorld> {
-  const w = await PopWorld.open({ broker });
+async function opened(broker: Partial<BrokerConfig> = {}): Promise<PopBroker> {
+  const w = await PopBroker.open({ broker });
   w.context.groups.findOrCreate('G');
   w.context.groups.persistIfChanged();
   return w;
 }
 
-async function recreate(w: PopWorld): Promise<void> {
+async function recreate(w: PopBroker): Promise<void> {
   await w.settle(w.context.store.deleteTopics(['T']));
   w.context.offsets.removeTopic('T');
 }
 
-async function revived(w: PopWorld): Promise<string[]> {
+async function revived(w: PopBroker): Promise<string[]> {
   w.context.revive.start();
   await w.pass(30_000, 100);
   return w.bodies(RETRY);

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { interceptReads } from '../../../store/read/cursor.test.support.ts';
 import { FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 const LOG = '/store/commitlog/00000000000000000000';
 const POP = 200050;
@@ -24,8 +24,8 @@ const WANTS = {
 };
 
 /** Ten messages that are no longer in memory. */
-async function open(): Promise<PopWorld> {
-  const w = await PopWorld.open();
+async function open(): Promise<PopBroker> {
+  const w = await PopBroker.open();
   await w.send(numbered(10));
   await w.pass(11_000);
   await w.kill();
@@ -54,7 +54,7 @@ test('while a pop waits for the disk its queue is closed to others, who are told
 test('the records of pops are nobody’s sends: only beside sends pops of old messages keep to gantryColdReadBytesPerSecond', async () => {
   const store = { gantryColdReadBytesPerSecond: 1000, mappedFileSizeCommitLog: 4 * 1024 * 1024 };
   for (const isSending of [false, true]) {
-    const w = await PopWorld.open({ store });
+    const w = await PopBroker.open({ store });
     await w.send(numbered(10).map((name) => name.padEnd(300_000, '.')));
     await w.pass(11_000);
     await w.kill();
@@ -75,7 +75,7 @@ test('the records of pops are nobody’s sends: only beside sends pops of old me
 });
 
 test('a pop that has waited a second for the disk answers with what it has, and reads no further queue', async () => {
-  const w = await PopWorld.open({ queues: 8 });
+  const w = await PopBroker.open({ queues: 8 });
   for (let queueId = 0; queueId < 8; queueId++) await w.send([`m${queueId}`], { queueId, tag: 'a' });
   let selections = 0;
   interceptReads(w.context.store, {
@@ -110,7 +110,7 @@ test('a client that has gone while its pop waited takes nothing', async () => {
 });
 
 test('a damaged record is left out, of the answer and of the check point', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(5));
   const places = (await w.drain()).map(({ physicalOffset }) => physicalOffset);
   await w.pass(11_000);
@@ -137,7 +137,7 @@ test('a log that cannot be read is told, harms no other pop, and the queue is op
 });
 
 test('the queues of a backlog stay close to each other in the log, so that they share its reads', async () => {
-  const w = await PopWorld.open({
+  const w = await PopBroker.open({
     queues: 4,
     store: {
       mappedFileSizeCommitLog: 64 * 1024 * 1024,
@@ -156,7 +156,7 @@ test('the queues of a backlog stay close to each other in the log, so that they 
 });
 
 test('a backlog that fits into memory is popped evenly, although its queues were filled one after the other', async () => {
-  const w = await PopWorld.open({ queues: 4, store: { mappedFileSizeCommitLog: 16 * 1024 * 1024 } });
+  const w = await PopBroker.open({ queues: 4, store: { mappedFileSizeCommitLog: 16 * 1024 * 1024 } });
   for (let queueId = 0; queueId < 4; queueId++) await w.send(Array(200).fill('.'.repeat(3000)), { queueId });
   const taken = [0, 0, 0, 0];
   for (let pops = 0; pops < 400; pops++) {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 const JOBS = 8;
 
 async function popTogether() {
-  const w = await PopWorld.open({ broker: { timerCongestNumEachSlot: 1 } });
+  const w = await PopBroker.open({ broker: { timerCongestNumEachSlot: 1 } });
   w.context.revive.start();
   await w.send(numbered(JOBS));
   const { popped } = await w.settle(w.pop({ maxMsgNums: JOBS, invisibleTime: 30_000 }));

@@ -8,7 +8,7 @@ import { CHECKOUT } from '../../../common/checkout.test.support.ts';
 import { decodeMessages, parseProperties } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 const FIXTURE = `${CHECKOUT}/test/fixtures/broker-frames/java-5.5.0-pop.jsonl`;
 
@@ -54,7 +54,7 @@ function essence(bytes: Uint8Array): object[] {
 }
 
 test('recorded pops, acknowledgements and changes are answered as a Java broker answered them', async () => {
-  const w = await PopWorld.open({
+  const w = await PopBroker.open({
     now: exchanges[0]!.t - 1000,
     broker: {
       brokerClusterName: 'GoldenCluster',

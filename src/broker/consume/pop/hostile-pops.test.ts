@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { type Popped, PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker, type Popped } from './pop-broker.test.support.ts';
 
 /** Checks that another group can consume everything as usual. */
-async function assertUnharmed(w: PopWorld, expected: readonly string[]): Promise<void> {
+async function assertUnharmed(w: PopBroker, expected: readonly string[]): Promise<void> {
   const { popped } = await w.pop({ consumerGroup: 'Other' });
   assert.deepEqual(
     popped.map(({ body }) => body),
@@ -18,8 +18,8 @@ async function assertUnharmed(w: PopWorld, expected: readonly string[]): Promise
   assert.deepEqual(w.broker.logger.texts('error'), []);
 }
 
-async function withPopped(): Promise<{ w: PopWorld; popped: Popped }> {
-  const w = await PopWorld.open({ queues: 2 });
+async function withPopped(): Promise<{ w: PopBroker; popped: Popped }> {
+  const w = await PopBroker.open({ queues: 2 });
   await w.send(numbered(3));
   const answer = await w.pop({ queueId: 0 });
   return { w, popped: answer.popped[0]! };
@@ -180,7 +180,7 @@ test('batches that make no sense', async () => {
 });
 
 test('pops that ask for too much, for too little, for what is not there, or too late', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(3));
   const refusals: Array<[fields: Record<string, string | number | boolean>, code: number, remark: RegExp]> = [
     [{ maxMsgNums: 33 }, 29, /pop message's num is greater than 32/],
@@ -206,7 +206,7 @@ test('pops that ask for too much, for too little, for what is not there, or too 
 });
 
 test('pops that are forbidden: by the broker, the topic, the group, and without a timer', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(1));
   const { config, groups, topics } = w.context;
   config.brokerPermission = 2;

@@ -4,10 +4,10 @@ import { decodeMessages } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
 import { registerPeekMessage } from './peek-message.ts';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 test('a peek shows what would be popped next, and takes nothing', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   registerPeekMessage(w.broker, w.context);
   await w.send(numbered(5));
   await w.pop({ maxMsgNums: 2 });
@@ -26,7 +26,7 @@ test('a peek shows what would be popped next, and takes nothing', async () => {
 });
 
 test('a peek takes no more bytes of all queues than of one', async () => {
-  const w = await PopWorld.open({ queues: 8, store: { mappedFileSizeCommitLog: 1024 * 1024 } });
+  const w = await PopBroker.open({ queues: 8, store: { mappedFileSizeCommitLog: 1024 * 1024 } });
   registerPeekMessage(w.broker, w.context);
   for (let queueId = 0; queueId < 8; queueId++) await w.settle(w.send(['x'.repeat(700_000)], { queueId }));
   await w.pop({ maxMsgNums: 0 });
@@ -37,7 +37,7 @@ test('a peek takes no more bytes of all queues than of one', async () => {
 });
 
 test('a peek that may not be is refused, and makes no group', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   registerPeekMessage(w.broker, w.context);
   await w.pop();
   const wants = { consumerGroup: 'G', topic: 'T', queueId: -1, maxMsgNums: 2 };

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 const bodies = (popped: ReadonlyArray<{ body: string }>): string[] => popped.map(({ body }) => body);
 
 test('a pop hands out what is there, moves on, and leaves a check point as a Java broker would write it', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['a', 'b', 'c']);
   const answer = await w.pop({ maxMsgNums: 2 });
   const popTime = w.clock.now();
@@ -48,7 +48,7 @@ test('a pop hands out what is there, moves on, and leaves a check point as a Jav
 });
 
 test('acknowledgements that come together are one record, a single one is as a Java broker writes it', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['a', 'b', 'c']);
   const { popped } = await w.pop();
   const popTime = w.clock.now();
@@ -77,7 +77,7 @@ test('acknowledgements that come together are one record, a single one is as a J
 });
 
 test('acknowledgements of different check points and groups are not mixed up in one turn', async () => {
-  const w = await PopWorld.open({ queues: 2 });
+  const w = await PopBroker.open({ queues: 2 });
   await w.send(['a', 'b']);
   await w.send(['c'], { queueId: 1 });
   const first = await w.pop();
@@ -104,7 +104,7 @@ test('acknowledgements of different check points and groups are not mixed up in 
 });
 
 test('a batch acknowledgement is a record for each check point', async () => {
-  const w = await PopWorld.open({ queues: 2 });
+  const w = await PopBroker.open({ queues: 2 });
   await w.send(['a', 'b', 'c']);
   await w.send(['d'], { queueId: 1 });
   const { popped, ext } = await w.pop();
@@ -134,7 +134,7 @@ test('a batch acknowledgement is a record for each check point', async () => {
 });
 
 test('a batch with ordered messages is answered when no pop reads their queue, and names an illegal offset', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['a', 'b', 'c']);
   const { ext } = await w.pop({ order: true, maxMsgNums: 2 });
   const ordered = { c: 'G', it: 60_000, pt: Number(ext['popTime']), q: 0, r: '0', rq: 999, so: 0, t: 'T' };
@@ -161,7 +161,7 @@ test('a batch with ordered messages is answered when no pop reads their queue, a
 });
 
 test('a changed invisible time is a check point of its own and an acknowledgement of the old place', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['a', 'b']);
   const { popped, ext } = await w.pop();
   w.clock.advance(700);
@@ -182,7 +182,7 @@ test('a changed invisible time is a check point of its own and an acknowledgemen
 });
 
 test('all queues are popped, the highest first from somewhere on, and one alone if it is asked for', async () => {
-  const w = await PopWorld.open({ queues: 4 });
+  const w = await PopBroker.open({ queues: 4 });
   for (let queueId = 0; queueId < 4; queueId++) await w.send([`q${queueId}`], { queueId });
   const one = await w.pop({ queueId: 2 });
   assert.deepEqual(bodies(one.popped), ['q2']);
@@ -198,7 +198,7 @@ test('all queues are popped, the highest first from somewhere on, and one alone 
 });
 
 test('by tags, and by SQL92: what does not match is passed over for good', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['a'], { tag: 'A' });
   await w.send(['b'], { tag: 'B' });
   await w.send(['c'], { tag: 'A' });
@@ -221,7 +221,7 @@ test('by tags, and by SQL92: what does not match is passed over for good', async
 });
 
 test('check points and acknowledgements are counted by topic and group, and for the broker', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   const { traffic } = w.context;
   traffic.start();
   await w.send(['a', 'b', 'c']);

@@ -14,7 +14,7 @@ import { RequestCode } from '../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, type BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld } from '../../broker-rig.test.support.ts';
+import { BrokerRig } from '../../broker-rig.test.support.ts';
 import { withGuards } from '../../request-guards.ts';
 import { AckMessageProcessor } from './ack-message.ts';
 import { ChangeInvisibleTimeProcessor } from './change-invisible-time.ts';
@@ -35,7 +35,7 @@ export interface PopAnswer extends Answer {
 
 export type Fields = Record<string, string | number | boolean>;
 
-export class PopWorld extends ClockWorld {
+export class PopBroker extends BrokerRig {
   readonly group = 'G';
   readonly channel: FakeChannel = new FakeChannel();
   #processors: Array<{ endTurn(): void }> = [];
@@ -47,8 +47,8 @@ export class PopWorld extends ClockWorld {
       queues?: number;
       now?: number;
     } = {},
-  ): Promise<PopWorld> {
-    const world = new PopWorld({ reviveQueueNum: 2, ...options.broker }, options.store ?? {});
+  ): Promise<PopBroker> {
+    const world = new PopBroker({ reviveQueueNum: 2, ...options.broker }, options.store ?? {});
     if (options.now !== undefined) {
       world.clock = new FakeClock(options.now);
       world.fs = new MemoryFileSystem({ clock: world.clock, random: world.random, directories: ['/store/config'] });

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 const bodies = (popped: ReadonlyArray<{ body: string }>): string[] => popped.map(({ body }) => body);
 
 test('a new group begins at the first message, or at the last one, which is popped so that it has an offset', async () => {
-  const w = await PopWorld.open({ broker: { initPopOffsetByCheckMsgInMem: false } });
+  const w = await PopBroker.open({ broker: { initPopOffsetByCheckMsgInMem: false } });
   await w.send(numbered(5));
   assert.deepEqual(bodies((await w.pop({ consumerGroup: 'first', initMode: 0 })).popped), numbered(5));
   assert.deepEqual(bodies((await w.pop({ consumerGroup: 'last', initMode: 1 })).popped), ['m4']);
@@ -18,13 +18,13 @@ test('a new group begins at the first message, or at the last one, which is popp
 });
 
 test('a young queue is popped from its start, whatever the mode, where the setting says so', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(3));
   assert.deepEqual(bodies((await w.pop({ initMode: 1 })).popped), numbered(3));
 });
 
 test('an administrator’s reset is where the next pop begins', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(5));
   await w.pop();
   w.context.offsets.assignReset('G', 'T', 0, 3);
@@ -34,7 +34,7 @@ test('an administrator’s reset is where the next pop begins', async () => {
 });
 
 test('a reset to where the last pop began, in the same millisecond, hands nothing out twice under one name', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(2));
   await w.pop();
   w.context.offsets.assignReset('G', 'T', 0, 0);
@@ -44,7 +44,7 @@ test('a reset to where the last pop began, in the same millisecond, hands nothin
 });
 
 test('a queue with too much under way is left out, and its rest is told', async () => {
-  const w = await PopWorld.open({ broker: { enablePopMessageThreshold: true, popInflightMessageThreshold: 3 } });
+  const w = await PopBroker.open({ broker: { enablePopMessageThreshold: true, popInflightMessageThreshold: 3 } });
   await w.send(numbered(10));
   const { popped } = await w.pop({ maxMsgNums: 4 });
   assert.equal(popped.length, 4);
@@ -55,7 +55,7 @@ test('a queue with too much under way is left out, and its rest is told', async 
 });
 
 test('a reset frees a queue that has too much under way', async () => {
-  const w = await PopWorld.open({ broker: { enablePopMessageThreshold: true, popInflightMessageThreshold: 3 } });
+  const w = await PopBroker.open({ broker: { enablePopMessageThreshold: true, popInflightMessageThreshold: 3 } });
   await w.send(numbered(10));
   await w.pop({ maxMsgNums: 5 });
   assert.equal((await w.pop()).code, 210);
@@ -65,7 +65,7 @@ test('a reset frees a queue that has too much under way', async () => {
 });
 
 test('pops from before the start do not count in what is in flight', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(3));
   const { popped } = await w.pop({ maxMsgNums: 2 });
   w.clock.advance(10);
@@ -77,7 +77,7 @@ test('pops from before the start do not count in what is in flight', async () =>
 });
 
 test('the offset that is saved waits until the check points of what was popped are synced', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(10));
   await w.pop({ maxMsgNums: 4 });
   // Everybody else sees the new offset at once.
@@ -96,7 +96,7 @@ test('the offset that is saved waits until the check points of what was popped a
 
 test('after a power cut at any time everything that was popped is there again, or comes back by its check point', async () => {
   for (let point = 0; point < 30; point++) {
-    const w = await PopWorld.open();
+    const w = await PopBroker.open();
     await w.send(numbered(10));
     await w.pass(11_000);
     await w.pop({ maxMsgNums: 6 });
@@ -121,7 +121,7 @@ test('after a power cut at any time everything that was popped is there again, o
 });
 
 test('a check point that cannot be put: no messages, nothing moves, and they are there afterwards', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(3));
   await w.pass(100);
   // Longer than the timer's maximum.
@@ -135,7 +135,7 @@ test('a check point that cannot be put: no messages, nothing moves, and they are
 });
 
 test('a check point whose write fails: no messages, and the offset is taken back', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(3));
   assert.deepEqual(bodies((await w.pop({ maxMsgNums: 1 })).popped), ['m0']);
   const fault = w.fs.fail({ operation: 'write', path: /commitlog/, code: 'DISK_FULL' });
@@ -149,7 +149,7 @@ test('a check point whose write fails: no messages, and the offset is taken back
 });
 
 test('a sync that fails: no messages, and nothing moves in what is saved', async () => {
-  const w = await PopWorld.open({ store: { flushDiskType: 'SYNC_FLUSH' } });
+  const w = await PopBroker.open({ store: { flushDiskType: 'SYNC_FLUSH' } });
   await w.send(numbered(3));
   w.fs.fail({ operation: 'sync', path: /commitlog/ });
   const refused = await w.pop();
@@ -159,7 +159,7 @@ test('a sync that fails: no messages, and nothing moves in what is saved', async
 });
 
 test('offsets beyond the queue’s end and below its beginning are put right', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(3));
   w.context.offsets.commit('test', 'G', 'T', 0, 100);
   assert.equal((await w.pop()).code, 210);
@@ -169,7 +169,7 @@ test('offsets beyond the queue’s end and below its beginning are put right', a
 });
 
 test('a deleted topic that is created again begins anew, and old pops move nothing', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(3));
   const { popped } = await w.pop();
   const { offsets, store, topics } = w.context;

@@ -5,18 +5,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HOUR_MS } from '../../../common/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { type Popped, PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker, type Popped } from './pop-broker.test.support.ts';
 
 const REVIVE_MS = 20_000;
 
-async function opened(): Promise<PopWorld> {
-  const w = await PopWorld.open({ store: { mappedFileSizeCommitLog: 4 * 1024 * 1024 } });
+async function opened(): Promise<PopBroker> {
+  const w = await PopBroker.open({ store: { mappedFileSizeCommitLog: 4 * 1024 * 1024 } });
   w.context.revive.start();
   return w;
 }
 
 /** Reports the failure of a message, and pops its retry. */
-async function retryAfter(w: PopWorld, failed: Popped, delayMs: number): Promise<Popped> {
+async function retryAfter(w: PopBroker, failed: Popped, delayMs: number): Promise<Popped> {
   assert.equal((await w.settle(w.change(failed, delayMs, { gantryFailed: true }))).code, 0);
   await w.pass(delayMs, delayMs / 20);
   await w.pass(REVIVE_MS, 500);

@@ -6,13 +6,13 @@ import { test } from 'node:test';
 import { parseReceiptHandle } from '../../../message/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { PopWorld } from './pop-broker.test.support.ts';
+import { PopBroker } from './pop-broker.test.support.ts';
 
 const V1 = '%RETRY%G_T';
 const V2 = '%RETRY%G+T';
 
-async function open(broker: Partial<BrokerConfig>, ...retries: string[]): Promise<PopWorld> {
-  const w = await PopWorld.open({ broker });
+async function open(broker: Partial<BrokerConfig>, ...retries: string[]): Promise<PopBroker> {
+  const w = await PopBroker.open({ broker });
   const { topics } = w.context;
   for (const topic of retries) {
     topics.createInSendBack(topic, 1, 6, false, 0);
@@ -118,7 +118,7 @@ test('with enableRetryTopicV2 topics of the new kind are read, and of the old ki
 });
 
 test('a retry topic with a name that only a record V2 holds is popped as any other', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   const topic = 'T'.repeat(100);
   const consumerGroup = 'G'.repeat(100);
   const { topics } = w.context;
@@ -147,7 +147,7 @@ test('a pop in order takes the retries from before its group was ordered, and ta
 });
 
 test('topics with priorities: the highest queue first, always, and retries last', async () => {
-  const w = await PopWorld.open({ queues: 4 });
+  const w = await PopBroker.open({ queues: 4 });
   const { topics, groups } = w.context;
   topics.update([{ topic: topics.select('T')!, attributes: new Map([['+message.type', 'PRIORITY']]) }]);
   for (let i = 0; i < 10; i++) {

@@ -7,7 +7,7 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { registerResetOffset } from '../../operate/admin/reset-offset.ts';
 import { groupSnapshots } from '../../operate/diagnosis/index.ts';
-import { type Fields, type PopAnswer, PopWorld } from './pop-broker.test.support.ts';
+import { type Fields, type PopAnswer, PopBroker } from './pop-broker.test.support.ts';
 
 class Waiting {
   answer: PopAnswer | undefined;
@@ -24,7 +24,7 @@ class Waiting {
 }
 
 async function world(broker: Partial<BrokerConfig> = {}, queues = 1) {
-  const w = await PopWorld.open({ broker, queues });
+  const w = await PopBroker.open({ broker, queues });
   const waits = w.context.pop;
   waits.order.start();
   /** Sends a pop that may wait. It is waiting when this resolves. */

@@ -4,7 +4,7 @@ import { HOUR_MS, sumBy, systemClock, Waiter } from '../../../common/index.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
 import { groupSnapshots } from '../../operate/diagnosis/group-snapshots.ts';
 import { remainsOf } from '../../operate/drain/remains.ts';
-import { PopWorld } from '../pop/pop-broker.test.support.ts';
+import { PopBroker } from '../pop/pop-broker.test.support.ts';
 import { Matcher } from './matcher.ts';
 
 const FAILURE = { gantryFailed: true };
@@ -12,8 +12,8 @@ const ALL = { topic: 'T', queueId: 0, from: 0, to: 6 };
 const REMOVAL = { start: 0, end: 1, forced: false, moves: [ALL] };
 
 /** Of six messages, 0 and 2 are done, 1 runs, 3 waits as a check point, and 4 and 5 as delayed retries. */
-async function withJobs(options: Parameters<typeof PopWorld.open>[0] = {}) {
-  const w = await PopWorld.open(options);
+async function withJobs(options: Parameters<typeof PopBroker.open>[0] = {}) {
+  const w = await PopBroker.open(options);
   w.context.keptJobs.start();
   await w.send(numbered(6));
   const { popped } = await w.settle(w.pop());
@@ -27,13 +27,13 @@ async function withJobs(options: Parameters<typeof PopWorld.open>[0] = {}) {
   return { popped, w };
 }
 
-async function countsOf(w: PopWorld) {
+async function countsOf(w: PopBroker) {
   const { hasUncountedJobs, lag, retrying = 0 } = (await w.settle(groupSnapshots(w.context, 'G')))[0]!;
   return hasUncountedJobs ? 'unknown' : { lag, retrying };
 }
 
 /** Begins a new term, whose rebuild awaits `afterTimer` when it has read the timer. */
-function leadAgain(t: TestContext, { context: { pop, timer } }: PopWorld, afterTimer: () => Promise<unknown>): void {
+function leadAgain(t: TestContext, { context: { pop, timer } }: PopBroker, afterTimer: () => Promise<unknown>): void {
   const pending = timer.pending.bind(timer);
   t.mock.method(timer, 'pending', async function* (topics: ReadonlySet<string>) {
     yield* pending(topics);
@@ -78,7 +78,7 @@ test('an overdue job counts until it is revived, and once afterwards', async () 
 });
 
 test('a repeated acknowledgement ends no other job, and a job that is popped twice counts once', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(3));
   const [first] = (await w.pop()).popped;
   await w.ackTogether([first!, first!]);
@@ -112,7 +112,7 @@ test('a job that ends during the rebuild is not counted', async (t) => {
 });
 
 test('a finished job is not counted if its check point moves on to the revive topic during the rebuild', async (t) => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(2));
   const { popped } = await w.settle(w.pop({ invisibleTime: 10_000 }));
   await w.settle(w.ack(popped[0]!));
@@ -129,7 +129,7 @@ test('a finished job is not counted if its check point moves on to the revive to
 });
 
 test('a job that is revived during the rebuild counts once', async (t) => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(numbered(1));
   await w.settle(w.pop({ invisibleTime: 10_000 }));
   await w.pass(1000);

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { PopWorld } from '../pop/pop-broker.test.support.ts';
+import { PopBroker } from '../pop/pop-broker.test.support.ts';
 
 const bodies = (popped: ReadonlyArray<{ body: string }>): string[] => popped.map(({ body }) => body);
 
-async function open(broker: Partial<BrokerConfig> = {}): Promise<PopWorld> {
-  const w = await PopWorld.open({ broker: { enablePopBufferMerge: true, ...broker } });
+async function open(broker: Partial<BrokerConfig> = {}): Promise<PopBroker> {
+  const w = await PopBroker.open({ broker: { enablePopBufferMerge: true, ...broker } });
   await w.send(numbered(6));
   return w;
 }

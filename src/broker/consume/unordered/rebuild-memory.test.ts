@@ -4,7 +4,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { HOUR_MS } from '../../../common/index.ts';
 import { reviveTimeOf } from '../../../message/index.ts';
-import { PopWorld } from '../pop/pop-broker.test.support.ts';
+import { PopBroker } from '../pop/pop-broker.test.support.ts';
 
 const QUEUE = { group: 'G', topic: 'T', queueId: 0 };
 const UNFINISHED = 3000;
@@ -24,7 +24,7 @@ function usedBytes(): number {
   return getHeapStatistics().used_heap_size;
 }
 
-async function storePops(w: PopWorld, invisibleTimeMs: number): Promise<void> {
+async function storePops(w: PopBroker, invisibleTimeMs: number): Promise<void> {
   const { jobs, revive } = w.context.pop;
   for (let offset = 0; offset < UNFINISHED * POPS_FOR_EACH; offset++) {
     const ck = jobs.checkPointOf(QUEUE, offset, { popTime: w.clock.now(), invisibleTimeMs, isLease: false });
@@ -47,7 +47,7 @@ for (const [where, invisibleTimeMs, options] of [
   ['the revive topic', 5000, {}],
 ] as const) {
   test(`the memory of a rebuild follows the unfinished jobs, with finished ones in ${where}`, async (t) => {
-    const w = await PopWorld.open({ ...options, store: { mappedFileSizeCommitLog: 16 * 1024 * 1024 } });
+    const w = await PopBroker.open({ ...options, store: { mappedFileSizeCommitLog: 16 * 1024 * 1024 } });
     const { groups, pop, timer } = w.context;
     groups.findOrCreate(QUEUE.group);
     await w.send(['m0']);

@@ -12,7 +12,7 @@ import { recordsWithId } from '../../base/store-reads.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { isRecall, Search } from '../../operate/trace/copies.ts';
 import { delayRetry } from '../../produce/send/retry-delay.ts';
-import { type Popped, PopWorld } from '../pop/pop-broker.test.support.ts';
+import { PopBroker, type Popped } from '../pop/pop-broker.test.support.ts';
 import { idHashOf } from '../popped/key-names.ts';
 
 const RETRIES = { group: 'G', topic: '%RETRY%G_T', queueId: 0 };
@@ -26,8 +26,8 @@ const SET_UPS = {
 };
 
 /** Returns a broker that has delivered the messages `a` and `b`. */
-async function withJobs(options: Parameters<typeof PopWorld.open>[0] = {}) {
-  const w = await PopWorld.open(options);
+async function withJobs(options: Parameters<typeof PopBroker.open>[0] = {}) {
+  const w = await PopBroker.open(options);
   w.context.revive.start();
   for (const id of ['a', 'b']) {
     const properties = new Map(Object.entries({ UNIQ_KEY: id, KEYS: `key-${id}` }));
@@ -40,18 +40,18 @@ async function withJobs(options: Parameters<typeof PopWorld.open>[0] = {}) {
 }
 
 /** Asks for more time as a push consumer does, and returns the message with its new handle. */
-async function extend(w: PopWorld, job: Popped, ms: number): Promise<Popped> {
+async function extend(w: PopBroker, job: Popped, ms: number): Promise<Popped> {
   const { code, ext } = await w.settle(w.change(job, ms, { gantryFailed: true }));
   assert.equal(code, 0);
   const rest = job.handle.split(' ').slice(3);
   return { ...job, handle: [job.message.queueOffset, ext['popTime'], ext['invisibleTime'], ...rest].join(' ') };
 }
 
-async function acknowledge(w: PopWorld, job: Popped): Promise<void> {
+async function acknowledge(w: PopBroker, job: Popped): Promise<void> {
   assert.equal((await w.settle(w.ack(job))).code, 0);
 }
 
-async function acknowledgeAsBatch(w: PopWorld, job: Popped): Promise<void> {
+async function acknowledgeAsBatch(w: PopBroker, job: Popped): Promise<void> {
   const handle = parseReceiptHandle(job.handle);
   assert.ok(typeof handle !== 'string');
   const { invisibleTimeMs: it, popTime: pt, reviveQueueId: rq, startOffset: so } = handle;
@@ -59,18 +59,18 @@ async function acknowledgeAsBatch(w: PopWorld, job: Popped): Promise<void> {
   assert.equal((await w.settle(w.ask(RequestCode.BATCH_ACK_MESSAGE, {}, body))).code, 0);
 }
 
-function waitingIds(w: PopWorld): unknown[] {
+function waitingIds(w: PopBroker): unknown[] {
   const retries = w.context.pop.pending.queries.delayedRetriesIn(RETRIES);
   return Array.from(retries, ({ idHash }) => ['a', 'b'].find((id) => idHashOf(id) === idHash));
 }
 
-async function retriesAfterHours(w: PopWorld): Promise<string[]> {
+async function retriesAfterHours(w: PopBroker): Promise<string[]> {
   await w.pass(4 * HOUR_MS, HOUR_MS / 4);
   await w.pass(20_000, 500);
   return (await w.bodies(RETRIES.topic)).sort();
 }
 
-async function restart(w: PopWorld): Promise<void> {
+async function restart(w: PopBroker): Promise<void> {
   await w.settle(w.context.store.flushLog());
   await w.kill();
   w.context.revive.start();
@@ -78,7 +78,7 @@ async function restart(w: PopWorld): Promise<void> {
 }
 
 /** Begins a new term, whose tables stay empty until the returned function is called. */
-function leadAgain(t: TestContext, w: PopWorld): () => Promise<void> {
+function leadAgain(t: TestContext, w: PopBroker): () => Promise<void> {
   const { pop } = w.context;
   pop.stop();
   pop.queues.forget();

@@ -6,14 +6,14 @@ import { loadRows, readRows } from '../../../io/rocksdb/rows.test.support.ts';
 import { decodeMessages, type StoredMessage } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { type Answer, messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld, numbered } from '../../broker-rig.test.support.ts';
+import { BrokerRig, numbered } from '../../broker-rig.test.support.ts';
 import { registerQueryMessage } from './query-message.ts';
 
 const DB = '/store/rocksdbstore';
 const HOUR_MS = 3_600_000;
 type Fields = Record<string, string | number | boolean>;
 
-class World extends ClockWorld {
+class RowIndexBroker extends BrokerRig {
   constructor(seed?: number) {
     super({}, { indexRocksDBEnable: true, indexFileWriteEnable: false, mappedFileSizeCommitLog: 65_536 }, seed);
   }
@@ -55,7 +55,7 @@ class World extends ClockWorld {
 }
 
 test('messages are found by key, tag, id and time, also those from before the setting', async () => {
-  const w = new World();
+  const w = new RowIndexBroker();
   Object.assign(w.store, { indexRocksDBEnable: false, transRocksDBEnable: true });
   await (await w.start()).put('a', 'k  k 键');
   w.store.indexRocksDBEnable = true;
@@ -85,7 +85,7 @@ test('messages are found by key, tag, id and time, also those from before the se
 });
 
 test('lastKey leads through all messages, each once', async () => {
-  const w = await new World().start();
+  const w = await new RowIndexBroker().start();
   for (const id of numbered(150)) {
     if (id === 'm100') await w.startAfter(3 * HOUR_MS);
     await w.put(id);
@@ -100,7 +100,7 @@ test('lastKey leads through all messages, each once', async () => {
 });
 
 test('rows go some time after their file of the log', async () => {
-  const w = await new World().start();
+  const w = await new RowIndexBroker().start();
   await w.put('old', 'k', 40_000);
   await w.startAfter(100 * HOUR_MS);
   await w.put('new', 'k', 40_000);
@@ -111,7 +111,7 @@ test('rows go some time after their file of the log', async () => {
 });
 
 test('damage that a search finds is named, and the next start builds the index again', async () => {
-  const w = await new World().start();
+  const w = await new RowIndexBroker().start();
   await w.put('a');
   const [first, ...rest] = await w.stop();
   await loadRows(w.fs, DB, { default: [[first![0]!, '00'], ...rest] });
@@ -122,7 +122,7 @@ test('damage that a search finds is named, and the next start builds the index a
 
 test('after cuts and power cuts the rows are those that the log alone gives', async () => {
   for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 20); seed++) {
-    const w = await new World(seed).start();
+    const w = await new RowIndexBroker(seed).start();
     for (let run = 0; run < 4; run++) {
       const offsets: number[] = [];
       for (const id of numbered(10)) {
@@ -145,7 +145,7 @@ test('after cuts and power cuts the rows are those that the log alone gives', as
 });
 
 test('a very long id is not repeated in the row of each key', async () => {
-  const w = await new World().start();
+  const w = await new RowIndexBroker().start();
   const id = 'x'.repeat(16_000);
   await w.put(id, numbered(1000).join(' '));
   for (const key of ['m999', id]) assert.equal(await w.ids({ key }), id);

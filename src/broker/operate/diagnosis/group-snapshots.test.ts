@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { type Popped, PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { PopBroker, type Popped } from '../../consume/pop/pop-broker.test.support.ts';
 import { groupSnapshots } from './group-snapshots.ts';
 
 const STATES = 1000;
@@ -12,7 +12,7 @@ for (const [kind, order, enablePopBufferMerge] of [
   ['ordered pops', true, false],
 ] as const) {
   test(`in 1,000 random states of ${kind}, lag is what was sent and not acknowledged`, async () => {
-    const world = await PopWorld.open({ queues: 2, broker: { enablePopBufferMerge } });
+    const world = await PopBroker.open({ queues: 2, broker: { enablePopBufferMerge } });
     const { random, context } = world;
     const inHand: Popped[] = [];
     let lag = 0;
@@ -35,7 +35,7 @@ for (const [kind, order, enablePopBufferMerge] of [
 }
 
 test('in 1,000 random states of pulls, lag and its age are those of the messages that a drain finds', async () => {
-  const world = await PopWorld.open();
+  const world = await PopBroker.open();
   const { random, context, clock } = world;
   const { groups, offsets, store } = context;
   groups.findOrCreate('G');
@@ -56,7 +56,7 @@ test('in 1,000 random states of pulls, lag and its age are those of the messages
 });
 
 test('many unfinished messages are counted for one queue in each turn of the event loop', async (t) => {
-  const world = await PopWorld.open({ queues: 2 });
+  const world = await PopBroker.open({ queues: 2 });
   const { clock, context } = world;
   let popped = 0;
   for (const queueId of [0, 1]) {
@@ -77,7 +77,7 @@ test('many unfinished messages are counted for one queue in each turn of the eve
 });
 
 test("the snapshot of one group looks at no other group's offsets or jobs", async (t) => {
-  const world = await PopWorld.open();
+  const world = await PopBroker.open();
   await world.send(numbered(3));
   for (const consumerGroup of ['G', 'Other']) await world.pop({ consumerGroup });
   const { offsets, pop } = world.context;

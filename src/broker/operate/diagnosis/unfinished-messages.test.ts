@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StandingFindings } from '../../../common/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { PopBroker } from '../../consume/pop/pop-broker.test.support.ts';
 import { registerSendBack } from '../../produce/send/send-back.ts';
 import { FailingGroups } from '../../state/progress/failing-groups.ts';
 import { groupSnapshots } from './group-snapshots.ts';
 
-async function lagOf(w: PopWorld): Promise<[inFlight: number, retrying: number, lagMs: number | undefined]> {
+async function lagOf(w: PopBroker): Promise<[inFlight: number, retrying: number, lagMs: number | undefined]> {
   const { inFlight, retrying = 0, lagMs } = (await groupSnapshots(w.context, 'G'))[0]!;
   return [inFlight, retrying, lagMs];
 }
 
 test('a popped message has an age while a consumer has it, and counts as retrying once it has failed', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.send(['m0']);
   const [first] = (await w.pop()).popped;
   await w.pass(20_000, 1000);
@@ -33,7 +33,7 @@ test('a popped message has an age while a consumer has it, and counts as retryin
 });
 
 test('messages that were sent back count as retrying until they are due', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   registerSendBack(w.broker, w.context);
   w.context.schedule.start();
   await w.send(['m0', 'm1', 'm2']);
@@ -49,7 +49,7 @@ test('messages that were sent back count as retrying until they are due', async 
 });
 
 test('the log names a group whose pops are never acknowledged', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   w.context.revive.start();
   await w.send(['m0', 'm1', 'm2']);
   await w.pop({ invisibleTime: 10_000 });
@@ -61,7 +61,7 @@ test('the log names a group whose pops are never acknowledged', async () => {
 });
 
 test('the finding needs several failures over some time, and ends when the group has recovered', async () => {
-  const { clock, broker } = await PopWorld.open();
+  const { clock, broker } = await PopBroker.open();
   const logger = broker.logger;
   const findings = new StandingFindings(logger, clock);
   const failing = new FailingGroups({

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
-import { ColdWorld } from '../../cluster/replication/backup/bucket-brokers.test.support.ts';
+import { BucketBrokers } from '../../cluster/replication/backup/bucket-brokers.test.support.ts';
 import { traceOnBroker } from './trace-message.ts';
 
 test('a message and its dead letter are traced in the cold tier, and an outage of the bucket is named', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   const context = world.broker.internals;
   await world.setTopic('T');
   await world.fill('T', 2);

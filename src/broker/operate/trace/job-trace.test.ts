@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { PopBroker } from '../../consume/pop/pop-broker.test.support.ts';
 import { traceOnBroker } from './trace-message.ts';
 
 const RETRY_MS = 30_000;
 
 for (const hasId of [true, false]) {
   test(`a trace asks the pending messages after a kill, ${hasId ? 'and is sure of' : 'but without an id doubts'} an overdue retry`, async () => {
-    const w = await PopWorld.open();
+    const w = await PopBroker.open();
     const properties = new Map([['KEYS', 'k']]);
     if (hasId) properties.set('UNIQ_KEY', 'ID1');
     await w.broker.put(messageWith({ topic: 'T', queueId: 0, properties }));

@@ -10,14 +10,14 @@ import { type MessageStoreConfig, PutMessageStatus, parseDelayLevels } from '../
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { applyDelayLevel } from '../../base/internal-put.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld, numbered } from '../../broker-rig.test.support.ts';
+import { BrokerRig, numbered } from '../../broker-rig.test.support.ts';
 
 const FILE = '/store/config/delayOffset.json';
 /** Longer than the store needs to notice a full disk. */
 const LEVEL_30S = 4;
 
 /** A broker with delayed messages, and a clock that is moved by hand. */
-class World extends ClockWorld {
+class DelayBroker extends BrokerRig {
   constructor(store: Partial<MessageStoreConfig> = {}, config: Partial<BrokerConfig> = {}, seed?: number) {
     super(config, store, seed);
   }
@@ -67,7 +67,7 @@ class World extends ClockWorld {
 }
 
 test('a message with a level arrives in its topic when its time has come, not before', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   await w.send(3, 'ten seconds', { KEYS: 'k' });
   await w.send(1, 'one second');
   await w.pass(900);
@@ -96,7 +96,7 @@ test('a message with a level arrives in its topic when its time has come, not be
 });
 
 test('a level above the last one is taken as the last one', async () => {
-  const w = await new World({ messageDelayLevel: '1s 5s' }).start();
+  const w = await new DelayBroker({ messageDelayLevel: '1s 5s' }).start();
   await w.send(30, 'x');
   assert.equal(w.broker.context.store.maxOffsetInQueue(SCHEDULE_TOPIC, 1, false), 1);
   await w.pass(5100);
@@ -105,7 +105,7 @@ test('a level above the last one is taken as the last one', async () => {
 });
 
 test('a level whose first message waits is in the file with offset 0, as a Java broker writes it', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   await w.send(18, 'two hours');
   await w.pass(1000);
   await w.stop();
@@ -113,7 +113,7 @@ test('a level whose first message waits is in the file with offset 0, as a Java 
 });
 
 test('poisoned delayed messages are set aside, each named and counted, and stop nothing', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   const poisoned: Array<Record<string, string>> = [
     {},
     { REAL_TOPIC: '../../x', REAL_QID: '0' },
@@ -138,7 +138,7 @@ test('poisoned delayed messages are set aside, each named and counted, and stop 
 });
 
 test('while the store takes nothing, due messages wait and are delivered afterwards, once', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   for (const body of numbered(5)) await w.send(LEVEL_30S, body);
   w.fs.reportedUsedFraction = 0.99;
   await w.pass(31_000);
@@ -152,7 +152,7 @@ test('while the store takes nothing, due messages wait and are delivered afterwa
 });
 
 test('saved delay offset outside its queue: above its maximum', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   for (let i = 0; i < 5; i++) await w.send(3, `old${i}`);
   await w.send(2, 'other level');
   await w.pass(11_000);
@@ -172,7 +172,7 @@ test('saved delay offset outside its queue: above its maximum', async () => {
 });
 
 test('saved delay offset outside its queue: below its minimum', async () => {
-  const w = await new World({ mappedFileSizeCommitLog: 2000, fileReservedTime: 0, deleteWhen: '' }).start();
+  const w = await new DelayBroker({ mappedFileSizeCommitLog: 2000, fileReservedTime: 0, deleteWhen: '' }).start();
   for (let i = 0; i < 5; i++) await w.send(3, `old${i} ${'x'.repeat(600)}`);
   await w.pass(25_000);
   w.broker.context.store.retention.request();
@@ -197,7 +197,7 @@ for (const [name, levels, afterMs] of [
   ['shorter', '1s 2s', 500],
 ] as const) {
   test(`a level that is ${name} since the restart: what waits is due at its old time, or at once if that is too far`, async () => {
-    const w = await new World({ messageDelayLevel: '1s 5s' }).start();
+    const w = await new DelayBroker({ messageDelayLevel: '1s 5s' }).start();
     await w.send(2, 'waits');
     await w.stop();
     await w.start({ messageDelayLevel: levels });
@@ -211,7 +211,7 @@ for (const [name, levels, afterMs] of [
 }
 
 test('a level that is gone keeps its messages, each start says so, and it delivers when it is back', async () => {
-  const w = await new World({ messageDelayLevel: '1s 2s 3s' }).start();
+  const w = await new DelayBroker({ messageDelayLevel: '1s 2s 3s' }).start();
   await w.send(3, 'a');
   await w.send(3, 'b');
   await w.stop();
@@ -238,7 +238,7 @@ for (const [name, asynchronous, least, most] of [
 ] as const) {
   test(`while a sync lasts, a level delivers ${name}, in order, and its position stays`, async () => {
     const config = { enableScheduleAsyncDeliver: asynchronous, scheduleAsyncDeliverMaxPendingLimit: 400 };
-    const w = await new World({ flushDiskType: 'SYNC_FLUSH' }, config).start();
+    const w = await new DelayBroker({ flushDiskType: 'SYNC_FLUSH' }, config).start();
     const sent: Array<Promise<void>> = [];
     for (let i = 0; i < 1400; i++) sent.push(w.send(1, `m${i}`));
     await w.pass(50);
@@ -270,7 +270,7 @@ for (const [name, asynchronous, least, most] of [
 test('with asynchronous delivery, the waits between tries grow after the set number of them', async () => {
   const tries: number[] = [];
   for (const enableScheduleAsyncDeliver of [false, true]) {
-    const w = await new World({}, { enableScheduleAsyncDeliver }).start();
+    const w = await new DelayBroker({}, { enableScheduleAsyncDeliver }).start();
     await w.send(LEVEL_30S, 'm');
     w.fs.reportedUsedFraction = 0.99;
     await w.pass(25_000);
@@ -293,7 +293,7 @@ test('with asynchronous delivery, the waits between tries grow after the set num
 });
 
 test('a damaged delayed message is set aside, named and counted, and those behind it are delivered', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   const offsets: number[] = [];
   for (let i = 0; i < 6; i++) {
     offsets.push(w.broker.context.store.watermarks.wrote);
@@ -322,7 +322,7 @@ for (const [name, store, config] of [
   [' with asynchronous delivery', { flushDiskType: 'SYNC_FLUSH' }, { enableScheduleAsyncDeliver: true }],
 ] as ReadonlyArray<[string, Partial<MessageStoreConfig>, Partial<BrokerConfig>]>) {
   test(`delayed messages delivered again after restart: an orderly stop${name} repeats none`, async () => {
-    const w = await new World(store, config).start();
+    const w = await new DelayBroker(store, config).start();
     const sent: Array<Promise<void>> = [];
     for (let i = 0; i < 2000; i++) sent.push(w.send(1, `m${i}`));
     await w.pass(50);
@@ -342,7 +342,7 @@ for (const [name, store, config] of [
 }
 
 test('a disk that fails in the middle of deliveries loses none of them, and the position stays before them', async () => {
-  const w = await new World({ flushDiskType: 'SYNC_FLUSH' }, { enableScheduleAsyncDeliver: true }).start();
+  const w = await new DelayBroker({ flushDiskType: 'SYNC_FLUSH' }, { enableScheduleAsyncDeliver: true }).start();
   const sent = numbered(100).map((body) => w.send(1, body));
   await w.pass(50);
   await Promise.all(sent);
@@ -362,7 +362,7 @@ test('a disk that fails in the middle of deliveries loses none of them, and the 
 });
 
 test('with extended queue units the time of a message is store time and level', async () => {
-  const w = await new World({ enableConsumeQueueExt: true }).start();
+  const w = await new DelayBroker({ enableConsumeQueueExt: true }).start();
   await w.send(2, 'ext');
   await w.pass(4900);
   assert.deepEqual(await w.bodies(), []);
@@ -372,7 +372,7 @@ test('with extended queue units the time of a message is store time and level', 
 });
 
 test('delayed messages delivered again after restart: a kill repeats no more than the last save interval', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   // 100 per second, so that about 1,000 are due between two saves.
   for (let i = 0; i < 20; i++) {
     for (let n = 0; n < 100; n++) await w.send(1, `m${i}-${n}`);
@@ -390,7 +390,7 @@ test('delayed messages delivered again after restart: a kill repeats no more tha
 
 test('what the file says is never ahead of what is synced: no synced message is lost by power cuts', async () => {
   for (let seed = 1; seed <= seedCount(60); seed++) {
-    const w = new World({ flushCommitLogThoroughInterval: 3000 }, { flushDelayOffsetInterval: 300 }, seed);
+    const w = new DelayBroker({ flushCommitLogThoroughInterval: 3000 }, { flushDelayOffsetInterval: 300 }, seed);
     await w.start();
     const sends = 5 + w.random.int(30);
     for (let i = 0; i < sends; i++) {
@@ -420,7 +420,7 @@ test('delay levels are numbers with s, m, h or d', () => {
 });
 
 test('a stop whose last sync fails saves no position of deliveries that are not on disk', async () => {
-  const w = await new World({ flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 }).start();
+  const w = await new DelayBroker({ flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 }).start();
   for (let i = 0; i < 5; i++) await w.send(2, `m${i}`);
   await w.stop();
   await w.start();
@@ -432,7 +432,7 @@ test('a stop whose last sync fails saves no position of deliveries that are not 
 });
 
 test('a clock that is set ahead makes no level wait for the old time', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   await w.send(18, 'two hours');
   await w.pass(2000);
   w.clock.jump(7_200_000);
@@ -442,7 +442,7 @@ test('a clock that is set ahead makes no level wait for the old time', async () 
 });
 
 test('a clock that steps back a little delivers no message before its time', async () => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   await w.send(2, 'five seconds');
   w.clock.jump(-800);
   await w.pass(4000);
@@ -453,7 +453,7 @@ test('a clock that steps back a little delivers no message before its time', asy
 });
 
 test('retention keeps a delayed message until its delivery is on disk', async () => {
-  const w = await new World({ flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 }).start();
+  const w = await new DelayBroker({ flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 }).start();
   await w.send(1, 'm');
   await w.pass(2000);
   assert.deepEqual(await w.bodies(), ['m']);
@@ -463,7 +463,7 @@ test('retention keeps a delayed message until its delivery is on disk', async ()
 });
 
 test('a level of more days than a timer of the runtime has bits sleeps', async () => {
-  const w = await new World({ messageDelayLevel: '30d' }).start();
+  const w = await new DelayBroker({ messageDelayLevel: '30d' }).start();
   let longest = 0;
   const after = w.clock.after.bind(w.clock);
   w.clock.after = (ms, fn) => {
@@ -478,7 +478,7 @@ test('a level of more days than a timer of the runtime has bits sleeps', async (
 
 test('enableScheduleMessageStats: what is delivered is counted, in its topic and in the schedule topic’s queue', async () => {
   for (const enableScheduleMessageStats of [true, false]) {
-    const w = await new World({}, { enableScheduleMessageStats }).start();
+    const w = await new DelayBroker({}, { enableScheduleMessageStats }).start();
     for (let i = 0; i < 3; i++) await w.send(1, `m${i}`);
     await w.pass(2000);
     assert.equal((await w.drain()).length, 3);
@@ -492,7 +492,7 @@ test('enableScheduleMessageStats: what is delivered is counted, in its topic and
 });
 
 test('a stop waits for a save of the offsets that is still under way', async (t) => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   const { schedule, store } = w.broker.context;
   let isSaved = false;
   t.mock.method(schedule.offsets, 'persistLast', async () => {
@@ -506,7 +506,7 @@ test('a stop waits for a save of the offsets that is still under way', async (t)
 });
 
 test('a level that cannot be read warns once a minute, and delivers when it can be read again', async (t) => {
-  const w = await new World().start();
+  const w = await new DelayBroker().start();
   await w.send(1, 'late');
   const select = t.mock.method(w.broker.context.store, 'cursor', () => {
     throw new Error('the disk fails');
@@ -523,7 +523,7 @@ test('a level that cannot be read warns once a minute, and delivers when it can 
 });
 
 test('a delivery that a DLedger majority confirms late is stored once, and counts only when confirmed', async (t) => {
-  const w = await new World({ flushDiskType: 'SYNC_FLUSH' }).start();
+  const w = await new DelayBroker({ flushDiskType: 'SYNC_FLUSH' }).start();
   const { log, offsets } = w.broker.context.schedule;
   const unconfirmed = t.mock.getter(log, 'keptEnd', () => 0);
   log.whenDurable = (offset, wait, done) =>
@@ -539,7 +539,7 @@ test('a delivery that a DLedger majority confirms late is stored once, and count
 });
 
 test('a read that spans more blocks than the read cache holds is delivered', async () => {
-  const w = await new World({ gantryReadCacheBytes: 1 << 20, mappedFileSizeCommitLog: 4 << 20 }).start();
+  const w = await new DelayBroker({ gantryReadCacheBytes: 1 << 20, mappedFileSizeCommitLog: 4 << 20 }).start();
   const body = 'x'.repeat(2 << 20);
   await w.send(3, body, { UNIQ_KEY: 'long' });
   await w.send(3, 'short');

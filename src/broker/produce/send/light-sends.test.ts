@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LiteWorld } from '../../consume/lite/lite-broker.test.support.ts';
+import { LiteBroker } from '../../consume/lite/lite-broker.test.support.ts';
 
 for (const [enableLmq, enableMultiDispatch] of [
   [false, false],
@@ -8,7 +8,7 @@ for (const [enableLmq, enableMultiDispatch] of [
   [false, true],
 ] as const) {
   test(`with enableLmq ${enableLmq} and enableMultiDispatch ${enableMultiDispatch} a send to a light queue is refused with the reason`, async () => {
-    const world = await LiteWorld.open({ store: { enableLmq, enableMultiDispatch } });
+    const world = await LiteBroker.open({ store: { enableLmq, enableMultiDispatch } });
     const { store } = world.broker.context;
     const light = await world.send('', 'x', { INNER_MULTI_DISPATCH: '%LMQ%a,%LMQ%b' });
     const lite = await world.send('a', 'x');
@@ -23,7 +23,7 @@ for (const [enableLmq, enableMultiDispatch] of [
 }
 
 test('a lite topic that can have no queue is refused with the reason', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   for (const lite of ['a/b', 'a,b', 'a$b', 'x'.repeat(250)]) {
     const { code, remark } = await world.send(lite, 'x');
     assert.equal(code, 13);
@@ -32,7 +32,7 @@ test('a lite topic that can have no queue is refused with the reason', async () 
 });
 
 test('one multi-dispatch message with odd names: its own queue and the valid light queues have it, and all behind it', async () => {
-  const world = await LiteWorld.open();
+  const world = await LiteBroker.open();
   const { store } = world.broker.context;
   const long = `%LMQ%${'x'.repeat(300)}`;
   const names = `%LMQ%a,Other,%LMQ%no/folder,${long},%LMQ%b`;
@@ -46,12 +46,12 @@ test('one multi-dispatch message with odd names: its own queue and the valid lig
   await store.close();
   const { fs } = world.broker;
   assert.equal(fs.stat('/store/abort'), undefined, 'all of it is on disk');
-  const again = await LiteWorld.open({ fs });
+  const again = await LiteBroker.open({ fs });
   assert.equal(again.broker.context.store.maxOffsetInQueue('%LMQ%b', 0), 2);
 });
 
 test('with enableLmqQuota a send that would make one light queue too many is refused with code 2017', async () => {
-  const world = await LiteWorld.open({ store: { enableLmqQuota: true, maxLmqConsumeQueueNum: 2 } });
+  const world = await LiteBroker.open({ store: { enableLmqQuota: true, maxLmqConsumeQueueNum: 2 } });
   await world.sends('a', 'a0');
   await world.sends('b', 'b0');
   const third = await world.send('c', 'c0');
@@ -66,7 +66,7 @@ test('with enableLmqQuota a send that would make one light queue too many is ref
 });
 
 test('with enableLmqQuota one message does not make more light queues than are left', async () => {
-  const world = await LiteWorld.open({ store: { enableLmqQuota: true, maxLmqConsumeQueueNum: 2 } });
+  const world = await LiteBroker.open({ store: { enableLmqQuota: true, maxLmqConsumeQueueNum: 2 } });
   const names = Array.from({ length: 50 }, (_, i) => `%LMQ%q${i}`);
   assert.equal((await world.send('', 'm', { INNER_MULTI_DISPATCH: names.join(',') })).code, 2017);
   assert.equal((await world.send('', 'm', { INNER_MULTI_DISPATCH: '%LMQ%a,%LMQ%b,%LMQ%a' })).code, 0);
@@ -74,7 +74,7 @@ test('with enableLmqQuota one message does not make more light queues than are l
 });
 
 test('a delayed message comes to its lite topic when it is due', async () => {
-  const world = await LiteWorld.open({ store: { messageDelayLevel: '1s 5s' } });
+  const world = await LiteBroker.open({ store: { messageDelayLevel: '1s 5s' } });
   const { schedule, store } = world.broker.context;
   schedule.start();
   assert.equal((await world.send('a', 'a0', { DELAY: '1' })).code, 0);

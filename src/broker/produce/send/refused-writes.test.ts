@@ -8,7 +8,7 @@ const NO_WAIT = 'WAIT\u0001false\u0002';
 /** Until a disk that was full is tried again. */
 const RETRY_MS = 20_000;
 
-class World {
+class RefusingBroker {
   readonly broker: BrokerFixture;
   readonly #sender: Sender;
   readonly #channel = new FakeChannel();
@@ -18,10 +18,10 @@ class World {
     this.#sender = new Sender(broker);
   }
 
-  static async open(): Promise<World> {
+  static async open(): Promise<RefusingBroker> {
     const broker = await BrokerFixture.open();
     broker.context.topics.load();
-    return new World(broker);
+    return new RefusingBroker(broker);
   }
 
   send(bytes: number, properties: string): Promise<Answer> {
@@ -45,7 +45,7 @@ class World {
 }
 
 test('a send behind others whose write failed is answered when it is written, though the log ended behind it once', async () => {
-  const w = await World.open();
+  const w = await RefusingBroker.open();
   for (const properties of ['', NO_WAIT]) {
     const fault = w.broker.fs.fail({ operation: 'write', path: 'commitlog', code: 'DISK_FULL' });
     const refused = [w.send(1000, properties), w.send(1000, properties)];
@@ -61,7 +61,7 @@ test('a send behind others whose write failed is answered when it is written, th
 });
 
 test('a send whose write fails before its turn is over is refused, also when others are written in its place', async () => {
-  const w = await World.open();
+  const w = await RefusingBroker.open();
   // The log's file is there then.
   const first = w.send(1, NO_WAIT);
   w.endTurn();

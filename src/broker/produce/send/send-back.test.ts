@@ -10,7 +10,7 @@ import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../../brok
 import { defaultGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import { Sender } from './sender.test.support.ts';
 
-class World {
+class SendBackBroker {
   readonly broker: BrokerFixture;
   sender!: Sender;
   /** Physical offset of a message in T. */
@@ -20,8 +20,8 @@ class World {
     this.broker = broker;
   }
 
-  static async open(message: Partial<InternalMessage> = {}): Promise<World> {
-    const world = new World(await BrokerFixture.open());
+  static async open(message: Partial<InternalMessage> = {}): Promise<SendBackBroker> {
+    const world = new SendBackBroker(await BrokerFixture.open());
     const { context } = world.broker;
     world.broker.registerRest();
     world.sender = new Sender(world.broker);
@@ -64,7 +64,7 @@ class World {
 }
 
 test('a message given back waits in the schedule topic for the retry topic, with its origin noted', async () => {
-  const w = await World.open();
+  const w = await SendBackBroker.open();
   const answer = await w.giveBack();
   assert.deepEqual([answer.code, answer.remark], [0, null]);
   const copy = await w.only(SCHEDULE_TOPIC, 2);
@@ -93,10 +93,10 @@ test('a message given back waits in the schedule topic for the retry topic, with
 });
 
 test('the delay grows with the failures, or is what the client asks for', async () => {
-  const failed = await World.open({ reconsumeTimes: 1 });
+  const failed = await SendBackBroker.open({ reconsumeTimes: 1 });
   await failed.giveBack();
   assert.equal((await failed.only(SCHEDULE_TOPIC, 3)).properties.get('DELAY'), '4');
-  const asked = await World.open();
+  const asked = await SendBackBroker.open();
   await asked.giveBack({ delayLevel: 18 });
   assert.equal((await asked.only(SCHEDULE_TOPIC, 17)).properties.get('DELAY'), '18');
 });
@@ -106,7 +106,7 @@ test('a message that came from the retry topic keeps its first topic and id', as
     ['RETRY_TOPIC', 'First'],
     ['ORIGIN_MESSAGE_ID', 'ID'],
   ]);
-  const w = await World.open({ properties });
+  const w = await SendBackBroker.open({ properties });
   await w.giveBack();
   const copy = await w.only(SCHEDULE_TOPIC, 2);
   assert.equal(copy.properties.get('RETRY_TOPIC'), 'First');
@@ -120,7 +120,7 @@ for (const [name, message, fields] of [
   ["the client's own limit", { reconsumeTimes: 1 }, { delayLevel: 3, maxReconsumeTimes: 1 }],
 ] as const) {
   test(`dead letter arrives hours late: ${name}: it is in the dead-letter topic at once`, async () => {
-    const w = await World.open(message);
+    const w = await SendBackBroker.open(message);
     assert.equal((await w.giveBack(fields)).code, 0);
     const dead = await w.only('%DLQ%G');
     assert.equal(dead.properties.get('RETRY_TOPIC'), 'T');
@@ -136,7 +136,7 @@ for (const [name, message, fields] of [
 }
 
 /** What a Java client sends when its message was not taken back. */
-function sendAgain(w: World, fields: Record<string, string | number>, version = 513): Promise<Answer> {
+function sendAgain(w: SendBackBroker, fields: Record<string, string | number>, version = 513): Promise<Answer> {
   const channel = new FakeChannel();
   channel.version = version;
   const properties = 'DELAY\u00014\u0002RETRY_TOPIC\u0001T\u0002ORIGIN_MESSAGE_ID\u0001O\u0002UNIQ_KEY\u0001U1\u0002';
@@ -159,7 +159,7 @@ function sendAgain(w: World, fields: Record<string, string | number>, version = 
 }
 
 test("a client's own send to the retry topic waits for its level, and keeps count and origin", async () => {
-  const w = await World.open();
+  const w = await SendBackBroker.open();
   const answer = await sendAgain(w, { reconsumeTimes: 2, maxReconsumeTimes: 2 });
   assert.deepEqual([answer.code, answer.ext['queueId']], [0, '0']);
   const copy = await w.only(SCHEDULE_TOPIC, 3);
@@ -174,7 +174,7 @@ for (const [name, fields, version] of [
   ['an old client, whose limit does not count', { reconsumeTimes: 3, maxReconsumeTimes: 9 }, 120],
 ] as const) {
   test(`dead letter arrives hours late: a client's own send: ${name}`, async () => {
-    const w = await World.open();
+    const w = await SendBackBroker.open();
     assert.equal((await sendAgain(w, fields, version)).code, 0);
     const dead = await w.only('%DLQ%G');
     // As RocketMQ writes it: -1 where the message was sent by its client, 0 where it was given back.
@@ -191,7 +191,7 @@ for (const [status, code] of [
   [PutMessageStatus.SLAVE_NOT_AVAILABLE, ResponseCode.SLAVE_NOT_AVAILABLE],
 ] as const) {
   test(`a client's own send waits despite WAIT=false, and gets ${code} for ${putStatusName(status)}`, async (t) => {
-    const w = await World.open();
+    const w = await SendBackBroker.open();
     await sendAgain(w, {});
     t.mock.method(w.broker.context.store, 'park', (_end: number, waits: boolean, target: AckTarget) =>
       target.settle(waits ? status : PutMessageStatus.PUT_OK, 'too slow'),
@@ -202,7 +202,7 @@ for (const [status, code] of [
 }
 
 test('a message that a group in order gives up goes to the dead letters while the group holds a lock', async () => {
-  const w = await World.open();
+  const w = await SendBackBroker.open();
   const { context, clock } = w.broker;
   context.locks.tryLockBatch('G', [{ topic: 'T', brokerName: 'broker-a', queueId: 0 }], 'c');
   assert.equal((await sendAgain(w, { reconsumeTimes: 1, maxReconsumeTimes: 5 })).code, 0);
@@ -213,7 +213,7 @@ test('a message that a group in order gives up goes to the dead letters while th
 });
 
 test("an old client's limit is not taken: its group's counts", async () => {
-  const w = await World.open({ reconsumeTimes: 1 });
+  const w = await SendBackBroker.open({ reconsumeTimes: 1 });
   const channel = new FakeChannel();
   channel.version = 120;
   const fields = { group: 'G', offset: w.offset, delayLevel: 3, maxReconsumeTimes: 1 };
@@ -222,10 +222,10 @@ test("an old client's limit is not taken: its group's counts", async () => {
 });
 
 test('a level above the last one is the last one; more retry queues are all used', async () => {
-  const high = await World.open();
+  const high = await SendBackBroker.open();
   await high.giveBack({ delayLevel: 99 });
   assert.equal((await high.only(SCHEDULE_TOPIC, 17)).properties.get('DELAY'), '18');
-  const w = await World.open();
+  const w = await SendBackBroker.open();
   const { context } = w.broker;
   context.groups.update([{ ...defaultGroupConfig('G'), retryQueueNums: 3 }]);
   for (let i = 0; i < 40; i++) assert.equal((await w.giveBack()).code, 0);
@@ -233,7 +233,7 @@ test('a level above the last one is the last one; more retry queues are all used
   assert.deepEqual([...new Set(copies.map((one) => one.properties.get('REAL_QID')))].sort(), ['0', '1', '2']);
   assert.equal(context.topics.select('%RETRY%G')!.writeQueueNums, 3);
   // A retry topic that is older than the number has one queue, and what stood in another would never be read.
-  const older = await World.open();
+  const older = await SendBackBroker.open();
   await older.giveBack();
   older.broker.context.groups.update([{ ...defaultGroupConfig('G'), retryQueueNums: 3 }]);
   for (let i = 0; i < 20; i++) assert.equal((await older.giveBack()).code, 0);
@@ -243,7 +243,7 @@ test('a level above the last one is the last one; more retry queues are all used
 });
 
 test('a request without offset or level, or with other than numbers, answers 1, whatever its group', async () => {
-  const w = await World.open();
+  const w = await SendBackBroker.open();
   w.broker.context.groups.update([{ ...defaultGroupConfig('None'), retryQueueNums: 0 }]);
   for (const group of ['G', 'None', 'bad group!']) {
     for (const fields of [
@@ -260,8 +260,8 @@ test('a request without offset or level, or with other than numbers, answers 1, 
 });
 
 test('a delay level is read as a Java int: above the last one is the last one, and what is none is refused', async () => {
-  const send = async (delay: string): Promise<[World, Answer]> => {
-    const w = await World.open();
+  const send = async (delay: string): Promise<[SendBackBroker, Answer]> => {
+    const w = await SendBackBroker.open();
     const answer = await sendAgain(w, { topic: 'U', properties: `DELAY\u0001${delay}\u0002`, queueId: 0 });
     return [w, answer];
   };
@@ -283,7 +283,7 @@ test('a delay level is read as a Java int: above the last one is the last one, a
 });
 
 test('refusals: unknown group, no message there, a broker that takes nothing, a group without retries', async () => {
-  const w = await World.open();
+  const w = await SendBackBroker.open();
   const { context } = w.broker;
   const nowhere = await w.giveBack({ offset: w.offset + 1 });
   assert.deepEqual([nowhere.code, nowhere.remark], [1, `look message by offset failed, ${w.offset + 1}`]);
@@ -309,7 +309,7 @@ const OTHER_ID = '7F000001131F4E0E2F2A952F840E0001';
 
 test('a send-back is refused if another message has taken its offset', async () => {
   for (const properties of [new Map([['UNIQ_KEY', STORED_ID]]), new Map()]) {
-    const w = await World.open({ properties });
+    const w = await SendBackBroker.open({ properties });
     const { store } = w.broker.context;
     const { wrote } = store.watermarks;
     for (const originMsgId of [OTHER_ID, `01${OTHER_ID}`]) {
@@ -320,7 +320,7 @@ test('a send-back is refused if another message has taken its offset', async () 
 });
 
 test('a send-back may name its message by any of its ids, or by none', async () => {
-  const w = await World.open({
+  const w = await SendBackBroker.open({
     properties: new Map([
       ['UNIQ_KEY', STORED_ID],
       ['ORIGIN_MESSAGE_ID', OTHER_ID],
@@ -333,7 +333,7 @@ test('a send-back may name its message by any of its ids, or by none', async () 
 });
 
 test('a send-back may name a member of an inner batch', async (t) => {
-  const w = await World.open();
+  const w = await SendBackBroker.open();
   const { store } = w.broker.context;
   const record = Buffer.from((await store.recordAt(w.offset))!);
   record.writeInt32BE(SysFlag.INNER_BATCH, 36);

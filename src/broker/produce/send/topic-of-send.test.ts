@@ -10,7 +10,7 @@ import { sendHeader } from './sender.test.support.ts';
 
 const TABLE = '/store/config/topics.json';
 
-interface World {
+interface StartedBroker {
   fs: MemoryFileSystem;
   broker: Broker;
   send: (topic: string, body?: string) => Promise<RemotingResponse>;
@@ -20,7 +20,7 @@ interface World {
   saved: () => string;
 }
 
-async function open(t: TestContext, logFileBytes = 256 * 1024): Promise<World> {
+async function open(t: TestContext, logFileBytes = 256 * 1024): Promise<StartedBroker> {
   const fs = new MemoryFileSystem({ directories: ['/store/config'] });
   const broker = await Broker.start({
     storeConfig: {

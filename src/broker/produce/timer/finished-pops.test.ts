@@ -3,21 +3,21 @@ import { test } from 'node:test';
 import { sumBy } from '../../../common/index.ts';
 import { EventCounts } from '../../../monitoring/metrics/event-counts.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { PopBroker } from '../../consume/pop/pop-broker.test.support.ts';
 import type { DueUnits } from './due-units.ts';
 import { FinishedPops } from './finished-pops.ts';
 
 const INVISIBLE_MS = 20_000;
 
-async function withPop(options: Parameters<typeof PopWorld.open>[0] = {}) {
-  const w = await PopWorld.open(options);
+async function withPop(options: Parameters<typeof PopBroker.open>[0] = {}) {
+  const w = await PopBroker.open(options);
   w.context.revive.start();
   await w.send(numbered(3));
   return { w, popped: (await w.settle(w.pop({ invisibleTime: INVISIBLE_MS }))).popped };
 }
 
 /** Lets the pop expire, and returns how many records the revive topic has got, and which messages have come back. */
-async function outcome(w: PopWorld) {
+async function outcome(w: PopBroker) {
   await w.pass(INVISIBLE_MS + 10_000, 250);
   const { pop, store } = w.context;
   const forwarded = sumBy(store.queueIdsOf(pop.revive.topic), (id) => store.maxOffsetInQueue(pop.revive.topic, id));
@@ -96,7 +96,7 @@ test('a job comes back if a failed write has taken its acknowledgement, and the 
 });
 
 test('the acknowledgements of a check point that the timer has read late are forwarded too', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   const { config, revive, store, timer } = w.context;
   revive.start();
   await w.send(numbered(2));

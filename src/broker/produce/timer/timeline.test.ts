@@ -7,26 +7,26 @@ import { messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
 import { Group, HOUR_MS, stored } from '../../cluster/replication/role/group.test.support.ts';
 import { registerTimerAdmin } from '../../operate/admin/timer-admin.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 const DB = '/store/rocksdbstore';
 const ROWS = { timerRocksDBEnable: true };
 
-function started(store: Partial<MessageStoreConfig> = {}, seed?: number): Promise<TimerWorld> {
-  return new TimerWorld({}, { ...ROWS, ...store }, seed).start();
+function started(store: Partial<MessageStoreConfig> = {}, seed?: number): Promise<TimerBroker> {
+  return new TimerBroker({}, { ...ROWS, ...store }, seed).start();
 }
 
-async function switchTo(w: TimerWorld, engine: string): Promise<void> {
+async function switchTo(w: TimerBroker, engine: string): Promise<void> {
   registerTimerAdmin(w.broker, w.broker.context);
   assert.equal((await w.broker.ask(RequestCode.SWITCH_TIMER_ENGINE, { E_T: engine })).code, 0);
 }
 
-async function recall(w: TimerWorld, timeMs: number, id: string): Promise<void> {
+async function recall(w: TimerBroker, timeMs: number, id: string): Promise<void> {
   await w.send({ TIMER_DELIVER_MS: String(timeMs), TIMER_DEL_UNIQKEY: id }, id);
 }
 
 /** Begins a new file of the log. */
-async function fill(w: TimerWorld): Promise<void> {
+async function fill(w: TimerBroker): Promise<void> {
   for (let i = 0; i < 2; i++) await w.broker.put(messageWith({ topic: 'Filler', body: Buffer.alloc(150_000) }));
 }
 
@@ -79,7 +79,7 @@ test('messages with the same id and time, or without an id, are all delivered', 
   assert.deepEqual([await w.bodies(), await w.bodies('U')], [['same', 'x', 'y'], ['same']]);
 });
 
-const MISHAPS: Record<string, (w: TimerWorld, older: Awaited<ReturnType<typeof readRows>>) => unknown> = {
+const MISHAPS: Record<string, (w: TimerBroker, older: Awaited<ReturnType<typeof readRows>>) => unknown> = {
   nothing: () => {},
   'the setting is turned off': (w) => Object.assign(w.store, { timerRocksDBEnable: false }),
   'the database is missing': (w) => w.fs.removeTree(DB),
@@ -229,7 +229,7 @@ test('a slave delivers no row, follows a cut of its log, and as master delivers 
 
 for (const topic of ['T', 'U']) {
   test(`a recall that names the topic ${topic} spares another topic's message with that id`, async () => {
-    const w = await new TimerWorld({ appendTopicForTimerDeleteKey: true }, ROWS).start();
+    const w = await new TimerBroker({ appendTopicForTimerDeleteKey: true }, ROWS).start();
     const due = w.clock.now() + 3000;
     for (const one of ['T', 'U']) await w.at(due, 'same', one);
     await w.send({ TIMER_DELIVER_MS: String(due), TIMER_DEL_UNIQKEY: `${topic}+same` }, 'order', topic);
@@ -240,7 +240,7 @@ for (const topic of ['T', 'U']) {
 }
 
 test('a recall reaches a second record that still waits for its last round', async () => {
-  const w = await new TimerWorld({ timerRollWindowSlot: 20 }, ROWS).start();
+  const w = await new TimerBroker({ timerRollWindowSlot: 20 }, ROWS).start();
   const due = w.clock.now() + 30_000;
   for (let i = 0; i < 2; i++) await w.at(due, 'twice');
   await w.pass(15_000, 500);

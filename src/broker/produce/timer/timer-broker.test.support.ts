@@ -3,10 +3,10 @@
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld } from '../../broker-rig.test.support.ts';
+import { BrokerRig } from '../../broker-rig.test.support.ts';
 import { applyTimer, type TimerRefusal } from './timer-put.ts';
 
-export class TimerWorld extends ClockWorld {
+export class TimerBroker extends BrokerRig {
   constructor(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}, seed?: number) {
     super({ mappedFileSizeTimerLog: 52 * 20 + 20, recallMessageEnable: true, ...config }, store, seed);
   }

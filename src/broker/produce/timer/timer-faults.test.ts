@@ -8,12 +8,12 @@ import { applyDelayLevel } from '../../base/internal-put.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
 import { RecordFetch } from './record-fetch.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 import { TimerRecord } from './timer-record.ts';
 
 test('deliveries that the log could not write are made again, none twice', async () => {
   for (const code of ['DISK_FULL', 'IO'] as const) {
-    const w = await new TimerWorld({ mappedFileSizeTimerLog: 1 << 16 }).start();
+    const w = await new TimerBroker({ mappedFileSizeTimerLog: 1 << 16 }).start();
     const due = w.clock.now() + 3000;
     for (let i = 0; i < 300; i++) await w.at(due, `m${i}`);
     await w.pass(1000);
@@ -27,7 +27,7 @@ test('deliveries that the log could not write are made again, none twice', async
 });
 
 test('what comes too late for its slot and could not be written is delivered again', async () => {
-  const w = await new TimerWorld({ timerStopEnqueue: true }).start();
+  const w = await new TimerBroker({ timerStopEnqueue: true }).start();
   for (let i = 0; i < 5; i++) await w.at(w.clock.now() + 1500, `m${i}`);
   await w.pass(5000);
   assert.deepEqual(await w.bodies(), []);
@@ -39,7 +39,7 @@ test('what comes too late for its slot and could not be written is delivered aga
 });
 
 test('a stop whose last sync fails saves no position of what is not on disk', async () => {
-  const w = await new TimerWorld(
+  const w = await new TimerBroker(
     {},
     { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
   ).start();
@@ -59,7 +59,7 @@ test('a stop whose last sync fails saves no position of what is not on disk', as
 });
 
 test('a stop while the queue is read after a loss forgets none of those that go round', async () => {
-  const w = await new TimerWorld({ timerRollWindowSlot: 20, mappedFileSizeTimerLog: 1 << 16 }).start();
+  const w = await new TimerBroker({ timerRollWindowSlot: 20, mappedFileSizeTimerLog: 1 << 16 }).start();
   const now = w.clock.now();
   for (let i = 0; i < 600; i++) await w.at(now + (i % 2 === 0 ? 50_000 : 15_000), `m${i}`);
   await w.stop();
@@ -76,7 +76,7 @@ test('a stop while the queue is read after a loss forgets none of those that go 
 });
 
 test('a clock that jumps ahead makes nothing wait for the old time', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 3_600_000, 'm');
   await w.pass(2000);
   w.clock.jump(3_600_000);
@@ -86,7 +86,7 @@ test('a clock that jumps ahead makes nothing wait for the old time', async () =>
 });
 
 test('a client that writes its own timer properties gets nothing into topics that are none of its business', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const topics = [TRANS_HALF_TOPIC, 'SCHEDULE_TOPIC_XXXX', '../x', 'a/b', '', 'x'.repeat(200), '.', '..'];
   for (const topic of topics) {
     const properties = new Map([
@@ -105,7 +105,7 @@ test('a client that writes its own timer properties gets nothing into topics tha
 });
 
 test('a message that waits for a slot of an earlier round does not keep that one from being delivered', async () => {
-  const w = await new TimerWorld({ timerStopDequeue: true }).start();
+  const w = await new TimerBroker({ timerStopDequeue: true }).start();
   const due = w.clock.now() + 10_000;
   await w.at(due, 'old');
   await w.pass(2000);
@@ -125,7 +125,7 @@ test('a message that waits for a slot of an earlier round does not keep that one
 
 test('a recalled message stays recalled if the broker is down from its next round until it is due', async () => {
   for (const recallAfterMs of [0, 8000]) {
-    const w = await new TimerWorld({ timerRollWindowSlot: 10 }, { flushDiskType: 'SYNC_FLUSH' }).start();
+    const w = await new TimerBroker({ timerRollWindowSlot: 10 }, { flushDiskType: 'SYNC_FLUSH' }).start();
     const due = w.clock.now() + 17_000;
     for (const body of ['recalled', 'kept']) await w.at(due, body);
     await w.pass(recallAfterMs, 500);
@@ -160,7 +160,7 @@ for (const unreadable of [['recalled'], ['order'], ['recalled', 'order']]) {
           return fetched;
         },
       );
-      const w = await new TimerWorld({ timerRollWindowSlot: 20 }).start();
+      const w = await new TimerBroker({ timerRollWindowSlot: 20 }).start();
       const due = w.clock.now() + 30_000;
       for (const body of ['recalled', 'kept']) await w.at(due, body);
       await w.pass(recallAfterMs, 500);
@@ -184,7 +184,7 @@ test('a restart after a postponement neither repeats newer messages nor reports 
   // The second outage fills more than a file of the timer log with postponed units.
   for (const outageMs of [5000, 600_000]) {
     const outage = t.mock.method(RecordFetch.prototype, 'read', withheld);
-    const w = await new TimerWorld().start();
+    const w = await new TimerBroker().start();
     await w.at(w.clock.now() + 2000, 'postponed');
     await w.at(w.clock.now() + outageMs + 20_000, 'newer');
     await w.pass(outageMs, 1000);
@@ -201,7 +201,7 @@ test('a restart after a postponement neither repeats newer messages nor reports 
 });
 
 test('a deleted topic keeps its figure while messages wait; a message with a delay level has no time of its own', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const { context } = w.broker;
   await w.at(w.clock.now() + 60_000, 'm');
   await w.pass(500);
@@ -229,7 +229,7 @@ test('a deleted topic keeps its figure while messages wait; a message with a del
 });
 
 test('retention keeps a timer message until its delivery is on disk', async (t) => {
-  const w = await new TimerWorld(
+  const w = await new TimerBroker(
     {},
     { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
   ).start();
@@ -247,7 +247,7 @@ test('retention keeps a timer message until its delivery is on disk', async (t) 
 });
 
 test('what retention asks of the timer is counted in turns before, and what comes in between is counted, too', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const { timer, store } = w.broker.context;
   for (let i = 0; i < 3; i++) await w.at(w.clock.now() + 60_000, `m${i}`);
   await w.pass(2000);
@@ -261,7 +261,7 @@ test('what retention asks of the timer is counted in turns before, and what come
 });
 
 test('figures that are counted anew while messages come and go are right at the end', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const { timer } = w.broker.context;
   for (let i = 0; i < 5000; i++) await w.at(w.clock.now() + 60_000, `m${i}`);
   await w.pass(2000);
@@ -275,7 +275,7 @@ test('figures that are counted anew while messages come and go are right at the 
 
 for (const isLate of [false, true]) {
   test(`${isLate ? 'late' : 'due'} deliveries whose write fails while the next one is refused are made again`, async (t) => {
-    const w = await new TimerWorld({ timerStopEnqueue: isLate, timerStopDequeue: !isLate }).start();
+    const w = await new TimerBroker({ timerStopEnqueue: isLate, timerStopDequeue: !isLate }).start();
     const { config, store, timer } = w.broker.context;
     for (const body of numbered(6)) await w.at(w.clock.now() + 1500, body);
     await w.pass(5000);
@@ -306,7 +306,7 @@ test('retention counts the timers before a file of the timer log that begins wit
     fetched.lacks(0, { isLater: true, reason: 'the disk fails' });
     return fetched;
   });
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const { store, timer } = w.broker.context;
   await w.at(w.clock.now() + 2000, 'postponed');
   const start = store.watermarks.wrote;
@@ -317,7 +317,7 @@ test('retention counts the timers before a file of the timer log that begins wit
 });
 
 test('a long timer that was sent to two queues reaches both after the timer log is lost', async () => {
-  const w = await new TimerWorld({ timerRollWindowSlot: 20 }).start();
+  const w = await new TimerBroker({ timerRollWindowSlot: 20 }).start();
   const shared = { UNIQ_KEY: 'K', TIMER_OUT_MS: String(w.clock.now() + 60_000), REAL_TOPIC: 'T' };
   for (const queue of ['0', '1']) {
     const properties = new Map(Object.entries({ ...shared, REAL_QID: queue }));
@@ -333,7 +333,7 @@ test('a long timer that was sent to two queues reaches both after the timer log 
 });
 
 test('deliveries are saved after a start with timerStopEnqueue and unread messages', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 10_000, 'read');
   await w.pass(2000);
   w.broker.context.config.timerStopEnqueue = true;

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TimerCheckpoint } from '../../../store/timer/timer-checkpoint.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 test('a start on a full disk after a kill, with the wheel gone, goes on in memory and is saved when there is space', async () => {
   for (const gone of [['timerwheel'], ['timerlog'], ['timerwheel', 'timerlog']]) {
-    const w = await new TimerWorld({}, { flushDiskType: 'SYNC_FLUSH' }).start();
+    const w = await new TimerBroker({}, { flushDiskType: 'SYNC_FLUSH' }).start();
     const now = w.clock.now();
     for (let i = 0; i < 30; i++) await w.at(now + 20_000 + 1000 * (i % 7), `m${i}`);
     await w.pass(3000);
@@ -32,7 +32,7 @@ test('a start on a full disk after a kill, with the wheel gone, goes on in memor
 });
 
 test('a kill on the full disk, before there is space again, loses nothing', async () => {
-  const w = await new TimerWorld({}, { flushDiskType: 'SYNC_FLUSH' }).start();
+  const w = await new TimerBroker({}, { flushDiskType: 'SYNC_FLUSH' }).start();
   const now = w.clock.now();
   // Each message uses a different page of the wheel.
   for (let i = 0; i < 30; i++) await w.at(now + 30_000 + 200_000 * i, `m${i}`);
@@ -56,7 +56,7 @@ test('a kill on the full disk, before there is space again, loses nothing', asyn
 });
 
 test('a checkpoint that found no space is saved later, although the timer is idle by then', async () => {
-  const w = await new TimerWorld({}, { flushDiskType: 'SYNC_FLUSH' }).start();
+  const w = await new TimerBroker({}, { flushDiskType: 'SYNC_FLUSH' }).start();
   await w.pass(3000);
   const fault = w.fs.fail({
     operation: 'write',

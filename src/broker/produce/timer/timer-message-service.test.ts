@@ -4,10 +4,10 @@ import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 test('a timer message arrives in its topic when its time has come, with the properties that RocketMQ leaves', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const now = w.clock.now();
   await w.send({ TIMER_DELAY_SEC: '5', KEYS: 'k' }, 'five seconds');
   await w.send({ TIMER_DELAY_MS: '2500' }, 'between');
@@ -32,7 +32,7 @@ test('a timer message arrives in its topic when its time has come, with the prop
 });
 
 test('what is due already goes to its topic at once; what makes no sense is refused', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const now = w.clock.now();
   assert.equal(await w.send({ TIMER_DELIVER_MS: String(now) }, 'now'), undefined);
   assert.deepEqual(await w.bodies(), ['now']);
@@ -51,7 +51,7 @@ test('what is due already goes to its topic at once; what makes no sense is refu
 
 test('delivered early on exact seconds, or lost between two flushes: never before the target, at most one step after', async () => {
   for (const precision of [1000, 100]) {
-    const w = await new TimerWorld({ timerPrecisionMs: precision }).start();
+    const w = await new TimerBroker({ timerPrecisionMs: precision }).start();
     const start = w.clock.now();
     const targets = [5000, 5400, 6000, 6001, 6999, 7000].map((ms) => start + ms);
     for (const target of targets) await w.at(target, String(target));
@@ -67,7 +67,7 @@ test('delivered early on exact seconds, or lost between two flushes: never befor
 });
 
 test('a delay beyond the window goes round, and arrives once', async () => {
-  const w = await new TimerWorld({ timerRollWindowSlot: 10 }).start();
+  const w = await new TimerBroker({ timerRollWindowSlot: 10 }).start();
   await w.send({ TIMER_DELAY_SEC: '27' }, 'far');
   await w.send({ TIMER_DELAY_SEC: '12' }, 'near the window');
   await w.pass(13_100);
@@ -83,7 +83,7 @@ test('a delay beyond the window goes round, and arrives once', async () => {
 });
 
 test('a cancellation takes a message out of its slot', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const due = String(w.clock.now() + 5500);
   for (const body of ['a', 'b', 'c']) await w.send({ TIMER_DELIVER_MS: due }, body);
   await w.send({ TIMER_DELIVER_MS: due, TIMER_DEL_UNIQKEY: 'b' }, 'order');
@@ -96,7 +96,7 @@ test('a cancellation takes a message out of its slot', async () => {
 });
 
 test('after an orderly stop what is late is delivered at once, in order, and once', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const start = w.clock.now();
   for (let i = 0; i < 60; i++) await w.at(start + 1000 * (60 - i), `m${60 - i}`);
   await w.pass(20_500);
@@ -119,7 +119,7 @@ test('after an orderly stop what is late is delivered at once, in order, and onc
 });
 
 test('a stop within a slot: the next start goes on with the message behind', async () => {
-  const w = await new TimerWorld({ mappedFileSizeTimerLog: 1 << 20 }).start();
+  const w = await new TimerBroker({ mappedFileSizeTimerLog: 1 << 20 }).start();
   const due = String(w.clock.now() + 3000);
   for (let i = 0; i < 2000; i++) await w.send({ TIMER_DELIVER_MS: due }, `m${i}`);
   await w.pass(100);
@@ -135,7 +135,7 @@ test('a stop within a slot: the next start goes on with the message behind', asy
 });
 
 test('a timer message that makes no sense is set aside, named and counted; those behind it arrive', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const due = String(w.clock.now() + 2000);
   const bad: Array<Record<string, string>> = [
     { UNIQ_KEY: 'no time' },
@@ -156,7 +156,7 @@ test('a timer message that makes no sense is set aside, named and counted; those
 });
 
 test('while the store takes nothing, due messages wait and are delivered afterwards, once', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   for (const body of numbered(5)) await w.at(w.clock.now() + 15_000, body);
   w.fs.reportedUsedFraction = 0.99;
   await w.pass(20_000);
@@ -168,7 +168,7 @@ test('while the store takes nothing, due messages wait and are delivered afterwa
 });
 
 test('messages for one tick beyond the limit are refused', async () => {
-  const w = await new TimerWorld({ timerCongestNumEachSlot: 5 }).start();
+  const w = await new TimerBroker({ timerCongestNumEachSlot: 5 }).start();
   const due = w.clock.now() + 10_000;
   let refused = 0;
   for (let i = 0; i < 60; i++) {
@@ -181,7 +181,7 @@ test('messages for one tick beyond the limit are refused', async () => {
 });
 
 test('an idle timer wakes once a second at most', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 3_600_000, 'in an hour');
   await w.pass(10_000);
   let timers = 0;
@@ -196,7 +196,7 @@ test('an idle timer wakes once a second at most', async () => {
 });
 
 test('disappearTimeAfterStart: what falls due meanwhile is delivered when that time is over', async () => {
-  const w = await new TimerWorld({ disappearTimeAfterStart: 10_000 }).start();
+  const w = await new TimerBroker({ disappearTimeAfterStart: 10_000 }).start();
   for (let i = 0; i < 3; i++) await w.at(w.clock.now() + 2000 + 1000 * i, `m${i}`);
   await w.pass(9_900);
   assert.deepEqual(await w.bodies(), []);

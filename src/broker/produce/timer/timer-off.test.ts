@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { Removal } from '../../../store/index.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 /** Returns the removal of the whole log. */
-function everything(w: TimerWorld): Removal {
+function everything(w: TimerBroker): Removal {
   const { store } = w.broker.context;
   const to = store.maxOffsetInQueue(TIMER_TOPIC, 0);
   const moves = [{ topic: TIMER_TOPIC, queueId: 0, from: 0, to }];
@@ -14,7 +14,7 @@ function everything(w: TimerWorld): Removal {
 }
 
 test('timerWheelEnable=false: what waits is kept from removal until the timer is switched on again', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const now = w.clock.now();
   for (let i = 0; i < 5; i++) await w.at(now + 3000 + 20_000 * i, `m${i}`);
   await w.pass(5000);
@@ -37,7 +37,7 @@ test('timerWheelEnable=false: what waits is kept from removal until the timer is
 });
 
 test('timerWheelEnable=false: messages that the timer has not taken from its queue are kept, too', async () => {
-  const w = await new TimerWorld({ timerStopEnqueue: true }).start();
+  const w = await new TimerBroker({ timerStopEnqueue: true }).start();
   for (let i = 0; i < 3; i++) await w.at(w.clock.now() + 60_000, `m${i}`);
   await w.pass(3000);
   w.die((fs) => fs.kill(w.random));
@@ -48,7 +48,7 @@ test('timerWheelEnable=false: messages that the timer has not taken from its que
 });
 
 test('a timer log that does not fit the settings does not keep a broker without the timer from starting', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 60_000, 'm');
   await w.pass(2000);
   await w.stop();

@@ -6,25 +6,26 @@ import { DAY_MS, HOUR_MS } from '../../../common/index.ts';
 import { writeWhole } from '../../../io/index.ts';
 import { verifyStore } from '../../../offline/verify/index.ts';
 import { defaultStoreConfig, recoverTimer, TimerCheckpoint } from '../../../store/index.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 const EARLIER_PROGRESS = '/store/gantry/timer-progress.json';
 
-async function restart(w: TimerWorld, meanwhile: () => void = () => {}): Promise<void> {
+async function restart(w: TimerBroker, meanwhile: () => void = () => {}): Promise<void> {
   await w.stop();
   meanwhile();
   await w.start();
   await w.pass(200);
 }
 
-async function faultsOf(w: TimerWorld): Promise<readonly unknown[]> {
+async function faultsOf(w: TimerBroker): Promise<readonly unknown[]> {
   const { messageDelayLevel } = defaultStoreConfig('/store');
   const timerPrecisionMs = w.config.timerPrecisionMs ?? 1000;
   const options = { maxHashSlotNum: 100, maxIndexNum: 400, messageDelayLevel, timerPrecisionMs };
   return (await verifyStore(w.fs, '/store', options)).faults;
 }
 
-const isRebuilt = (w: TimerWorld): boolean => w.broker.logger.texts().some((text) => text.includes('wheel is rebuilt'));
+const isRebuilt = (w: TimerBroker): boolean =>
+  w.broker.logger.texts().some((text) => text.includes('wheel is rebuilt'));
 
 for (const [from, to] of [
   [1000, 100],
@@ -35,7 +36,7 @@ for (const [from, to] of [
   for (const timerWheelSnapshotFlush of [false, true]) {
     const wheel = timerWheelSnapshotFlush ? 'snapshots' : 'a wheel';
     test(`each message arrives once after the precision of ${wheel} goes from ${from} to ${to} ms`, async () => {
-      const w = await new TimerWorld({
+      const w = await new TimerBroker({
         timerPrecisionMs: from,
         timerRollWindowSlot: 20,
         timerWheelSnapshotFlush,
@@ -60,7 +61,7 @@ for (const [from, to] of [
 }
 
 test('a timer log of another precision is read from the queue again, if its wheel is missing', async () => {
-  const w = await new TimerWorld({ timerPrecisionMs: 100 }).start();
+  const w = await new TimerBroker({ timerPrecisionMs: 100 }).start();
   await w.at(w.clock.now() + 5350, 'm');
   await w.pass(1000);
   await restart(w, () => {
@@ -75,7 +76,7 @@ test('a timer log of another precision is read from the queue again, if its whee
 for (const isRunning of [true, false]) {
   const when = isRunning ? 'while the broker runs' : 'before a start';
   test(`a clock that is set back ${when} times new messages, and repeats no old ones`, async () => {
-    const w = await new TimerWorld().start();
+    const w = await new TimerBroker().start();
     await w.at(w.clock.now() + 2000, 'delivered');
     await w.at(w.clock.now() + 60_000, 'old');
     await w.pass(4000);
@@ -101,7 +102,7 @@ for (const isRunning of [true, false]) {
 }
 
 test('a message from a clock that was weeks ahead is not displaced by a new one in its place of the wheel', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const dueMs = w.clock.now() + 10_000;
   await w.at(dueMs, 'old');
   await w.pass(2000);
@@ -116,7 +117,7 @@ test('a message from a clock that was weeks ahead is not displaced by a new one 
 });
 
 test('a small step back needs no rebuild and no warning, and makes no message early or double', async () => {
-  const w = await new TimerWorld({ timerPrecisionMs: 100 }).start();
+  const w = await new TimerBroker({ timerPrecisionMs: 100 }).start();
   await w.at(w.clock.now() + 1500, 'before');
   await w.pass(2000);
   w.clock.jump(-1000);
@@ -132,7 +133,7 @@ test('a small step back needs no rebuild and no warning, and makes no message ea
 });
 
 test('a stop that meets the rebuild after a step of the clock leaves a timer that is stopped and whole', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 5000, 'm');
   await w.pass(1000);
   w.clock.jump(-HOUR_MS);
@@ -148,7 +149,7 @@ for (const [what, text] of [
   ['is ahead of the log', JSON.stringify({ delivered: [{ queueOffset: 1, readMs: 2e12, logEnd: 2 ** 40 }] })],
 ] as const) {
   test(`an earlier progress that ${what} keeps no message back`, async () => {
-    const w = await new TimerWorld().start();
+    const w = await new TimerBroker().start();
     await w.at(w.clock.now() + 5000, 'm');
     await w.pass(1000);
     await restart(w, () => {
@@ -162,7 +163,7 @@ for (const [what, text] of [
 }
 
 test('a rebuild reads the whole queue if the last message that was done has expired', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 2000, 'done');
   await w.pass(120_000, 1000);
   await w.at(w.clock.now() + 30_000, 'waits');
@@ -182,7 +183,7 @@ test('a rebuild reads the whole queue if the last message that was done has expi
 });
 
 test('a stop during the rebuild leaves a checkpoint from which Java reads the waiting messages again', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 1000, 'done');
   await w.at(w.clock.now() + 20_000, 'waits');
   await w.pass(3000);
@@ -209,7 +210,7 @@ test('a stop during the rebuild leaves a checkpoint from which Java reads the wa
 });
 
 test('a slave that copies its master just after the clock was set back repeats nothing as master', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 2000, 'delivered');
   await w.pass(6000);
   const { timer } = w.broker.context;

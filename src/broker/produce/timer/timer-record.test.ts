@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
 import { propertiesTextInJavaOrder, type StoredMessage } from '../../../message/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 const HOSTS = [Buffer.from([10, 1, 2, 3, 0, 0, 0, 99]), Buffer.from([...Array(16).fill(7), 0, 0, 1, 0])];
 
@@ -37,7 +37,7 @@ function anyMessage(random: SeededRandom, topic: string, i: number, dueMs: numbe
 test('messages of any shape arrive as RocketMQ writes them, whether on time or late', async () => {
   for (const enabledAppendPropCRC of [false, true]) {
     const random = new SeededRandom(7);
-    const w = await new TimerWorld({}, { enabledAppendPropCRC }).start();
+    const w = await new TimerBroker({}, { enabledAppendPropCRC }).start();
     const now = w.clock.now();
     const sent: Array<ReturnType<typeof anyMessage>> = [];
     for (let i = 0; i < 80; i++) {

@@ -5,11 +5,11 @@ import { seedCount } from '../../../common/seeds.test.support.ts';
 import { readWhole, writeWhole } from '../../../io/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 const CHECK = '/store/config/timercheck';
 
-function setCheckpoint(w: TimerWorld, at: number, value: number): void {
+function setCheckpoint(w: TimerBroker, at: number, value: number): void {
   const page = Uint8Array.from(readWhole(w.fs, CHECK)!);
   writeI64(viewOf(page), at, value);
   writeWhole(w.fs, CHECK, page, true);
@@ -22,7 +22,7 @@ const counts = (bodies: readonly string[]): Map<string, number> => {
 };
 
 test('timer position ahead of its queue', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const due = w.clock.now() + 20_000;
   for (let i = 0; i < 50; i++) await w.at(due, `m${i}`);
   await w.pass(3000);
@@ -50,7 +50,7 @@ test('timer position ahead of its queue', async () => {
 
 test('filler at the end of a timer log file: recovery and the count of figures know it', async () => {
   for (const rest of [20, 16, 0]) {
-    const w = await new TimerWorld({ mappedFileSizeTimerLog: 3 * 52 + rest }).start();
+    const w = await new TimerBroker({ mappedFileSizeTimerLog: 3 * 52 + rest }).start();
     for (let i = 0; i < 4; i++) await w.at(w.clock.now() + 5000, `m${i}`);
     await w.pass(2000);
     assert.equal(w.broker.context.timer.metrics.count('T'), 4);
@@ -69,7 +69,7 @@ test('filler at the end of a timer log file: recovery and the count of figures k
 
 test('wheel and log are rebuilt from the queue: nothing is lost, and nothing that was delivered comes again', async () => {
   for (const gone of [['timerwheel'], ['timerlog'], ['timerwheel', 'timerlog']]) {
-    const w = await new TimerWorld({ timerRollWindowSlot: 20 }).start();
+    const w = await new TimerBroker({ timerRollWindowSlot: 20 }).start();
     const now = w.clock.now();
     for (let i = 0; i < 40; i++) await w.at(now + 1000 * (i + 1), `m${i}`);
     await w.send({ TIMER_DELIVER_MS: String(now + 30_000), TIMER_DEL_UNIQKEY: 'm29' }, 'order');
@@ -89,7 +89,7 @@ test('wheel and log are rebuilt from the queue: nothing is lost, and nothing tha
 });
 
 test('a wheel of a wrong length and a log with a damaged unit are mended', async () => {
-  const w = await new TimerWorld({ mappedFileSizeTimerLog: 52 * 10 + 20 }).start();
+  const w = await new TimerBroker({ mappedFileSizeTimerLog: 52 * 10 + 20 }).start();
   const now = w.clock.now();
   for (let i = 0; i < 35; i++) await w.at(now + 5000 + 1000 * (i % 5), `m${i}`);
   await w.pass(2000);
@@ -109,7 +109,7 @@ test('a wheel of a wrong length and a log with a damaged unit are mended', async
 
 test('a damaged unit far behind the end: what it held is taken from the queue again', async () => {
   for (const wheelGone of [true, false]) {
-    const w = await new TimerWorld({ mappedFileSizeTimerLog: 52 * 5 + 20 }).start();
+    const w = await new TimerBroker({ mappedFileSizeTimerLog: 52 * 5 + 20 }).start();
     const now = w.clock.now();
     for (let i = 0; i < 60; i++) await w.at(now + 5000 + 1000 * (i % 5), `m${i}`);
     await w.pass(2000);
@@ -131,7 +131,7 @@ test('a damaged unit far behind the end: what it held is taken from the queue ag
 });
 
 test('file size setting differs from the files on disk: the start refuses a timer log of another length', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 5000, 'm');
   await w.pass(2000);
   await w.stop();
@@ -149,7 +149,7 @@ test('file size setting differs from the files on disk: the start refuses a time
 test('lost between two flushes: after kills and power cuts all that was synced arrives, none early', async () => {
   for (let seed = 1; seed <= seedCount(60); seed++) {
     const random = new SeededRandom(seed);
-    const w = new TimerWorld(
+    const w = new TimerBroker(
       { timerFlushIntervalMs: 200, mappedFileSizeTimerLog: 52 * 5 + 20, timerRollWindowSlot: 8 },
       { flushCommitLogThoroughInterval: 1500, flushIntervalCommitLog: 100 },
       seed,
@@ -189,7 +189,7 @@ test('lost between two flushes: after kills and power cuts all that was synced a
 });
 
 test('the first file of the log, cut short by a power cut before any of it counted, does not refuse the start', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const due = w.clock.now() + 3000;
   for (let i = 0; i < 6; i++) await w.at(due, `m${i}`);
   w.die((fs) => {
@@ -207,7 +207,7 @@ test('the first file of the log, cut short by a power cut before any of it count
 });
 
 test('after a stop longer than the wheel has time for, everything that waited arrives', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const now = w.clock.now();
   for (let i = 0; i < 20; i++) await w.at(now + 3_600_000 * (i + 1), `m${i}`);
   await w.pass(1000);
@@ -222,7 +222,7 @@ test('after a stop longer than the wheel has time for, everything that waited ar
 });
 
 test('timers survive a Java broker that stopped before the first flush of its timer log', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   await w.at(w.clock.now() + 2000, 'delivered');
   await w.at(w.clock.now() + 20_000, 'waiting');
   await w.pass(5000);
@@ -235,7 +235,7 @@ test('timers survive a Java broker that stopped before the first flush of its ti
 });
 
 for (const how of ['has not read them', 'has lost its files'] as const) {
-  const restart = async (w: TimerWorld): Promise<void> => {
+  const restart = async (w: TimerBroker): Promise<void> => {
     if (how === 'has lost its files') await w.pass(2000);
     await w.stop();
     if (how === 'has lost its files') w.fs.removeTree('/store/timerlog');
@@ -243,7 +243,7 @@ for (const how of ['has not read them', 'has lost its files'] as const) {
   };
 
   test(`long timers with the same id all arrive after a start that ${how}`, async () => {
-    const w = await new TimerWorld({ timerRollWindowSlot: 20 }).start();
+    const w = await new TimerBroker({ timerRollWindowSlot: 20 }).start();
     await w.pass(2000);
     for (const body of ['first', 'second']) {
       await w.send({ UNIQ_KEY: 'K', TIMER_DELIVER_MS: String(w.clock.now() + 40_000) }, body);
@@ -256,7 +256,7 @@ for (const how of ['has not read them', 'has lost its files'] as const) {
 
   test(`retention keeps a long timer before short ones after a start that ${how}`, async () => {
     const files = { mappedFileSizeCommitLog: 2000, fileReservedTime: 0, deleteWhen: '' };
-    const w = await new TimerWorld({ timerRollWindowSlot: 60 }, files).start();
+    const w = await new TimerBroker({ timerRollWindowSlot: 60 }, files).start();
     await w.pass(2000);
     await w.at(w.clock.now() + 100_000, 'long');
     for (const body of numbered(4)) await w.send({ UNIQ_KEY: body }, body.padEnd(600), 'Filler');
@@ -271,7 +271,7 @@ for (const how of ['has not read them', 'has lost its files'] as const) {
 }
 
 test('a saved position behind the timer log links no message twice', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   for (const body of numbered(4)) await w.at(w.clock.now() + 20_000, body);
   await w.pass(3000);
   await w.stop();
@@ -285,7 +285,7 @@ test('a saved position behind the timer log links no message twice', async () =>
 
 test('a read of the queue that spans more blocks than the read cache holds reaches the wheel', async () => {
   const store = { gantryReadCacheBytes: 1 << 20, mappedFileSizeCommitLog: 4 << 20 };
-  const w = await new TimerWorld({}, store).start();
+  const w = await new TimerBroker({}, store).start();
   await w.settle(w.broker.context.timer.stop());
   const dueMs = w.clock.now() + 5000;
   const body = 'x'.repeat(2 << 20);

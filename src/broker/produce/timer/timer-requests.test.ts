@@ -8,23 +8,26 @@ import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { Answer } from '../../broker-fixture.test.support.ts';
 import { Sender } from '../send/sender.test.support.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
-async function world(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}): Promise<TimerWorld> {
-  const w = await new TimerWorld({ autoCreateTopicEnable: true, ...config }, store).start();
+async function world(
+  config: Partial<BrokerConfig> = {},
+  store: Partial<MessageStoreConfig> = {},
+): Promise<TimerBroker> {
+  const w = await new TimerBroker({ autoCreateTopicEnable: true, ...config }, store).start();
   w.broker.context.topics.load();
   w.broker.registerRest();
   new Sender(w.broker);
   return w;
 }
 
-function ask(w: TimerWorld, code: number, fields: Record<string, string | number>, body = ''): Promise<Answer> {
+function ask(w: TimerBroker, code: number, fields: Record<string, string | number>, body = ''): Promise<Answer> {
   const answer = w.broker.ask(code, fields, body);
   for (const end of w.broker.turnEnds) end();
   return w.settle(answer);
 }
 
-const send = (w: TimerWorld, properties: Record<string, string>, body: string): Promise<Answer> =>
+const send = (w: TimerBroker, properties: Record<string, string>, body: string): Promise<Answer> =>
   ask(
     w,
     RequestCode.SEND_MESSAGE,
@@ -44,7 +47,7 @@ const send = (w: TimerWorld, properties: Record<string, string>, body: string): 
     body,
   );
 
-const recall = (w: TimerWorld, handle: string, topic = 'T'): Promise<Answer> =>
+const recall = (w: TimerBroker, handle: string, topic = 'T'): Promise<Answer> =>
   ask(w, RequestCode.RECALL_MESSAGE, { producerGroup: 'P', topic, recallHandle: handle });
 
 test('a handle is what RocketMQ makes of it', () => {

@@ -3,20 +3,20 @@ import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
 import { seedCount } from '../../../common/seeds.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 const ON = { timerWheelSnapshotFlush: true, timerWheelSnapshotIntervalMs: 3000 };
 
-const snapshots = (w: TimerWorld): string[] => w.fs.list('/store').filter((name) => /^timerwheel\./.test(name));
+const snapshots = (w: TimerBroker): string[] => w.fs.list('/store').filter((name) => /^timerwheel\./.test(name));
 
 /** Checks that each of m0 to m(count - 1) was delivered exactly once. */
-async function assertAll(w: TimerWorld, count: number): Promise<void> {
+async function assertAll(w: TimerBroker, count: number): Promise<void> {
   const bodies = await w.bodies();
   assert.deepEqual([...bodies].sort(), numbered(count).sort());
 }
 
 test('with timerWheelSnapshotFlush the wheel is saved whole by a name of its own, and the two newest are kept', async () => {
-  const w = await new TimerWorld(ON).start();
+  const w = await new TimerBroker(ON).start();
   for (let i = 0; i < 10; i++) {
     await w.at(w.clock.now() + 60_000, `m${i}`);
     await w.pass(2000);
@@ -35,7 +35,7 @@ test('with timerWheelSnapshotFlush the wheel is saved whole by a name of its own
 });
 
 test('what came after the last snapshot is added from the timer log, and each switch of the setting finds all', async () => {
-  const w = await new TimerWorld(ON, { flushDiskType: 'SYNC_FLUSH' }).start();
+  const w = await new TimerBroker(ON, { flushDiskType: 'SYNC_FLUSH' }).start();
   const due = w.clock.now() + 90_000;
   for (let i = 0; i < 8; i++) await w.at(due + 1000 * (i % 3), `m${i}`);
   await w.pass(4200);
@@ -67,7 +67,7 @@ test('what came after the last snapshot is added from the timer log, and each sw
 test('after kills and power cuts with snapshots all that was synced arrives', async () => {
   for (let seed = 1; seed <= seedCount(40); seed++) {
     const random = new SeededRandom(seed);
-    const w = new TimerWorld(
+    const w = new TimerBroker(
       { ...ON, timerWheelSnapshotIntervalMs: 700, timerFlushIntervalMs: 200, mappedFileSizeTimerLog: 52 * 5 + 20 },
       { flushDiskType: 'SYNC_FLUSH' },
       seed,
@@ -88,7 +88,7 @@ test('after kills and power cuts with snapshots all that was synced arrives', as
 });
 
 test('a crash soon after snapshots were turned on loses no timer', async () => {
-  const w = await new TimerWorld({ timerWheelSnapshotIntervalMs: 60_000 }, { flushDiskType: 'SYNC_FLUSH' }).start();
+  const w = await new TimerBroker({ timerWheelSnapshotIntervalMs: 60_000 }, { flushDiskType: 'SYNC_FLUSH' }).start();
   const due = w.clock.now() + 20_000;
   await w.at(due, 'm0');
   await w.pass(2000);

@@ -8,13 +8,13 @@ import { readWhole, writeWhole } from '../../../io/index.ts';
 import { buildTimerInPlace, defaultSettings, StoreDirectory } from '../../../offline/index.ts';
 import { repairStore, type StoreReport, verifyStore } from '../../../offline/verify/index.ts';
 import { defaultStoreConfig } from '../../../store/index.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
 const ROOT = '/store';
 const LOG_BYTES = 52 * 20 + 20;
 const DAY_MS = 86_400_000;
 
-function look(w: TimerWorld): Promise<StoreReport> {
+function look(w: TimerBroker): Promise<StoreReport> {
   return verifyStore(w.fs, ROOT, {
     maxHashSlotNum: 100,
     maxIndexNum: 400,
@@ -27,8 +27,8 @@ function look(w: TimerWorld): Promise<StoreReport> {
  * A timer that has delivered some messages and still has others: in slots with one and with many, for another round,
  * and with cancellations.
  */
-async function waiting(config: ConstructorParameters<typeof TimerWorld>[0] = {}): Promise<TimerWorld> {
-  const w = await new TimerWorld(config).start();
+async function waiting(config: ConstructorParameters<typeof TimerBroker>[0] = {}): Promise<TimerBroker> {
+  const w = await new TimerBroker(config).start();
   const now = w.clock.now();
   for (let i = 0; i < 10; i++) await w.at(now + 2000, `done${i}`);
   await w.pass(5000);
@@ -39,7 +39,7 @@ async function waiting(config: ConstructorParameters<typeof TimerWorld>[0] = {})
   return w;
 }
 
-function contents(w: TimerWorld): string {
+function contents(w: TimerBroker): string {
   const hash = createHash('sha256');
   const wheels = w.fs.list(ROOT).filter((name) => name.startsWith('timerwheel'));
   for (const path of [...timerFiles(w), ...wheels.map((name) => `${ROOT}/${name}`), `${ROOT}/config/timercheck`]) {
@@ -48,7 +48,7 @@ function contents(w: TimerWorld): string {
   return hash.digest('hex');
 }
 
-function timerFiles(w: TimerWorld): string[] {
+function timerFiles(w: TimerBroker): string[] {
   return [
     ...w.fs
       .list(`${ROOT}/timerlog`)
@@ -58,7 +58,7 @@ function timerFiles(w: TimerWorld): string[] {
   ];
 }
 
-function flip(w: TimerWorld, path: string, at: number, mask: number): void {
+function flip(w: TimerBroker, path: string, at: number, mask: number): void {
   const file = w.fs.open(path, 'write');
   const byte = new Uint8Array(1);
   file.readSync(byte, 0, 1, at);
@@ -165,7 +165,7 @@ for (const name of ['timerlog', 'timerwheel']) {
 }
 
 test('a wheel that is built offline keeps the intermediate slot that replicas compute', async () => {
-  const w = await new TimerWorld({ timerRollWindowSlot: 100 }).start();
+  const w = await new TimerBroker({ timerRollWindowSlot: 100 }).start();
   const now = w.clock.now();
   await w.at(now + 150_000, 'far');
   await w.pass(60_000, 1000);
@@ -177,7 +177,7 @@ test('a wheel that is built offline keeps the intermediate slot that replicas co
 });
 
 /** Returns the position of a slot with waiting messages. */
-function slotAt(w: TimerWorld): number {
+function slotAt(w: TimerBroker): number {
   const wheel = Buffer.from(readWhole(w.fs, `${ROOT}/timerwheel`)!);
   const readMs = Buffer.from(readWhole(w.fs, `${ROOT}/config/timercheck`)!).readBigInt64BE(0);
   for (let at = 0; at < wheel.length; at += 32) if (wheel.readBigInt64BE(at) * 1000n >= readMs) return at;

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TimerWheel } from '../../../store/index.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { PopBroker } from '../../consume/pop/pop-broker.test.support.ts';
 
 const SLOTS = 200;
 
 test('a listing reads the slots of other topics once', async (t) => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   w.context.revive.start();
   await w.send(numbered(SLOTS));
   for (let i = 0; i < SLOTS; i++) await w.settle(w.pop({ maxMsgNums: 1, invisibleTime: 60_000 + 1000 * i }));

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
-import { TimerWorld } from './timer-broker.test.support.ts';
+import { TimerBroker } from './timer-broker.test.support.ts';
 
-async function countsOf(w: TimerWorld): Promise<Record<string, number>> {
+async function countsOf(w: TimerBroker): Promise<Record<string, number>> {
   const counts = await w.settle(w.broker.context.timer.countWaiting({ has: () => true }));
   return Object.fromEntries(Array.from(counts, ([topic, { count }]) => [topic, count]));
 }
 
-function cancel(w: TimerWorld, key: string, dueMs: number): Promise<unknown> {
+function cancel(w: TimerBroker, key: string, dueMs: number): Promise<unknown> {
   return w.send({ TIMER_DELIVER_MS: String(dueMs), TIMER_DEL_UNIQKEY: key }, `cancels ${key}`);
 }
 
 test('cancellations that go round the wheel leave both the count and the statistics right', async () => {
-  const w = await new TimerWorld({ timerRollWindowSlot: 20 }).start();
+  const w = await new TimerBroker({ timerRollWindowSlot: 20 }).start();
   const dueMs = w.clock.now() + 70_000;
   for (const id of ['a', 'b', 'c']) await w.at(dueMs, id);
   await w.pass(3000);
@@ -28,7 +28,7 @@ test('cancellations that go round the wheel leave both the count and the statist
 });
 
 test('a cancellation that names no message hides none, also from the move of a topic', async () => {
-  const w = await new TimerWorld().start();
+  const w = await new TimerBroker().start();
   const dueMs = w.clock.now() + 60_000;
   await w.at(dueMs, 'm');
   await w.at(dueMs, 'other', 'U');

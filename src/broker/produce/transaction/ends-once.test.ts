@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TRANS_GROUP, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import type { Removal } from '../../../store/index.ts';
-import { COMMIT, World } from './transaction-broker.test.support.ts';
+import { COMMIT, TransactionBroker } from './transaction-broker.test.support.ts';
 
 test('the late end of the producer and its answer to a check deliver once', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const half = await w.half('u1');
   await w.pass(7000);
   await w.round();
@@ -22,7 +22,7 @@ test('the late end of the producer and its answer to a check deliver once', asyn
 });
 
 test('a transaction that ended before a kill ends once, though no record tells of it', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   await w.end(await w.half('u1'), COMMIT);
   const late = await w.half('u2');
   assert.deepEqual(await w.delivered(), ['u1']);
@@ -50,7 +50,7 @@ test('a transaction that ended before a kill ends once, though no record tells o
 });
 
 test('a start between a check and the two ends of its transaction delivers once, in either order', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const halves = [await w.half('u1'), await w.half('u2')];
   await w.pass(7000);
   await w.round();
@@ -73,7 +73,7 @@ test('a start between a check and the two ends of its transaction delivers once,
 });
 
 test('a start goes on where the last one was, after a stop and after a kill', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   for (let i = 0; i < 40; i++) {
     const half = await w.half(`u${i}`);
     if (i % 10 !== 0) await w.end(half, COMMIT);
@@ -96,7 +96,7 @@ test('a start goes on where the last one was, after a stop and after a kill', as
 });
 
 test('what is left for later is renewed when much has been scanned behind it', async () => {
-  const w = await new World({ transactionOpBatchInterval: 100 }).start();
+  const w = await new TransactionBroker({ transactionOpBatchInterval: 100 }).start();
   const kept = await w.half('wait', { CHECK_IMMUNITY_TIME_IN_SECONDS: '36000' });
   for (let i = 0; i < 10_050; i++) {
     const half = await w.half(`u${i}`);
@@ -121,7 +121,10 @@ test('what is left for later is renewed when much has been scanned behind it', a
 });
 
 test('a stop whose last sync fails saves no position of ends that are not on disk', async (t) => {
-  const w = await new World({}, { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 }).start();
+  const w = await new TransactionBroker(
+    {},
+    { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
+  ).start();
   const { offsets, store, transactions } = w.broker.context;
   // The flush that the service asks for has not begun by the stop.
   const flush = t.mock.method(store, 'flushLog', () => new Promise(() => {}));
@@ -135,7 +138,7 @@ test('a stop whose last sync fails saves no position of ends that are not on dis
 });
 
 test('a look at the transactions of a slave does not keep its log from expiring', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   await w.half('u1');
   const { transactions } = w.broker.context;
   const removal = { moves: [{ topic: TRANS_HALF_TOPIC, queueId: 0, from: 0, to: 1 }] } as unknown as Removal;
@@ -147,7 +150,7 @@ test('a look at the transactions of a slave does not keep its log from expiring'
 });
 
 test('a transaction stays open if the write of the copy for its check fails', async () => {
-  const w = await new World({}, { flushDiskType: 'SYNC_FLUSH' }).start();
+  const w = await new TransactionBroker({}, { flushDiskType: 'SYNC_FLUSH' }).start();
   await w.half('u1');
   await w.pass(7000);
   w.fs.fail({ operation: 'write', path: 'commitlog' });

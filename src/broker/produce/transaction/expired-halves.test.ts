@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import { HalfQueue } from './half-queue.ts';
-import { COMMIT, World } from './transaction-broker.test.support.ts';
+import { COMMIT, TransactionBroker } from './transaction-broker.test.support.ts';
 
 /**
  * Stores ten half messages, which then expire, and an open one that stays. Starts again with the saved positions 0, or
  * without any.
  */
-async function afterExpiry(options: { areEnded: boolean; hasPositions: boolean }): Promise<World> {
-  const w = await new World({}, { mappedFileSizeCommitLog: 16_384 }).start();
+async function afterExpiry(options: { areEnded: boolean; hasPositions: boolean }): Promise<TransactionBroker> {
+  const w = await new TransactionBroker({}, { mappedFileSizeCommitLog: 16_384 }).start();
   for (let i = 0; i < 10; i++) {
     const half = await w.half(`u${i}`);
     if (options.areEnded) await w.end(half, COMMIT);

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
-import { COMMIT, endFields, type Half, ROLLBACK, World } from './transaction-broker.test.support.ts';
+import { COMMIT, endFields, type Half, ROLLBACK, TransactionBroker } from './transaction-broker.test.support.ts';
 
 const NO_REMARK_SET = 'not set any response code';
 const NOT_FOUND = 'Find prepared transaction message failed';
@@ -44,7 +44,7 @@ const TABLE: Array<[string, string | undefined, number, string | null | RegExp]>
 ];
 
 test('a field that is missing or wrong is answered with the code and the remark of RocketMQ', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const delivered: string[] = [];
   for (const [i, [field, value, code, remark]] of TABLE.entries()) {
     const fields = endFields(await w.half(`u${i}`));
@@ -70,7 +70,7 @@ function parsed(text: string | undefined): bigint | undefined {
 
 test('any mix of fields is answered, ends what it names or nothing, and nothing twice', async () => {
   const random = new SeededRandom(11);
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const halves: Half[] = [];
   for (let i = 0; i < 60; i++) halves.push(await w.half(`u${i}`));
   const ends = new Map<number, bigint>();
@@ -127,7 +127,7 @@ test('any mix of fields is answered, ends what it names or nothing, and nothing 
 });
 
 test('unlike in RocketMQ, an end that has an id must have that of its half message', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   for (const outcome of [COMMIT, ROLLBACK]) {
     for (const [msgId, transactionId, code] of [
       ['own', 'own', 0],

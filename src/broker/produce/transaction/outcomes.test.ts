@@ -2,18 +2,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loggedFinding } from '../../../common/findings.test.support.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
-import { COMMIT, type Half, ROLLBACK, World } from './transaction-broker.test.support.ts';
+import { COMMIT, type Half, ROLLBACK, TransactionBroker } from './transaction-broker.test.support.ts';
 
 const STORES = { 'in queues': {}, 'in rows': { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false } };
 const OPERATOR = { fromTransactionCheck: true, gantryOperator: true };
 
-async function restart(w: World): Promise<void> {
+async function restart(w: TransactionBroker): Promise<void> {
   await w.stop();
   await w.start();
   w.broker.context.transactions.outcomes.rollbacks.load();
 }
 
-function contradictions(w: World): string[] {
+function contradictions(w: TransactionBroker): string[] {
   const lines = w.broker.logger.texts('warn').flatMap((text) => /^half message .* was (.*)/.exec(text)?.[1] ?? []);
   assert.equal(w.broker.context.transactions.outcomes.contradictions, lines.length);
   assert.equal(loggedFinding(w.broker.logger, 'transaction-contradicted') !== '', lines.length > 0);
@@ -21,8 +21,8 @@ function contradictions(w: World): string[] {
 }
 
 for (const [where, store] of Object.entries(STORES)) {
-  const checked = async (): Promise<[World, Half]> => {
-    const w = await new World({}, store).start();
+  const checked = async (): Promise<[TransactionBroker, Half]> => {
+    const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
     await w.pass(7000);
     await w.round();
@@ -31,7 +31,7 @@ for (const [where, store] of Object.entries(STORES)) {
   };
 
   test(`the producer's commit wins over a check's rollback, and is delivered once (${where})`, async () => {
-    for (const between of [async () => {}, (w: World) => w.round(), restart]) {
+    for (const between of [async () => {}, (w: TransactionBroker) => w.round(), restart]) {
       const [w, half] = await checked();
       await w.answer(0, ROLLBACK);
       await between(w);
@@ -50,7 +50,7 @@ for (const [where, store] of Object.entries(STORES)) {
   });
 
   test(`a commit that is marked as a check's answer wins over a check's rollback, as Flink needs (${where})`, async () => {
-    for (const between of [async () => {}, (w: World) => w.round(), restart]) {
+    for (const between of [async () => {}, (w: TransactionBroker) => w.round(), restart]) {
       const [w, half] = await checked();
       await w.answer(0, ROLLBACK);
       await between(w);
@@ -62,7 +62,7 @@ for (const [where, store] of Object.entries(STORES)) {
   });
 
   test(`a commit after the producer's own rollback is refused, since it stores nothing (${where})`, async () => {
-    const w = await new World({}, store).start();
+    const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
     await w.settled(w.end(half, ROLLBACK));
     const { code, remark } = await w.settled(w.end(half, COMMIT));
@@ -84,7 +84,7 @@ for (const [where, store] of Object.entries(STORES)) {
   });
 
   test(`an operator cannot roll back what was committed before a restart (${where})`, async () => {
-    const w = await new World({}, store).start();
+    const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
     assert.equal((await w.settled(w.end(half, COMMIT, OPERATOR))).code, 0);
     await restart(w);
@@ -94,7 +94,7 @@ for (const [where, store] of Object.entries(STORES)) {
   });
 
   test(`an operator is not told of success if the producer has ended the transaction first (${where})`, async () => {
-    const w = await new World({}, store).start();
+    const w = await new TransactionBroker({}, store).start();
     for (const [key, first, second] of [
       ['committed', COMMIT, ROLLBACK],
       ['rolled back', ROLLBACK, COMMIT],
@@ -109,7 +109,7 @@ for (const [where, store] of Object.entries(STORES)) {
   });
 
   test(`an operator's rollback stands after a round of checks has passed it (${where})`, async () => {
-    const w = await new World({}, store).start();
+    const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
     assert.equal((await w.settled(w.end(half, ROLLBACK, OPERATOR))).code, 0);
     await w.round();
@@ -118,7 +118,7 @@ for (const [where, store] of Object.entries(STORES)) {
   });
 
   test(`an operator's rollback stands, also after a restart, and the producer is told (${where})`, async () => {
-    const w = await new World({}, store).start();
+    const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
     assert.equal((await w.settled(w.end(half, ROLLBACK, OPERATOR))).code, 0);
     for (let start = 0; start < 2; start++) {
@@ -135,7 +135,7 @@ for (const [where, store] of Object.entries(STORES)) {
 }
 
 test('a commit stands, and is not repeated, after a round of checks has passed it', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const repeated = await w.half('r');
   const contradicted = await w.half('c');
   for (const half of [repeated, contradicted]) await w.settled(w.end(half, COMMIT));

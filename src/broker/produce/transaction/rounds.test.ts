@@ -7,10 +7,10 @@ import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } fro
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { transactionState } from '../../operate/diagnosis/waiting-messages.ts';
-import { COMMIT, type Half, ROLLBACK, ROUNDS, World } from './transaction-broker.test.support.ts';
+import { COMMIT, type Half, ROLLBACK, ROUNDS, TransactionBroker } from './transaction-broker.test.support.ts';
 
 test('ends are gathered: one record for all of 3 s, or when a record is full', async () => {
-  const w = await new World({ transactionOpMsgMaxSize: 1024 }).start();
+  const w = await new TransactionBroker({ transactionOpMsgMaxSize: 1024 }).start();
   const halves: Half[] = [];
   for (let i = 0; i < 700; i++) halves.push(await w.half(`u${i}`));
   for (const half of halves.slice(0, 100)) await w.end(half, COMMIT);
@@ -27,7 +27,7 @@ test('ends are gathered: one record for all of 3 s, or when a record is full', a
 });
 
 test('after the clock is set back, postponed checks and records of ends do not wait for the old time', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   await w.end(await w.half('ended'), COMMIT);
   await w.half('open');
   w.producer.close('the producer is away');
@@ -43,7 +43,7 @@ test('after the clock is set back, postponed checks and records of ends do not w
 });
 
 test('a half message whose check fails, or that nobody can end, stops nobody', async () => {
-  const w = await new World({ transactionCheckMax: 3, transactionOpMsgMaxSize: 1 }).start();
+  const w = await new TransactionBroker({ transactionCheckMax: 3, transactionOpMsgMaxSize: 1 }).start();
   const halves: Half[] = [];
   for (let i = 1; i <= 10; i++) {
     halves.push(await w.half(`u${i}`));
@@ -74,7 +74,7 @@ test('a half message whose check fails, or that nobody can end, stops nobody', a
 });
 
 test('a half message with no room for the count of its checks is parked, and stops nobody', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   await w.half('u1', { pad: 'x' });
   const [first] = await w.all(TRANS_HALF_TOPIC);
   const room = MAX_PROPERTIES_BYTES - propertiesTextInJavaOrder(first!.properties).length;
@@ -89,7 +89,7 @@ test('a half message with no room for the count of its checks is parked, and sto
 });
 
 test('a half message whose record is damaged is named, counted and passed over', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const halves: Half[] = [];
   for (let i = 1; i <= 10; i++) halves.push(await w.half(`u${i}`));
   await w.stop();
@@ -110,7 +110,7 @@ test('a half message whose record is damaged is named, counted and passed over',
 });
 
 test('no check and no count before a message may be asked about, then 15 checks, then it is parked', async () => {
-  const w = await new World(ROUNDS).start();
+  const w = await new TransactionBroker(ROUNDS).start();
   await w.half('u1', { CHECK_IMMUNITY_TIME_IN_SECONDS: '600' });
   await w.pass(600_000, 10_000);
   assert.deepEqual(w.asked, []);
@@ -129,7 +129,7 @@ test('no check and no count before a message may be asked about, then 15 checks,
 });
 
 test('an end that stands far behind in the records is read before anything is given up', async () => {
-  const w = await new World({ transactionCheckMax: 1, transactionOpMsgMaxSize: 4 }).start();
+  const w = await new TransactionBroker({ transactionCheckMax: 1, transactionOpMsgMaxSize: 4 }).start();
   const half = await w.half('u1');
   await w.pass(7000);
   await w.round();
@@ -145,7 +145,7 @@ test('an end that stands far behind in the records is read before anything is gi
 });
 
 test("cleaning unused topics leaves the broker's own queues; nobody is asked about ended transactions", async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const ends: Array<[Half, number]> = [];
   for (let i = 0; i < 25; i++) ends.push([await w.half(`u${i}`), i < 20 ? COMMIT : ROLLBACK]);
   for (const [half, outcome] of ends) await w.end(half, outcome);
@@ -205,14 +205,14 @@ test("cleaning unused topics leaves the broker's own queues; nobody is asked abo
 
 test('with nothing open there is no timer and no loop', async () => {
   // A broker without any transactions.
-  const none = await new World(ROUNDS).start();
+  const none = await new TransactionBroker(ROUNDS).start();
   await none.broker.context.transactions.stop();
   await none.pass(60_000, 5000);
-  const w = await new World(ROUNDS).start();
+  const w = await new TransactionBroker(ROUNDS).start();
   for (let i = 0; i < 100; i++) await w.end(await w.half(`u${i}`), COMMIT);
   await w.pass(120_000, 5000);
   assert.equal(w.broker.context.transactions.open, false);
-  const idle = async (world: World): Promise<number> => {
+  const idle = async (world: TransactionBroker): Promise<number> => {
     const before = world.clock.started;
     await world.pass(3_600_000, 60_000);
     return world.clock.started - before;
@@ -221,7 +221,7 @@ test('with nothing open there is no timer and no loop', async () => {
 });
 
 test('a check counts only when somebody was asked', async () => {
-  const w = await new World(ROUNDS).start();
+  const w = await new TransactionBroker(ROUNDS).start();
   await w.half('u1');
   w.producer.close('gone');
   for (let i = 0; i < 20; i++) await w.pass(30_000, 10_000);
@@ -248,7 +248,7 @@ test('a check counts only when somebody was asked', async () => {
 });
 
 test('half messages are parked when they are older than the files are kept', async () => {
-  const w = await new World(ROUNDS, { fileReservedTime: 1 }).start();
+  const w = await new TransactionBroker(ROUNDS, { fileReservedTime: 1 }).start();
   await w.half('u1');
   w.producer.close('gone');
   await w.pass(3_700_000, 30_000);
@@ -260,7 +260,7 @@ test('half messages are parked when they are older than the files are kept', asy
 });
 
 test('an operator has a parked message asked about anew', async () => {
-  const w = await new World({ transactionCheckMax: 1 }).start();
+  const w = await new TransactionBroker({ transactionCheckMax: 1 }).start();
   await w.half('u1');
   await w.pass(7000);
   await w.round();
@@ -283,7 +283,7 @@ test('an operator has a parked message asked about anew', async () => {
 });
 
 test('open half messages hold their file, ended ones do not', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   await w.half('u0');
   const ended = await w.half('u1');
   await w.half('u2');
@@ -300,7 +300,7 @@ test('open half messages hold their file, ended ones do not', async () => {
 });
 
 test('10,000 transactions, one in 100 unknown: two rounds end all, nobody is asked about a committed one', async () => {
-  const w = await new World(
+  const w = await new TransactionBroker(
     {},
     { mappedFileSizeCommitLog: 16 * 1024 * 1024, mappedFileSizeConsumeQueue: 600_000 },
   ).start();
@@ -329,7 +329,7 @@ for (const [where, store] of [
   ['rows', { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false }],
 ] as const) {
   test(`the first check comes after transactionTimeOut, and the second no sooner than in RocketMQ (${where})`, async () => {
-    const w = await new World({ ...ROUNDS, transactionCheckMax: 2 }, store).start();
+    const w = await new TransactionBroker({ ...ROUNDS, transactionCheckMax: 2 }, store).start();
     await w.half('first');
     await w.pass(3000, 500);
     await w.half('second');
@@ -350,7 +350,7 @@ for (const [where, store] of [
 }
 
 test('a half message that is confirmed only after the last round is still checked', async () => {
-  const w = await new World(ROUNDS, { flushDiskType: 'SYNC_FLUSH' }).start();
+  const w = await new TransactionBroker(ROUNDS, { flushDiskType: 'SYNC_FLUSH' }).start();
   await w.end(await w.half('first'), COMMIT);
   await w.pass(4000);
   const slowDisk = w.fs.hold('sync', 'commitlog');
@@ -363,7 +363,7 @@ test('a half message that is confirmed only after the last round is still checke
 });
 
 test('transactions that have ended do not count as open after restarts without a round', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   await w.half('open');
   for (let run = 0; run < 3; run++) {
     await w.end(await w.half(`committed ${run}`), COMMIT);
@@ -378,7 +378,7 @@ test('transactions that have ended do not count as open after restarts without a
 });
 
 test('overlapping reads of the ends take each record once', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const { transactions } = w.broker.context;
   await w.broker.put(messageWith({ topic: TRANS_OP_HALF_TOPIC }));
   await w.broker.dispatched();

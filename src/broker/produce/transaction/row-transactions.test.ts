@@ -11,16 +11,16 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { transactionState } from '../../operate/diagnosis/waiting-messages.ts';
 import { originOf } from './half-message.ts';
-import { COMMIT, ROLLBACK, ROUNDS, World } from './transaction-broker.test.support.ts';
+import { COMMIT, ROLLBACK, ROUNDS, TransactionBroker } from './transaction-broker.test.support.ts';
 
 const DB = '/store/rocksdbstore';
 const ROWS = { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false, mappedFileSizeCommitLog: 65_536 };
 
-function started(config: Partial<BrokerConfig> = {}): Promise<World> {
-  return new World(config, ROWS).start();
+function started(config: Partial<BrokerConfig> = {}): Promise<TransactionBroker> {
+  return new TransactionBroker(config, ROWS).start();
 }
 
-async function askedNext(w: World): Promise<string[]> {
+async function askedNext(w: TransactionBroker): Promise<string[]> {
   w.connect();
   await w.pass(7000);
   await w.round();
@@ -107,7 +107,7 @@ test('a cut of the log takes back half messages and ends', async () => {
 });
 
 test('retention keeps the file of an open transaction', async () => {
-  const w = await new World({}, { ...ROWS, fileReservedTime: 0 }).start();
+  const w = await new TransactionBroker({}, { ...ROWS, fileReservedTime: 0 }).start();
   const { retention } = w.broker.context.store;
   const removed = async (): Promise<number> => {
     await w.pass(2000);
@@ -125,7 +125,10 @@ test('retention keeps the file of an open transaction', async () => {
 test('after power cuts, each half message that is left ends once', async () => {
   for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 20); seed++) {
     const random = new SeededRandom(seed);
-    const w = await new World({}, { ...ROWS, indexRocksDBEnable: true, indexFileWriteEnable: false }).start();
+    const w = await new TransactionBroker(
+      {},
+      { ...ROWS, indexRocksDBEnable: true, indexFileWriteEnable: false },
+    ).start();
     const outcomeOf = (id: string): number => (id.endsWith('0') ? ROLLBACK : COMMIT);
     for (let run = 0; run < 3; run++) {
       for (let i = 0; i < 12; i++) {

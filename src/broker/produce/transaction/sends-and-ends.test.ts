@@ -5,10 +5,10 @@ import { propertiesTextInJavaOrder, RecordView, readRecord, Verify } from '../..
 import { TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
-import { COMMIT, endFields, UNKNOWN, World } from './transaction-broker.test.support.ts';
+import { COMMIT, endFields, TransactionBroker, UNKNOWN } from './transaction-broker.test.support.ts';
 
 test('a half message waits aside with its origin, and a commit stores what RocketMQ stores', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const answer = await w.send('u1');
   assert.deepEqual(
     [answer.code, answer.ext['queueId'], answer.ext['queueOffset'], answer.ext['transactionId']],
@@ -47,7 +47,7 @@ test('a half message waits aside with its origin, and a commit stores what Rocke
 });
 
 test('the bytes of the fast way are those of the slow way, whatever the properties', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const random = new SeededRandom(5);
   const { context } = w.broker;
   const propertiesAt = async (offset: number): Promise<string> => {
@@ -98,7 +98,7 @@ test('the bytes of the fast way are those of the slow way, whatever the properti
 });
 
 test('an end that does not fit its half message is refused in RocketMQ words', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const half = await w.half('u1');
   const refused = async (fields: Record<string, string | number>, code: number, remark: string | null) => {
     const answer = await w.end(half, COMMIT, fields);
@@ -126,7 +126,7 @@ test('an end that does not fit its half message is refused in RocketMQ words', a
 });
 
 test('unknown is not answered and leaves the transaction open', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const half = await w.half('u1');
   let answered = false;
   void w.end(half, UNKNOWN).then(() => {
@@ -139,7 +139,7 @@ test('unknown is not answered and leaves the transaction open', async () => {
 });
 
 test('refused are transactions that the broker does not take', async () => {
-  const w = await new World({ rejectTransactionMessage: true }).start();
+  const w = await new TransactionBroker({ rejectTransactionMessage: true }).start();
   const answer = await w.send('u1');
   assert.deepEqual(
     [answer.code, answer.remark],
@@ -154,7 +154,7 @@ test('refused are transactions that the broker does not take', async () => {
 });
 
 test('a transactional message with a delay is refused with a clear text; it goes round nowhere', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   for (const [name, value] of [
     ['DELAY', '1'],
     ['TIMER_DELAY_SEC', '5'],
@@ -170,7 +170,7 @@ test('a transactional message with a delay is refused with a clear text; it goes
 });
 
 test('a commit whose message cannot be written is open again, and is delivered when it is said once more', async () => {
-  const w = await new World({ transactionOpBatchInterval: 100 }).start();
+  const w = await new TransactionBroker({ transactionOpBatchInterval: 100 }).start();
   const halves = [await w.half('u1'), await w.half('u2'), await w.half('u3', { CHECK_IMMUNITY_TIME_IN_SECONDS: '6' })];
   await w.pass(100);
   const fault = w.fs.fail({ operation: 'write', path: 'commitlog', code: 'DISK_FULL' });
@@ -197,7 +197,7 @@ test('a commit whose message cannot be written is open again, and is delivered w
 });
 
 test('a commit whose write fails before its turn is over is refused and open again', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const half = await w.half('u1');
   await w.pass(100);
   const fault = w.fs.fail({ operation: 'write', path: 'commitlog', code: 'DISK_FULL' });

@@ -58,7 +58,7 @@ export function endFields(half: Half, outcome: number = COMMIT): Record<string, 
   };
 }
 
-export class World {
+export class TransactionBroker {
   clock: CountingClock = new CountingClock();
   fs: MemoryFileSystem;
   broker!: BrokerFixture;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readWhole, writeWhole } from '../../../io/index.ts';
-import { World } from './transaction-broker.test.support.ts';
+import { TransactionBroker } from './transaction-broker.test.support.ts';
 
 const METRICS = '/store/config/transactionMetrics';
 
 test('the counts of open transactions are saved as RocketMQ writes them, and a damaged file refuses no start', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   await w.half('u1');
   await w.half('u2');
   await w.pass(11_000, 100);
@@ -25,7 +25,7 @@ test('the counts of open transactions are saved as RocketMQ writes them, and a d
 });
 
 test('an end that is noted behind the stop begins no timer', async () => {
-  const w = await new World().start();
+  const w = await new TransactionBroker().start();
   const { metrics, ops } = w.broker.context.transactions;
   await w.stop();
   const before = w.clock.started;

@@ -22,7 +22,7 @@ const CLUSTERING: ConsumeBehaviour = {
 };
 const BROADCASTING: ConsumeBehaviour = { ...CLUSTERING, messageModel: 'BROADCASTING' };
 
-class World {
+class ClientManagers {
   readonly clock = new FakeClock();
   readonly logger = new CollectingLogger();
   readonly consumers: ConsumerManager;
@@ -48,7 +48,7 @@ const notified = (channel: FakeChannel): number =>
   channel.sent.filter((one) => one.code === RequestCode.NOTIFY_CONSUMER_IDS_CHANGED).length;
 
 test('a new member is told to all members of the group, itself included', () => {
-  const w = new World();
+  const w = new ClientManagers();
   const first = w.client('a');
   const second = w.client('b');
   w.consumers.register('G', first, CLUSTERING, [subscription('T')], true);
@@ -61,7 +61,7 @@ test('a new member is told to all members of the group, itself included', () => 
 });
 
 test('a large group that restarts is told of many changes together, and always after the last one', () => {
-  const w = new World();
+  const w = new ClientManagers();
   const members = Array.from({ length: 200 }, (_, i) => w.client(`m${i}`));
   for (const member of members) w.consumers.register('G', member, CLUSTERING, [subscription('T')], true);
   assert.equal(notified(members.at(-1)!.channel), 0);
@@ -75,7 +75,7 @@ test('a large group that restarts is told of many changes together, and always a
 });
 
 test('a topic more or less is told, a newer version of a subscription is only taken over', () => {
-  const w = new World();
+  const w = new ClientManagers();
   const client = w.client('a');
   w.consumers.register('G', client, CLUSTERING, [subscription('T', 'A', 5)], true);
   assert.equal(w.consumers.register('G', client, CLUSTERING, [subscription('T', 'C', 4)], true), false);
@@ -91,7 +91,7 @@ test('a topic more or less is told, a newer version of a subscription is only ta
 });
 
 test('members that subscribe to different topics each keep theirs, and the log says once that they disagree', () => {
-  const w = new World();
+  const w = new ClientManagers();
   const a = w.client('a');
   const b = w.client('b');
   w.consumers.register('G', a, CLUSTERING, [subscription('T'), subscription('Both')], true);
@@ -115,14 +115,14 @@ test('members that subscribe to different topics each keep theirs, and the log s
 });
 
 test("a member without the group's retry topic does not differ from the others", () => {
-  const w = new World();
+  const w = new ClientManagers();
   w.consumers.register('G', w.client('push'), CLUSTERING, [subscription('T'), subscription('%RETRY%G')], true);
   w.consumers.register('G', w.client('pull'), CLUSTERING, [subscription('T')], true);
   assert.deepEqual([w.logger.texts('warn'), w.consumers.differences.ofGroup('G')], [[], undefined]);
 });
 
 test('a heartbeat without subscriptions keeps those that are known', () => {
-  const w = new World();
+  const w = new ClientManagers();
   const client = w.client('a');
   w.consumers.register('G', client, CLUSTERING, [subscription('T')], true);
   w.consumers.register('G', client, CLUSTERING, undefined, true);
@@ -135,7 +135,7 @@ test('nobody is told in broadcast mode, or when the group or the broker does not
     [{}, CLUSTERING, false],
     [{ notifyConsumerIdsChangedEnable: false }, CLUSTERING, true],
   ] as const) {
-    const w = new World(config);
+    const w = new ClientManagers(config);
     const client = w.client('a');
     w.consumers.register('G', client, behaviour, [subscription('T')], wanted);
     assert.equal(notified(client.channel), 0);
@@ -143,7 +143,7 @@ test('nobody is told in broadcast mode, or when the group or the broker does not
 });
 
 test('without realTimeNotifyConsumerChange the telling waits for the next round', () => {
-  const w = new World({ realTimeNotifyConsumerChange: false });
+  const w = new ClientManagers({ realTimeNotifyConsumerChange: false });
   w.consumers.start();
   const client = w.client('a');
   w.consumers.register('G', client, CLUSTERING, [subscription('T')], true);
@@ -154,7 +154,7 @@ test('without realTimeNotifyConsumerChange the telling waits for the next round'
 });
 
 test('leaving: by farewell, by a closed connection, by silence', () => {
-  const w = new World();
+  const w = new ClientManagers();
   w.consumers.start();
   const stays = w.client('a');
   const farewell = w.client('b');
@@ -180,7 +180,7 @@ test('leaving: by farewell, by a closed connection, by silence', () => {
 });
 
 test('producers are found by group and by client id, until they leave', () => {
-  const w = new World();
+  const w = new ClientManagers();
   w.producers.start();
   const one = w.client('a');
   const other = w.client('b');
@@ -202,7 +202,7 @@ test('producers are found by group and by client id, until they leave', () => {
 });
 
 test('a wall clock that is set takes nobody out and frees no lock', () => {
-  const w = new World();
+  const w = new ClientManagers();
   w.consumers.start();
   w.producers.start();
   const client = w.client('a');
@@ -313,7 +313,7 @@ test('the closing of a connection with many groups is told where printChannelGro
       ['a connection of 6 producer groups', 'a connection of 6 consumer groups'],
     ],
   ] as const) {
-    const w = new World(config);
+    const w = new ClientManagers(config);
     const client = w.client('a');
     for (const group of many) w.producers.register(group, client);
     for (const group of many) w.consumers.register(group, client, CLUSTERING, [subscription('T')], true);
@@ -330,7 +330,7 @@ test('the closing of a connection with many groups is told where printChannelGro
 });
 
 test('two members with one client id are reported, but not a client that has reconnected', () => {
-  const w = new World();
+  const w = new ClientManagers();
   const first = w.client('a');
   const second = w.client('a', new FakeChannel(50_001));
   for (const client of [first, second, second]) {
@@ -346,7 +346,7 @@ test('two members with one client id are reported, but not a client that has rec
 
 test('a client that leaves takes the dead connection that it has replaced with it, but not a living one with its id', () => {
   for (const isAlive of [false, true]) {
-    const w = new World();
+    const w = new ClientManagers();
     const beat = (id: string, channel?: FakeChannel) => {
       w.clock.advance(10);
       const client = w.client(id, channel);
@@ -363,7 +363,7 @@ test('a client that leaves takes the dead connection that it has replaced with i
 });
 
 test('a client that has replaced a dead connection gets one share of the queues', () => {
-  const w = new World();
+  const w = new ClientManagers();
   const clients = [w.client('a'), w.client('b'), w.client('a')];
   for (const client of clients) w.consumers.register('G', client, CLUSTERING, [subscription('T')], true);
   assert.deepEqual(w.consumers.find('G')!.clientIds(), ['a', 'b']);

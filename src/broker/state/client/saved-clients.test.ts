@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseJson } from '../../../remoting/index.ts';
-import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { PopBroker } from '../../consume/pop/pop-broker.test.support.ts';
 
 const queues = [0, 1].map((queueId) => ({ topic: 'T', brokerName: 'broker-a', queueId }));
 
-function becomeMaster({ context: { savedClients } }: PopWorld): void {
+function becomeMaster({ context: { savedClients } }: PopBroker): void {
   savedClients.locks.load();
   savedClients.start();
 }
 
-function lockAll({ context }: PopWorld, clientId: string): number[] {
+function lockAll({ context }: PopBroker, clientId: string): number[] {
   return context.locks.tryLockBatch('G', queues, clientId).map(({ queueId }) => queueId);
 }
 
 /** A master at which the clients A and B have one lock each. */
-async function withTwoLocks(): Promise<PopWorld> {
-  const w = await PopWorld.open();
+async function withTwoLocks(): Promise<PopBroker> {
+  const w = await PopBroker.open();
   becomeMaster(w);
   w.context.locks.tryLockBatch('G', [queues[1]!], 'B');
   assert.deepEqual(lockAll(w, 'A'), [0]);
@@ -55,7 +55,7 @@ test('a lock that was released, or has expired during the stop, holds nobody up'
 
 test("a slave that becomes master honours the locks in its copy of the master's table", async () => {
   const master = await withTwoLocks();
-  const slave = await PopWorld.open();
+  const slave = await PopBroker.open();
   const entry = JSON.stringify(master.context.savedClients.locks.entry('G'));
   slave.context.savedClients.locks.adoptEntry('G', parseJson(Buffer.from(entry)) as Record<string, never>);
   slave.context.savedClients.start();
@@ -76,7 +76,7 @@ test('a master that leads again forgets the locks that were released at its succ
 
 test('a slave forgets the locks of a failed handover once its master has released them', async () => {
   const master = await withTwoLocks();
-  const slave = await PopWorld.open();
+  const slave = await PopBroker.open();
   slave.context.locks.replace(master.context.locks.held());
   slave.context.savedClients.locks.adoptEntry('G', { locks: [] });
   slave.context.savedClients.start();

@@ -9,7 +9,7 @@ import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { PullRequestHold } from '../../base/longpolling/pull-request-hold.ts';
 import { type Answer, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { type Fields, PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { type Fields, PopBroker } from '../../consume/pop/pop-broker.test.support.ts';
 import { PullMessageProcessor } from '../../consume/pull/pull-message.ts';
 import { registerClientAdmin } from '../../operate/admin/client-admin.ts';
 import { brokerSnapshot } from '../../operate/diagnosis/broker-snapshot.ts';
@@ -20,12 +20,12 @@ import { registerClientManage } from './client-manage.ts';
 const GRACE_MS = 120_000;
 const HELD = { sysFlag: 2, suspendTimeoutMillis: 3_600_000 };
 
-async function open(): Promise<PopWorld> {
+async function open(): Promise<PopBroker> {
   const broker = { enablePropertyFilter: true, gantrySubscriptionGracePeriodMs: GRACE_MS };
-  return serve(await PopWorld.open({ broker: { ...broker, channelExpiredTimeout: 3_600_000 } }));
+  return serve(await PopBroker.open({ broker: { ...broker, channelExpiredTimeout: 3_600_000 } }));
 }
 
-function serve(w: PopWorld): PopWorld {
+function serve(w: PopBroker): PopBroker {
   const { arrivals, clock, consumers, savedClients, store } = w.context;
   const hold = new PullRequestHold(clock, store, arrivals);
   new PullMessageProcessor(w.context, hold).register(w.broker);
@@ -36,7 +36,7 @@ function serve(w: PopWorld): PopWorld {
 }
 
 /** Stores a message for each name. The first letter of a name is the message's tag, and its property `kind`. */
-async function send(w: PopWorld, names: string, topic = 'T', retryOf?: string): Promise<void> {
+async function send(w: PopBroker, names: string, topic = 'T', retryOf?: string): Promise<void> {
   for (const name of names.split(' ')) {
     const properties = new Map(Object.entries({ TAGS: name[0]!, kind: name[0]! }));
     if (retryOf !== undefined) properties.set('RETRY_TOPIC', retryOf);
@@ -57,16 +57,16 @@ function namesOf({ body }: Answer): string {
 
 class Member {
   readonly channel = new FakeChannel();
-  readonly #w: PopWorld;
+  readonly #w: PopBroker;
   readonly #expression: string;
 
-  private constructor(w: PopWorld, expression: string) {
+  private constructor(w: PopBroker, expression: string) {
     this.#w = w;
     this.#expression = expression;
   }
 
   static async join(
-    w: PopWorld,
+    w: PopBroker,
     expression: string,
     { topics = ['T'], version = 1, messageModel = 'CLUSTERING', sent = {} } = {},
   ): Promise<Member> {
@@ -96,7 +96,7 @@ class Member {
     return [namesOf(answer), Number(answer.ext['nextBeginOffset'])];
   }
 
-  pop(fields: Fields = {}): ReturnType<PopWorld['pop']> {
+  pop(fields: Fields = {}): ReturnType<PopBroker['pop']> {
     return this.#w.pop({ exp: this.#expression, expType: typeOf(this.#expression), ...fields });
   }
 }
@@ -148,7 +148,7 @@ test('the list of connections gives the subscriptions of each member, if that is
 
 test('a member that lags is sent to a slave only while the members agree', async () => {
   const options = { broker: { slaveReadEnable: true }, store: { accessMessageInMemoryMaxRatio: 0 } };
-  const w = serve(await PopWorld.open(options));
+  const w = serve(await PopBroker.open(options));
   await send(w, 'a1 a2 b1');
   const member = await Member.join(w, 'a');
   const suggested = async () => (await member.pull(0, { maxMsgNums: 1 })).ext['suggestWhichBrokerId'];
@@ -215,7 +215,7 @@ test('a waiting pull goes on when the other member leaves, and a little after it
 });
 
 test('by default, the messages of other members are protected for 15 minutes', async () => {
-  const w = serve(await PopWorld.open({ broker: { channelExpiredTimeout: 3_600_000 } }));
+  const w = serve(await PopBroker.open({ broker: { channelExpiredTimeout: 3_600_000 } }));
   const member = await Member.join(w, 'a');
   await Member.join(w, 'b');
   await member.pull(0);

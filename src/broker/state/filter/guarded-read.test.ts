@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { buildSubscription, MATCH_ALL, tagFilterOf } from '../../../protocol/filter/index.ts';
 import { GetResult } from '../../../store/index.ts';
 import { messagesOf } from '../../base/store-reads.ts';
-import { ColdWorld } from '../../cluster/replication/backup/bucket-brokers.test.support.ts';
+import { BucketBrokers } from '../../cluster/replication/backup/bucket-brokers.test.support.ts';
 import { GuardedRead } from './guarded-read.ts';
 
 test('a guarded read of the cold tier ends, although each of its two selects waits for the bucket', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 6);
   await world.freeze();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, StandingFindings } from '../../../common/index.ts';
-import { PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { PopBroker } from '../../consume/pop/pop-broker.test.support.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
@@ -10,7 +10,7 @@ import { UnorderedReaders } from './unordered-readers.ts';
 const FIFO = new TopicConfig('F', { attributes: new Map([['message.type', 'FIFO']]) });
 
 test('a group that pops a FIFO topic without order is named, and no other', async () => {
-  const w = await PopWorld.open();
+  const w = await PopBroker.open();
   await w.settle(
     w.context.topics.update([{ topic: new TopicConfig('F'), attributes: new Map([['+message.type', 'FIFO']]) }]),
   );

@@ -7,7 +7,7 @@ import { type BrokerConfig, defaultBrokerConfig } from '../../base/broker-config
 import { Perm, TopicConfig } from './topic-config.ts';
 import { TopicConfigManager } from './topic-config-manager.ts';
 
-interface World {
+interface TopicsOnDisk {
   fs: MemoryFileSystem;
   clock: FakeClock;
   logger: CollectingLogger;
@@ -16,7 +16,10 @@ interface World {
   saves: () => number;
 }
 
-function world(config: Partial<BrokerConfig> = {}, fs = new MemoryFileSystem({ directories: ['/config'] })): World {
+function world(
+  config: Partial<BrokerConfig> = {},
+  fs = new MemoryFileSystem({ directories: ['/config'] }),
+): TopicsOnDisk {
   const clock = new FakeClock();
   const logger = new CollectingLogger();
   const told: string[][] = [];

@@ -5,7 +5,7 @@ import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { type Answer, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { type Fields, PopWorld } from '../../consume/pop/pop-broker.test.support.ts';
+import { type Fields, PopBroker } from '../../consume/pop/pop-broker.test.support.ts';
 import { StrandedRetries } from '../../consume/retries/stranded-retries.ts';
 import { brokerSnapshot, diagnose, groupSnapshots } from '../../operate/diagnosis/index.ts';
 import { RETURN_MS, STRAGGLER_MS } from './returning-members.ts';
@@ -14,11 +14,11 @@ const QUEUE = { consumerGroup: 'G', topic: 'T', queueId: 0 };
 const PUSHES = { consumeType: 'CONSUME_PASSIVELY', consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET' };
 const RETRY = '%RETRY%G';
 
-async function open(): Promise<PopWorld> {
-  return serve(await PopWorld.open({ broker: { channelExpiredTimeout: 36_000_000 } }));
+async function open(): Promise<PopBroker> {
+  return serve(await PopBroker.open({ broker: { channelExpiredTimeout: 36_000_000 } }));
 }
 
-function serve(w: PopWorld): PopWorld {
+function serve(w: PopBroker): PopBroker {
   const { consumers, members, offsets, savedClients, subscriptions } = w.context;
   w.broker.registerRest();
   for (const table of [subscriptions, offsets.history, savedClients.differences]) table.load();
@@ -26,14 +26,14 @@ function serve(w: PopWorld): PopWorld {
   return w;
 }
 
-async function restart(w: PopWorld): Promise<void> {
+async function restart(w: PopBroker): Promise<void> {
   for (const table of w.context.state.tables) table.persistIfChanged();
   await w.pass(1000);
   await w.kill();
   serve(w);
 }
 
-async function join(w: PopWorld, clientID: string, { tags = '*', topics = ['T'], messageModel = 'CLUSTERING' } = {}) {
+async function join(w: PopBroker, clientID: string, { tags = '*', topics = ['T'], messageModel = 'CLUSTERING' } = {}) {
   const channel = new FakeChannel();
   const ask = (code: number, fields: Fields = {}, body = ''): Promise<Answer> =>
     w.broker.ask(code, { ...QUEUE, ...fields }, body, channel);
@@ -52,17 +52,17 @@ async function join(w: PopWorld, clientID: string, { tags = '*', topics = ['T'],
   };
 }
 
-async function lagOf(w: PopWorld): Promise<number> {
+async function lagOf(w: PopBroker): Promise<number> {
   return (await groupSnapshots(w.context, 'G'))[0]!.lag;
 }
 
-async function alarms({ context }: PopWorld): Promise<string[]> {
+async function alarms({ context }: PopBroker): Promise<string[]> {
   const all = diagnose(await brokerSnapshot(context), await groupSnapshots(context));
   return all.filter(({ severity, text }) => severity !== 'note' && /\bG\b/.test(text)).map(({ id }) => id);
 }
 
 /** Returns how many messages the group would lose if all of a topic expired. */
-async function lossOf({ context: { store, unread } }: PopWorld, topic = 'T'): Promise<number> {
+async function lossOf({ context: { store, unread } }: PopBroker, topic = 'T'): Promise<number> {
   const before = unread.total;
   await unread.prepare();
   unread.note({
@@ -166,7 +166,7 @@ test('after a restart, a new member with another filter skips nothing that a sav
 });
 
 /** Restarts a broker at which a blue message waits, and whose members differ. */
-async function restartedInDeployment(): Promise<PopWorld> {
+async function restartedInDeployment(): Promise<PopBroker> {
   const w = await open();
   await join(w, 'old', { tags: 'red || blue' });
   await join(w, 'late', { tags: 'blue' });
@@ -329,7 +329,7 @@ test('a broadcasting member begins at 0 only in a young queue, and only before i
 /** The heartbeat of a pull consumer says `*`, whatever its pulls ask for. */
 const PULL_CONSUMERS = { JAVA: 0, CPP: 1.8e12, DOTNET: 6.4e17 } as const;
 
-async function joinToPull(w: PopWorld, clientID: string, language: keyof typeof PULL_CONSUMERS) {
+async function joinToPull(w: PopBroker, clientID: string, language: keyof typeof PULL_CONSUMERS) {
   const channel = Object.assign(new FakeChannel(), { language });
   const subscriptionDataSet = [buildSubscription('T', '*', 'TAG', PULL_CONSUMERS[language])];
   const consumeType = language === 'DOTNET' ? 'CONSUME_PASSIVELY' : 'CONSUME_ACTIVELY';
@@ -338,17 +338,17 @@ async function joinToPull(w: PopWorld, clientID: string, language: keyof typeof 
   return (subscription: string) => pullWith(w, subscription, channel);
 }
 
-async function pullWith(w: PopWorld, subscription: string, channel = new FakeChannel()): Promise<number> {
+async function pullWith(w: PopBroker, subscription: string, channel = new FakeChannel()): Promise<number> {
   const fields = { ...QUEUE, queueOffset: 0, maxMsgNums: 32, sysFlag: 5, commitOffset: 0, subscription };
   return decodeMessages((await w.broker.ask(RequestCode.PULL_MESSAGE, fields, '', channel)).body).length;
 }
 
-async function sendTagged(w: PopWorld, tags: string): Promise<void> {
+async function sendTagged(w: PopBroker, tags: string): Promise<void> {
   for (const tag of tags) await w.broker.put(messageWith({ topic: 'T', properties: new Map([['TAGS', tag]]) }));
   await w.broker.dispatched();
 }
 
-function filterSteps(w: PopWorld): string[][] {
+function filterSteps(w: PopBroker): string[][] {
   return w.context.offsets.history.of('T@G').steps.map(({ filters }) => filters.map(({ subString }) => subString));
 }
 
@@ -380,7 +380,7 @@ test('a pull consumer has its filter again when a member with another one has le
 });
 
 test('the filters of a pull consumer that differ by queue stay the same when a member joins', async () => {
-  const w = serve(await PopWorld.open({ queues: 2 }));
+  const w = serve(await PopBroker.open({ queues: 2 }));
   const pull = await joinToPull(w, 'one', 'JAVA');
   await pull('a');
   const fields = { ...QUEUE, queueId: 1, queueOffset: 0, maxMsgNums: 32, sysFlag: 4, subscription: 'b' };

@@ -26,7 +26,7 @@ interface Model {
   epoch: number;
 }
 
-interface World {
+interface MachineAndModel {
   readonly state: RoleState;
   readonly model: Model;
 }
@@ -59,7 +59,7 @@ function* eventsOf({ awaited, epochs }: Setup, state: RoleState): Iterable<RoleE
   }
 }
 
-function apply(before: World, event: RoleEvent): World {
+function apply(before: MachineAndModel, event: RoleEvent): MachineAndModel {
   const { state, actions } = nextRoleState(before.state, event);
   const model = { ...before.model };
   const { work, change } = before.state;
@@ -169,7 +169,7 @@ function explore(): { states: number; transitions: Set<string> } {
   const seen = new Set<string>();
   for (const setup of SETUPS) {
     const takesSends = setup.brokerRole !== 'SLAVE';
-    let first: World = {
+    let first: MachineAndModel = {
       state: initialRoleState(setup.brokerRole),
       model: {
         takesSends,
@@ -181,7 +181,7 @@ function explore(): { states: number; transitions: Set<string> } {
         epoch: 0,
       },
     };
-    const step = (world: World, event: RoleEvent): World => {
+    const step = (world: MachineAndModel, event: RoleEvent): MachineAndModel => {
       const next = apply(world, event);
       const from = nameOf(world.state);
       const to = nameOf(next.state);

@@ -34,7 +34,7 @@ const SMALL = {
 const NO_PASS = { gantryCheckBytesPerSecond: 0 };
 
 /** One store with its disk, and a copy of its log that a test can hand out, change or take away. */
-class World {
+class StoreWithCopy {
   readonly clock = new FakeClock();
   readonly lines = new CollectingLogger();
   fs = new MemoryFileSystem({ clock: this.clock });
@@ -140,7 +140,7 @@ const BODY = 500;
 const COLOUR = 1018;
 
 test('a sound store is never taken for damaged, through restarts, cuts, kills and expiry', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.open({ fileReservedTime: 1 });
   for (let round = 0; round < 4; round++) {
     await world.put(170, `round ${round} `);
@@ -174,7 +174,7 @@ test('a sound store is never taken for damaged, through restarts, cuts, kills an
 });
 
 test('the pass mends properties, which no CRC of a record covers, and keeps the old bytes', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await world.open();
   world.flip(3, COLOUR);
@@ -187,7 +187,7 @@ test('the pass mends properties, which no CRC of a record covers, and keeps the 
 });
 
 test('a consumer waits for the repair, and gets neither damaged properties nor a gap', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await world.open(NO_PASS);
   world.flip(3, COLOUR);
@@ -200,7 +200,7 @@ test('a consumer waits for the repair, and gets neither damaged properties nor a
 });
 
 test('what cannot be mended is named, is not passed on as sound, and is mended when a copy is back', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   const { copy } = world;
   world.copy = undefined;
@@ -219,7 +219,7 @@ test('what cannot be mended is named, is not passed on as sound, and is mended w
 });
 
 test('a read for a replica is mended first, wherever it begins and ends', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await world.open(NO_PASS);
   for (const [from, to] of [
@@ -239,7 +239,7 @@ test('a read for a replica is mended first, wherever it begins and ends', async 
 });
 
 test('a copy that is damaged itself is not taken', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   world.copy![world.places[5]! + COLOUR]! ^= 1;
   await world.open();
@@ -250,7 +250,7 @@ test('a copy that is damaged itself is not taken', async (t) => {
 });
 
 test('a start mends a log whose end is zeros, and one with flipped bits everywhere', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   const end = world.store.watermarks.wrote;
   alter(world.fs, `${LOG}/${segmentName(2 * FILE)}`, (end % FILE) - 5000, 5000, (bytes) => bytes.fill(0));
@@ -261,8 +261,8 @@ test('a start mends a log whose end is zeros, and one with flipped bits everywhe
 });
 
 test('records without checksums are repaired from a log with the same history, and from no other', async (t) => {
-  const world = new World(t);
-  const other = new World(t);
+  const world = new StoreWithCopy(t);
+  const other = new StoreWithCopy(t);
   other.clock.advance(60_000);
   await Promise.all([world.fill(), other.fill()]);
   const { copy } = world;
@@ -286,7 +286,7 @@ test('records without checksums are repaired from a log with the same history, a
 });
 
 test('bytes that are cut while their repair waits for the copy do not come back', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await world.open();
   world.flip(480, BODY);
@@ -308,7 +308,7 @@ for (const [where, damaged] of [
   ['on both sides of the truncation', [465, 480]],
 ] as const) {
   test(`a cut into a block with damage ${where} leaves it in doubt until a copy is compared`, async (t) => {
-    const world = new World(t);
+    const world = new StoreWithCopy(t);
     await world.fill();
     const kept = world.copy!;
     const cut = world.places[470]!;
@@ -330,7 +330,7 @@ for (const [where, damaged] of [
 }
 
 test('damage before a cut is found after a power cut at any step, unless that tears the new checksum', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill(100);
   const disk = world.fs;
   const cut = world.places[90]!;
@@ -357,7 +357,7 @@ test('damage before a cut is found after a power cut at any step, unless that te
 });
 
 test('the part of an intact block that remains after a truncation keeps a checksum', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await world.open(NO_PASS);
   assert.ok(await world.store.truncateTo(world.places[470]!));
@@ -371,7 +371,7 @@ test('the part of an intact block that remains after a truncation keeps a checks
 for (const isNoticed of [true, false]) {
   const who = isNoticed ? 'a Java broker' : 'an older Gantry';
   test(`the checksums of bytes that ${who} has cut and replaced do not bring them back`, async (t) => {
-    const world = new World(t);
+    const world = new StoreWithCopy(t);
     await world.fill();
     const checksums = world.fs
       .list('/s/gantry/sums')
@@ -394,7 +394,7 @@ for (const isNoticed of [true, false]) {
 }
 
 /** Returns a function that puts the present checksums back, as a program leaves them that does not know of them. */
-function checksumsOf({ fs }: World): () => void {
+function checksumsOf({ fs }: StoreWithCopy): () => void {
   const folder = '/s/gantry/sums';
   const files = fs.list(folder).map((name) => [`${folder}/${name}`, readWhole(fs, `${folder}/${name}`)!] as const);
   return () => {
@@ -404,7 +404,7 @@ function checksumsOf({ fs }: World): () => void {
 }
 
 /** Cuts the log at a message and lets `write` go on there, as a program does that leaves the checksums as they were. */
-async function rewrite(world: World, message: number, write: () => unknown): Promise<void> {
+async function rewrite(world: StoreWithCopy, message: number, write: () => unknown): Promise<void> {
   const putBack = checksumsOf(world);
   await world.open(NO_PASS);
   assert.ok(await world.store.truncateTo(world.places[message]!));
@@ -415,7 +415,7 @@ async function rewrite(world: World, message: number, write: () => unknown): Pro
 }
 
 test('old blocks that Java leaves behind its cut do not make the checksums before them count', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await rewrite(world, 400, () => world.put(5, 'n'));
   // Java does not erase what it cuts. So the old bytes of the file's second block are still there.
@@ -439,7 +439,7 @@ for (const [what, bytes] of [
   ['a filler', 190_000],
 ] as const) {
   test(`sums that are out of date do not overwrite ${what} with the bytes that were cut`, async (t) => {
-    const world = new World(t);
+    const world = new StoreWithCopy(t);
     await world.fill();
     await rewrite(world, 20, () => world.store.put(putRequest('Long', 'x'.repeat(bytes)), new PutResult()));
     const before = world.log();
@@ -451,7 +451,7 @@ for (const [what, bytes] of [
 }
 
 test('the checksums of a cut that a kill has interrupted do not bring its bytes back', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   const putBack = checksumsOf(world);
   await world.open(NO_PASS);
@@ -466,7 +466,7 @@ test('the checksums of a cut that a kill has interrupted do not bring its bytes 
 for (const gantrySelfRepair of [false, true]) {
   const how = gantrySelfRepair ? 'although the checksums seem kept' : 'after a run without checksums';
   test(`records that stand where a filler was are not overwritten with zeros, ${how}`, async (t) => {
-    const world = new World(t);
+    const world = new StoreWithCopy(t);
     await world.open(NO_PASS);
     await world.put(30);
     const filler = world.store.watermarks.wrote;
@@ -487,7 +487,7 @@ for (const gantrySelfRepair of [false, true]) {
 
 for (const hasChecksums of [true, false]) {
   test(`a power cut at any step of a repair ${hasChecksums ? 'with' : 'without'} checksums leaves nothing wrong`, async (t) => {
-    const world = new World(t);
+    const world = new StoreWithCopy(t);
     await world.fill(100);
     if (!hasChecksums) world.fs.removeTree('/s/gantry/sums');
     alter(world.fs, `${LOG}/${segmentName(0)}`, world.places[50]! + BODY, 3000, (bytes) => bytes.fill(7));
@@ -505,7 +505,7 @@ for (const hasChecksums of [true, false]) {
 }
 
 test('the pass writes damaged units of a queue anew, and look-ups find keys that the index has lost', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await world.open();
   const queue = `/s/consumequeue/T/0/${segmentName(0)}`;
@@ -525,7 +525,7 @@ test('the pass writes damaged units of a queue anew, and look-ups find keys that
 });
 
 test('a unit that cannot be written, and a lost key for which there is no room, are reported', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await world.open();
   t.mock.method(ConsumeQueueStore.prototype, 'mendUnit', () => false);
@@ -537,7 +537,7 @@ test('a unit that cannot be written, and a lost key for which there is no room, 
 });
 
 test('a block that the disk cannot read is written again', async (t) => {
-  const world = new World(t);
+  const world = new StoreWithCopy(t);
   await world.fill();
   await world.open();
   const fault = world.fs.fail({
@@ -566,7 +566,7 @@ test('only the newest of the replaced bytes are kept', () => {
 });
 
 test('by default each byte is read once in a week, also across a restart', async (t) => {
-  const w = new World(t);
+  const w = new StoreWithCopy(t);
   const config = { gantryCheckPauseMillis: 60_000, fileReservedTime: 1000 };
   const logsReadInMinutes = async (): Promise<number> => {
     const before = w.figures.checkedBytes;

@@ -8,11 +8,11 @@ import { attempt } from '../operator.ts';
 import {
   createTopic,
   type Feature,
+  type FeatureContext,
   mayHaveExpired,
   nameIn,
   type QueueContent,
   queueOf,
-  type World,
 } from './feature.ts';
 
 const TOPIC = 'readings';
@@ -26,10 +26,10 @@ interface State {
 
 export class Batches implements Feature {
   state: State = { placed: new Map(), unsure: new Map() };
-  readonly #world: World;
+  readonly #world: FeatureContext;
   #serial = 0;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
   }
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { attempt } from '../operator.ts';
-import { createTopic, type Feature, queueOf, readQueue, type World } from './feature.ts';
+import { createTopic, type Feature, type FeatureContext, queueOf, readQueue } from './feature.ts';
 
 const TOPIC = 'prices';
 const KEYS = 6;
@@ -10,10 +10,10 @@ const KEYS = 6;
 export class Compacted implements Feature {
   /** For each key, the newest acknowledged message, and those whose sends have failed. */
   state: Map<string, { acknowledged?: string; unsure: string[] }> = new Map();
-  readonly #world: World;
+  readonly #world: FeatureContext;
   #serial = 0;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
   }
 

@@ -11,11 +11,11 @@ import {
   createGroup,
   createTopic,
   type Feature,
+  type FeatureContext,
   isAtRisk,
   mayHaveExpired,
   pick,
   queueOf,
-  type World,
 } from './feature.ts';
 
 const INVISIBLE_MS = 3000;
@@ -36,14 +36,14 @@ interface Letter {
 
 export class DeadLetters implements Feature {
   state: Map<string, Letter> = new Map();
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #isOrdered: boolean;
   /** The name of the group, and of its topic. */
   readonly #name: string;
   readonly #pops: RawPops;
   #serial = 0;
 
-  constructor(world: World, isOrdered: boolean) {
+  constructor(world: FeatureContext, isOrdered: boolean) {
     this.#world = world;
     this.#isOrdered = isOrdered;
     this.#name = isOrdered ? 'ordered-rejects' : 'rejects';

@@ -17,12 +17,12 @@ import {
   createGroup,
   createOnAllMasters,
   type Feature,
+  type FeatureContext,
   hasActedSince,
   isKept,
   nameIn,
   pick,
   queueOf,
-  type World,
 } from './feature.ts';
 import type { Queues } from './queues.ts';
 
@@ -74,12 +74,12 @@ interface Waiting {
 
 export class Deliveries implements Feature {
   state: { waiting: Map<string, Waiting>; received: Set<string> } = { waiting: new Map(), received: new Set() };
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #queues: Queues;
   #consumer: PushConsumer | undefined;
   #serial = 0;
 
-  constructor(world: World, queues: Queues) {
+  constructor(world: FeatureContext, queues: Queues) {
     this.#world = world;
     this.#queues = queues;
   }

@@ -15,7 +15,7 @@ import type { SetUp } from '../set-up.ts';
 import { BROKER_NAME } from '../set-up.ts';
 import type { Timeline } from '../timeline.ts';
 
-export interface World {
+export interface FeatureContext {
   readonly setUp: SetUp;
   readonly time: Timeline;
   readonly random: Random;
@@ -73,7 +73,7 @@ export function queueOf(topic: string, queueId = 0): MessageQueue {
 }
 
 export async function createTopic(
-  { operator }: Pick<World, 'operator'>,
+  { operator }: Pick<FeatureContext, 'operator'>,
   topic: string,
   queues: number,
   attributes = '',
@@ -87,13 +87,13 @@ function topicFields(topic: string, queues: number, attributes: string): ExtFiel
 }
 
 /** Creates a topic with one queue on every master. An acting master can then hand its messages over. */
-export async function createOnAllMasters(world: Pick<World, 'operator'>, topic: string): Promise<void> {
+export async function createOnAllMasters(world: Pick<FeatureContext, 'operator'>, topic: string): Promise<void> {
   await createTopic(world, topic, 1);
   await world.operator.askSecondMaster('UPDATE_AND_CREATE_TOPIC', topicFields(topic, 1, ''));
 }
 
 export async function createGroup(
-  { operator }: Pick<World, 'operator'>,
+  { operator }: Pick<FeatureContext, 'operator'>,
   groupName: string,
   config = {},
 ): Promise<void> {
@@ -101,30 +101,30 @@ export async function createGroup(
   await operator.askSecondMaster('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { groupName, ...config });
 }
 
-export async function deleteGroup({ operator }: World, group: string): Promise<void> {
+export async function deleteGroup({ operator }: FeatureContext, group: string): Promise<void> {
   await operator.insist(`deleting ${group}`, (brokerAddr) =>
     operator.admin.deleteSubscriptionGroup(group, { brokerAddr, cleanOffset: true }),
   );
 }
 
-export async function deleteTopic(world: World, topic: string): Promise<void> {
+export async function deleteTopic(world: FeatureContext, topic: string): Promise<void> {
   const { operator } = world;
   await operator.insist(`deleting ${topic}`, (brokerAddr) => operator.admin.deleteTopic(topic, { brokerAddr }));
   world.count('deletions');
 }
 
 /** Whether a fault may take back what is acknowledged now. Only the flush mode and late replicas allow for that. */
-export function isAtRisk({ isCalm, setUp }: World): boolean {
+export function isAtRisk({ isCalm, setUp }: FeatureContext): boolean {
   return setUp.mayLose && !isCalm;
 }
 
 /** Whether a slave has acted as master at some time from this wall time on. */
-export function hasActedSince({ actingTimes }: World, since: number): boolean {
+export function hasActedSince({ actingTimes }: FeatureContext, since: number): boolean {
   return actingTimes.some(({ to }) => to >= since);
 }
 
 /** Whether a send was acknowledged, and no fault may take it back. */
-export function isKept(world: World, result: { status: string } | undefined): boolean {
+export function isKept(world: FeatureContext, result: { status: string } | undefined): boolean {
   return result?.status === 'SEND_OK' && !isAtRisk(world);
 }
 
@@ -134,7 +134,7 @@ export function nameIn(body: Uint8Array): string {
 }
 
 /** Whether a message of this age may have expired. The margin covers the time between a send and its record. */
-export function mayHaveExpired({ setUp, time }: World, sentAt: number): boolean {
+export function mayHaveExpired({ setUp, time }: FeatureContext, sentAt: number): boolean {
   return time.now - sentAt > setUp.keepMs - 60_000;
 }
 
@@ -149,7 +149,7 @@ export interface QueueContent {
  * slave, it reads from the master.
  */
 export function readQueue(
-  world: Pick<World, 'operator' | 'setUp'>,
+  world: Pick<FeatureContext, 'operator' | 'setUp'>,
   topic: string,
   queueId: number,
   slave?: string,

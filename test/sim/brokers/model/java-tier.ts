@@ -10,7 +10,7 @@ import { seedStore, segmentName } from '../../../../src/store/index.ts';
 import { readTar } from '../../../compat/golden.ts';
 import type { ProcessDependencies } from '../machine.ts';
 import { BROKER_NAME, CLUSTER_NAME, LOG_FILE_BYTES, STORE, TIER } from '../set-up.ts';
-import { createTopic, type Feature, readQueue, type World } from './feature.ts';
+import { createTopic, type Feature, type FeatureContext, readQueue } from './feature.ts';
 
 const TOPIC = 'Tiered';
 /** The number of messages that the tier has of each queue. */
@@ -46,9 +46,9 @@ export function leaveJavaStore(deps: ProcessDependencies): void {
 
 export class JavaTier implements Feature {
   state: object = {};
-  readonly #world: World;
+  readonly #world: FeatureContext;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
   }
 

@@ -7,7 +7,7 @@ import { UNCONFIRMED_NOTE } from '../../../../src/client/operations/jobs.ts';
 import { GantryError } from '../../../../src/common/index.ts';
 import { dlqTopic, JOB_ACTIONS, type JobAction } from '../../../../src/protocol/index.ts';
 import { ACTION_METHODS, attempt } from '../operator.ts';
-import { isAtRisk, mayHaveExpired, pick, readQueue, type World } from './feature.ts';
+import { type FeatureContext, isAtRisk, mayHaveExpired, pick, readQueue } from './feature.ts';
 
 /** What the operator has done to a job. It is a part of its feature's state, so a restore takes it back. */
 export interface Treated {
@@ -23,11 +23,11 @@ export interface Treated {
 export type Outcome = 'kept' | 'unchanged' | 'unsure' | 'failed';
 
 export class JobActions {
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #group: string;
   #hasMadeLetters = false;
 
-  constructor(world: World, group: string) {
+  constructor(world: FeatureContext, group: string) {
     this.#world = world;
     this.#group = group;
   }

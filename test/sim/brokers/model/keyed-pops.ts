@@ -13,11 +13,11 @@ import {
   createGroup,
   createTopic,
   type Feature,
+  type FeatureContext,
   isKept,
   mayHaveExpired,
   pick,
   queueOf,
-  type World,
 } from './feature.ts';
 import { JobActions, type Treated } from './job-actions.ts';
 import { KeyAttempts, type KeyPop } from './key-attempts.ts';
@@ -52,7 +52,7 @@ export class KeyedPops implements Feature {
   state: Map<string, Booking> = new Map();
   readonly toleratesLoss = true;
   readonly longestWaitMs: number = HOUR_MS;
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #attempts = new KeyAttempts();
   readonly #actions: JobActions;
   #held: Held[] = [];
@@ -63,7 +63,7 @@ export class KeyedPops implements Feature {
   #serial = 0;
   #queues = 2;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
     this.#actions = new JobActions(world, GROUP);
   }

@@ -1,14 +1,14 @@
 // The operator turns the use of kvStore on and off while the brokers run. Pops of either kind are then open at once, and
 // the members may differ for a while. No other feature knows of that.
 
-import type { Feature, World } from './feature.ts';
+import type { Feature, FeatureContext } from './feature.ts';
 
 export class KvSwitch implements Feature {
   state: object = {};
   readonly toleratesLoss = true;
-  readonly #world: World;
+  readonly #world: FeatureContext;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
   }
 

@@ -57,7 +57,7 @@ import { Batches } from './batches.ts';
 import { Compacted } from './compacted.ts';
 import { DeadLetters } from './dead-letters.ts';
 import { Deliveries } from './deliveries.ts';
-import { type Application, type Feature, isAtRisk, type World } from './feature.ts';
+import { type Application, type Feature, type FeatureContext, isAtRisk } from './feature.ts';
 import { JavaTier } from './java-tier.ts';
 import { KeyedPops } from './keyed-pops.ts';
 import { KvSwitch } from './kv-switch.ts';
@@ -76,7 +76,7 @@ export const STEADY_MS = 300;
 /** The model looks this often whether a slave acts as master. */
 const WATCH_MS = 20;
 
-export class Model implements World {
+export class Model implements FeatureContext {
   readonly setUp: SetUp;
   readonly time: Timeline;
   readonly random: Random;
@@ -87,8 +87,8 @@ export class Model implements World {
   readonly counts: Record<string, number> = {};
   isCalm = true;
   wasRestored = false;
-  readonly faultTimes: World['faultTimes'] = [];
-  readonly actingTimes: World['actingTimes'] = [];
+  readonly faultTimes: FeatureContext['faultTimes'] = [];
+  readonly actingTimes: FeatureContext['actingTimes'] = [];
   readonly #cluster: Cluster;
   readonly #network: Surroundings['network'];
   readonly #queues: Queues;
@@ -137,7 +137,7 @@ export class Model implements World {
   }
 
   /** `span` is the time for which the slave has acted, if it did so at the last look. */
-  #watchSlave(span: World['actingTimes'][number] | undefined): void {
+  #watchSlave(span: FeatureContext['actingTimes'][number] | undefined): void {
     const { now } = this.time;
     const next = this.#cluster.isSlaveActing ? (span ?? { from: now, to: Infinity }) : undefined;
     if (next === undefined && span !== undefined) span.to = now;

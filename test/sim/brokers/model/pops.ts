@@ -14,12 +14,12 @@ import {
   createOnAllMasters,
   createTopic,
   type Feature,
+  type FeatureContext,
   isKept,
   mayHaveExpired,
   nameIn,
   pick,
   queueOf,
-  type World,
 } from './feature.ts';
 import { JobActions, type Treated } from './job-actions.ts';
 
@@ -27,7 +27,7 @@ const MARGIN_MS = 1000 + 2 * MAX_SKEW_MS;
 const LEASE_MS = 30_000;
 const LONGEST_MS = 30 * HOUR_MS;
 
-async function startConsumer({ application }: World, group: string, topic: string, fifo: boolean) {
+async function startConsumer({ application }: FeatureContext, group: string, topic: string, fifo: boolean) {
   const { client } = application;
   const consumer = new SimpleConsumer({ client, group, fifo, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' });
   await consumer.start();
@@ -58,12 +58,12 @@ export class Pops implements Feature {
   state: Map<string, Job> = new Map();
   readonly toleratesLoss = true;
   readonly longestWaitMs: number = LONGEST_MS;
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #actions: JobActions;
   #consumer: SimpleConsumer | undefined;
   #serial = 0;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
     this.#actions = new JobActions(world, 'workers');
   }
@@ -201,12 +201,12 @@ interface OrderedState {
 /** It acts only in calm phases, so its state is known exactly. The faults in between must not change it. */
 export class OrderedPops implements Feature {
   state: OrderedState = { open: [], heldUntil: 0, treated: new Map() };
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #actions: JobActions;
   #consumer: SimpleConsumer | undefined;
   #serial = 0;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
     this.#actions = new JobActions(world, 'shipping');
   }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { applyReset, planReset } from '../../../../src/client/index.ts';
 import { GantryError } from '../../../../src/common/index.ts';
 import { ResponseCode } from '../../../../src/remoting/index.ts';
-import { createGroup, createTopic, type Feature, type World } from './feature.ts';
+import { createGroup, createTopic, type Feature, type FeatureContext } from './feature.ts';
 
 const GROUP = 'billing';
 const TOPIC = 'invoices';
@@ -17,9 +17,9 @@ const NO_MESSAGES = [ResponseCode.PULL_NOT_FOUND, ResponseCode.PULL_OFFSET_MOVED
 export class Progress implements Feature {
   /** `position` is where the consumer pulls next, and `reset` a reset that no pull has fetched. */
   state: { position: number; committed?: number; reset?: number | undefined } = { position: 0 };
-  readonly #world: World;
+  readonly #world: FeatureContext;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
   }
 

@@ -9,7 +9,15 @@ import { Machine, type Surroundings } from '../machine.ts';
 import { attempt } from '../operator.ts';
 import { PROXY_PORT, proxyMachine } from '../proxy.ts';
 import { ADMIN } from '../set-up.ts';
-import { createGroup, createTopic, type Feature, isAtRisk, mayHaveExpired, nameIn, type World } from './feature.ts';
+import {
+  createGroup,
+  createTopic,
+  type Feature,
+  type FeatureContext,
+  isAtRisk,
+  mayHaveExpired,
+  nameIn,
+} from './feature.ts';
 
 const TOPIC = 'letters';
 const GROUP = 'postmen';
@@ -20,14 +28,14 @@ const MAX_RECOVERY_MS = 30_000;
 export class Proxied implements Feature {
   state: Map<string, { readonly sentAt: number; isStored: boolean; hasArrived: boolean }> = new Map();
   readonly longestWaitMs: number = INVISIBLE_MS;
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #proxy: Machine;
   readonly #machine: Machine;
   #client: GrpcClient | undefined;
   #producer: Producer | undefined;
   #serial = 0;
 
-  constructor(world: World, cluster: Cluster, around: Surroundings) {
+  constructor(world: FeatureContext, cluster: Cluster, around: Surroundings) {
     this.#world = world;
     this.#proxy = proxyMachine(cluster, around);
     this.#machine = new Machine('postman', '10.0.4.100', around);

@@ -8,7 +8,7 @@ import { defaultBrokerConfig } from '../../../../src/broker/index.ts';
 import type { MessageQueue } from '../../../../src/protocol/index.ts';
 import { attempt } from '../operator.ts';
 import { MAX_SKEW_MS } from '../set-up.ts';
-import { createGroup, createTopic, type Feature, pick, queueOf, type World } from './feature.ts';
+import { createGroup, createTopic, type Feature, type FeatureContext, pick, queueOf } from './feature.ts';
 
 const TOPIC = 'ledger';
 const GROUP = 'bookkeepers';
@@ -20,11 +20,11 @@ const HELD_MS = defaultBrokerConfig().gantryRebalanceLockMaxLiveTime - 10 * MAX_
 export class QueueLocks implements Feature {
   /** When the owner has locked each queue, and the queues that it has released since the last audit. */
   state: { lockedAt: Map<number, number>; released: number[] } = { lockedAt: new Map(), released: [] };
-  readonly #world: World;
+  readonly #world: FeatureContext;
   /** Each lock is on a new queue, so that no late request can affect it. A broker does not check that a queue exists. */
   #nextQueueId = 0;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
   }
 

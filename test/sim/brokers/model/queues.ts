@@ -12,13 +12,13 @@ import {
   deleteGroup,
   deleteTopic,
   type Feature,
+  type FeatureContext,
   isAtRisk,
   mayHaveExpired,
   nameIn,
   pick,
   queueOf,
   readQueue,
-  type World,
 } from './feature.ts';
 
 /** One way to have queues. */
@@ -61,7 +61,7 @@ export class Queues implements Feature {
   );
   readonly senders = 2;
   readonly toleratesLoss = true;
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #kinds: readonly Kind[];
   readonly #draws: readonly Kind[];
   /** How many sends to each topic are under way. A topic is not deleted meanwhile, so the order of both is known. */
@@ -71,7 +71,7 @@ export class Queues implements Feature {
   readonly #atRisk = new Set<Kind>();
   #serial = 0;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
     this.#kinds = KINDS.filter(({ isDeleted }) => !isDeleted || world.setUp.features.includes('deletions'));
     this.#draws = weighted(this.#kinds, ({ weight }) => weight);

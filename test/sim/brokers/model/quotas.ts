@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import type { BrokerQuotas, QuotaLimits } from '../../../../src/protocol/index.ts';
 import { ADMIN } from '../set-up.ts';
-import { type Feature, pick, type World } from './feature.ts';
+import { type Feature, type FeatureContext, pick } from './feature.ts';
 
 /** The limit that is set for each resource, and its least value. The last needs access control. */
 const CHOICES = [
@@ -18,9 +18,9 @@ const CHOICES = [
 
 export class Quotas implements Feature {
   state: Map<string, QuotaLimits> = new Map();
-  readonly #world: World;
+  readonly #world: FeatureContext;
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
   }
 

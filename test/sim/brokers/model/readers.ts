@@ -20,11 +20,11 @@ import {
   createTopic,
   deleteTopic,
   type Feature,
+  type FeatureContext,
   isKept,
   mayHaveExpired,
   nameIn,
   readQueue,
-  type World,
 } from './feature.ts';
 
 const TOPIC = 'news';
@@ -33,7 +33,7 @@ const MAX_DELIVERY_MS = 75_000;
 
 type Receive = (message: ReceivedMessage) => void;
 type Options = ClientOptions & { group: string; consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' };
-type Start = (options: Options, receive: Receive, world: World) => Promise<void>;
+type Start = (options: Options, receive: Receive, world: FeatureContext) => Promise<void>;
 
 function startPushing(consumer: PushConsumer | Worker): Promise<void> {
   consumer.subscribe(TOPIC, '*');
@@ -41,7 +41,7 @@ function startPushing(consumer: PushConsumer | Worker): Promise<void> {
 }
 
 /** Runs a consumer's loop until the history ends. */
-function repeat({ time }: World, turn: () => Promise<unknown>): void {
+function repeat({ time }: FeatureContext, turn: () => Promise<unknown>): void {
   const loop = async (): Promise<void> => {
     for (;;) if ((await attempt(turn().then(() => true))) === undefined) await time.sleep(500);
   };
@@ -85,7 +85,7 @@ export class Readers implements Feature {
   state: Map<string, { sentAt: number; isKept: boolean }> = new Map();
   readonly senders = 3;
   readonly toleratesLoss = true;
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #boot: () => ClientOptions;
   readonly #members: Array<{ group: string; name: string; received: Set<string> }> = [];
   #producer: Producer | undefined;
@@ -94,7 +94,7 @@ export class Readers implements Feature {
   #serial = 0;
 
   /** `boot` starts the readers' machine, and returns the options of a client there. */
-  constructor(world: World, boot: () => ClientOptions) {
+  constructor(world: FeatureContext, boot: () => ClientOptions) {
     this.#world = world;
     this.#boot = boot;
   }

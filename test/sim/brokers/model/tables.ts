@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { parseJson, ResponseCode } from '../../../../src/remoting/index.ts';
 import type { RequestName } from '../operator.ts';
-import { createGroup, createTopic, deleteGroup, type Feature, pick, type World } from './feature.ts';
+import { createGroup, createTopic, deleteGroup, type Feature, type FeatureContext, pick } from './feature.ts';
 
 /** One thing that an operator can set. */
 interface Entry {
@@ -19,7 +19,7 @@ const NONE = 'none';
 const READERS = { group: 'readers', topic: 'notes' };
 const SHOP = { accessKey: 'shop', secretKey: 'shop-password' };
 
-function entriesOf(world: World): Entry[] {
+function entriesOf(world: FeatureContext): Entry[] {
   const { operator, setUp } = world;
   const field = async (request: RequestName, ...path: string[]): Promise<unknown> => {
     const table: unknown = parseJson((await operator.ask(request, null)).body);
@@ -78,7 +78,7 @@ function entriesOf(world: World): Entry[] {
 }
 
 /** The value says whether the user exists, and whether it may send. It is read by sending as that user. */
-function userOf({ operator, time }: World): Entry {
+function userOf({ operator, time }: FeatureContext): Entry {
   const { requests } = operator;
   const username = SHOP.accessKey;
   const subject = `User:${username}`;
@@ -112,10 +112,10 @@ function userOf({ operator, time }: World): Entry {
 
 export class Tables implements Feature {
   state: Map<string, string>;
-  readonly #world: World;
+  readonly #world: FeatureContext;
   readonly #entries: Entry[];
 
-  constructor(world: World) {
+  constructor(world: FeatureContext) {
     this.#world = world;
     this.#entries = entriesOf(world);
     this.state = new Map(this.#entries.map(({ name, values }) => [name, values[0]!]));

@@ -6,20 +6,20 @@ import { ByteCache, Section } from '../../../../bucket/cold/index.ts';
 import { manifestKey, verifyBucket } from '../../../../bucket/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
-import { ColdWorld, DAY_MS, FILE_BYTES, range } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, DAY_MS, FILE_BYTES, range } from './bucket-brokers.test.support.ts';
 
-const problemsOf = async ({ bucket }: ColdWorld) => (await verifyBucket(bucket))!.problems.map(({ text }) => text);
+const problemsOf = async ({ bucket }: BucketBrokers) => (await verifyBucket(bucket))!.problems.map(({ text }) => text);
 
-function alter({ bucket }: ColdWorld, key: string): void {
+function alter({ bucket }: BucketBrokers, key: string): void {
   const bytes = Buffer.from(bucket.objects.get(key)!);
   bytes[bytes.length >> 1]! ^= 0x10;
   bucket.objects.set(key, bytes);
 }
 
-const DAMAGES = { lost: (world: ColdWorld, key: string) => void world.bucket.objects.delete(key), altered: alter };
+const DAMAGES = { lost: (world: BucketBrokers, key: string) => void world.bucket.objects.delete(key), altered: alter };
 
-async function withMessages(t: Parameters<typeof ColdWorld.start>[0], count: number): Promise<ColdWorld> {
-  const world = await ColdWorld.start(t);
+async function withMessages(t: Parameters<typeof BucketBrokers.start>[0], count: number): Promise<BucketBrokers> {
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', count);
   await world.broker.internals.backup!.uploader.uploadNow();
@@ -100,7 +100,7 @@ test('a running master stores a lost catalog again', async (t) => {
 });
 
 test('a lost page is made again from the pieces that it listed', async (t) => {
-  const world = await ColdWorld.start(t, { store: { mappedFileSizeCommitLog: 4096 } });
+  const world = await BucketBrokers.start(t, { store: { mappedFileSizeCommitLog: 4096 } });
   await world.fill('T', 70, { bytes: 3000 });
   await world.broker.internals.backup!.uploader.uploadNow();
   const [page] = world.keys('index/');
@@ -143,7 +143,7 @@ test('objects that cannot be repaired are all named, and counted until they are 
 });
 
 test('a message that was corrupt before its upload is skipped by every kind of cold read, and named', async (t) => {
-  const world = await ColdWorld.start(t, { store: { gantrySelfRepair: false } });
+  const world = await BucketBrokers.start(t, { store: { gantrySelfRepair: false } });
   await world.setTopic('T');
   await world.fill('T', 10);
   const { store } = world.broker.internals;

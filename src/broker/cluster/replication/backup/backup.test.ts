@@ -14,7 +14,7 @@ import { Broker } from '../../../broker.ts';
 import { TopicConfig } from '../../../state/topic/topic-config.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
 import { ledgerPeers } from '../role/ledger-peers.test.support.ts';
-import { ColdWorld, range } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, range } from './bucket-brokers.test.support.ts';
 
 /** Rounds run only when a test asks for one. */
 const ON = { gantryBucket: 'file:///unused', gantryBucketMaxLagMillis: HOUR_MS };
@@ -253,7 +253,9 @@ test('credentials in the address of a bucket are never listed', () => {
 });
 
 test('a piece and a section that are made in many steps hold every message and key', async (t) => {
-  const world = await ColdWorld.start(t, { store: { mappedFileSizeCommitLog: 3 * 1024 * 1024, maxIndexNum: 40_000 } });
+  const world = await BucketBrokers.start(t, {
+    store: { mappedFileSizeCommitLog: 3 * 1024 * 1024, maxIndexNum: 40_000 },
+  });
   await world.setTopic('T', '', 2);
   for (let n = 0; n < 5; n++) {
     await world.fill('T', 900);

@@ -56,7 +56,7 @@ export interface Specs {
   readonly bucket?: Bucket;
 }
 
-export class ColdWorld {
+export class BucketBrokers {
   readonly bucket: MemoryBucket = new MemoryBucket();
   readonly group: Group;
   readonly clock: Clock;
@@ -72,8 +72,8 @@ export class ColdWorld {
     this.clock = withWallTime(systemClock, { ...systemClock, now: () => systemClock.now() + this.group.aheadMs });
   }
 
-  static async start(t: TestContext, wishes: Specs = {}): Promise<ColdWorld> {
-    const world = new ColdWorld(t);
+  static async start(t: TestContext, wishes: Specs = {}): Promise<BucketBrokers> {
+    const world = new BucketBrokers(t);
     world.broker = await world.add(wishes);
     await world.broker.internals.backup?.uploader.uploadNow();
     return world;

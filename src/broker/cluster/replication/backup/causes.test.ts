@@ -5,14 +5,14 @@ import { test } from 'node:test';
 import { BucketError } from '../../../../bucket/index.ts';
 import type { BucketOperation } from '../../../../bucket/target/memory-bucket.test.support.ts';
 import { brokerSnapshot, diagnose } from '../../../operate/diagnosis/index.ts';
-import { ColdWorld, DAY_MS, range } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, DAY_MS, range } from './bucket-brokers.test.support.ts';
 
-async function bucketFindings(world: ColdWorld): Promise<string[]> {
+async function bucketFindings(world: BucketBrokers): Promise<string[]> {
   const findings = diagnose(await brokerSnapshot(world.broker.internals));
   return findings.filter(({ id }) => /^(backup|cold)-/.test(id)).map(({ text }) => text);
 }
 
-function deny(world: ColdWorld, denied: BucketOperation): void {
+function deny(world: BucketBrokers, denied: BucketOperation): void {
   world.bucket.before = (operation) => {
     if (operation === denied) throw new BucketError('refusing', 'AccessDenied');
   };
@@ -20,7 +20,7 @@ function deny(world: ColdWorld, denied: BucketOperation): void {
 
 for (const right of ['get', 'delete'] as const) {
   test(`a missing right to ${right} is named until it is granted, and the check stores nothing`, async (t) => {
-    const world = await ColdWorld.start(t);
+    const world = await BucketBrokers.start(t);
     const { rights } = world.broker.internals.backup!;
     await world.settle();
     deny(world, right);
@@ -48,7 +48,7 @@ for (const right of ['get', 'delete'] as const) {
 }
 
 test('while the right to get is missing, the granted right to delete is not tried at every look', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   let tries = 0;
   world.bucket.before = (operation, key) => {
     if (operation === 'get') throw new BucketError('refusing', 'AccessDenied');
@@ -59,7 +59,7 @@ test('while the right to get is missing, the granted right to delete is not trie
 });
 
 test('reads from the bucket do not count as reads that compete for the disk', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 10);
   await world.freeze();
@@ -68,7 +68,7 @@ test('reads from the bucket do not count as reads that compete for the disk', as
 });
 
 test('the size of the bucket includes a topic that is kept longer than the log', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   const backup = world.broker.internals.backup!;
   await world.setTopic('Long', '+gantry.keep=30d');
   await world.fill('Long', 200);
@@ -86,7 +86,7 @@ test('the size of the bucket includes a topic that is kept longer than the log',
 });
 
 test('a slave loads the newest catalog before it says that the bucket lacks a file', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.fill('T', 1);
   await world.settle();
   const slave = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } });

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BucketError } from '../../../../bucket/target/index.ts';
-import { ColdWorld, FILE_BYTES } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, FILE_BYTES } from './bucket-brokers.test.support.ts';
 
 test('the finding of a failed index ends with the next file that is indexed, not with the backlog', async (t) => {
-  const w = await ColdWorld.start(t);
+  const w = await BucketBrokers.start(t);
   await w.setTopic('T');
   let isFailing = true;
   /** Whether the finding stood when each catalog was stored. */

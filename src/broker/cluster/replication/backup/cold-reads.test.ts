@@ -16,7 +16,7 @@ import type { Broker } from '../../../broker.ts';
 import { untilFit } from '../handover/elected.test.support.ts';
 import { HOUR_MS } from '../role/group.test.support.ts';
 import { ledgerPeers } from '../role/ledger-peers.test.support.ts';
-import { ColdWorld, range } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, range } from './bucket-brokers.test.support.ts';
 
 const MIB = 1 << 20;
 const PIECES = 5;
@@ -26,7 +26,7 @@ const PER_PIECE = 30;
 /** The topic T lies in pieces of a little over 1 MiB, each of which is a window. `fetched` lists their GETs. */
 async function inPieces(t: TestContext) {
   const store = { mappedFileSizeCommitLog: 6 * MIB, gantrySelfRepair: false, gantryColdReadBytesPerSecond: 0 };
-  const world = await ColdWorld.start(t, { store });
+  const world = await BucketBrokers.start(t, { store });
   await world.setTopic('T', '', 2);
   for (const _ of range(0, PIECES)) {
     for (const i of range(0, 2 * PER_PIECE)) world.put('T', i % 2, 18_000);
@@ -102,7 +102,7 @@ test('old messages are read over S3, and their consumers wait while it refuses',
   const s3 = await startFakeS3();
   const deps = { fs: new MemoryFileSystem(), clock: systemClock, random: systemRandom, env: FAKE_CREDENTIALS };
   const open = () => ({ bucket: openBucket(`s3://${FAKE_BUCKET}/a`, { endpoint: s3.endpoint }, deps) });
-  const world = await ColdWorld.start(t, open()).finally(() => t.after(() => s3.close()));
+  const world = await BucketBrokers.start(t, open()).finally(() => t.after(() => s3.close()));
   s3.pageObjects = 2;
   await world.setTopic('T');
   await world.setTopic('Kept', '+gantry.keep=30d');
@@ -127,7 +127,7 @@ test('old messages are read over S3, and their consumers wait while it refuses',
 });
 
 test('under a controller, the next master goes on with the cold tier, and the old one reads it', async (t) => {
-  const world = new ColdWorld(t);
+  const world = new BucketBrokers(t);
   const text = 'controllerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-127.0.0.1:0';
   const fs = new MemoryFileSystem({ clock: systemClock });
   const controller = await Controller.start({
@@ -155,7 +155,7 @@ test('under a controller, the next master goes on with the cold tier, and the ol
 });
 
 test('in a DLedger group, the next leader goes on with the cold tier, and its follower reads it', async (t) => {
-  const world = new ColdWorld(t);
+  const world = new BucketBrokers(t);
   const dLegerPeers = await ledgerPeers(t);
   const store = (i: number) => ({ enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` });
   const brokers: Broker[] = [];
@@ -174,7 +174,7 @@ test('in a DLedger group, the next leader goes on with the cold tier, and its fo
  * time, so each step looks for the master anew.
  */
 async function checkFailover(
-  world: ColdWorld,
+  world: BucketBrokers,
   all: readonly Broker[],
   failOver: (master: Broker) => Promise<readonly Broker[]>,
 ): Promise<void> {
@@ -225,7 +225,7 @@ async function checkFailover(
 }
 
 test('a piece is indexed in parts, also if a record is longer than a part or was damaged before its upload', async (t) => {
-  const world = await ColdWorld.start(t, { store: { mappedFileSizeCommitLog: 8 * MIB, gantrySelfRepair: false } });
+  const world = await BucketBrokers.start(t, { store: { mappedFileSizeCommitLog: 8 * MIB, gantrySelfRepair: false } });
   await world.setTopic('T');
   for (const bytes of [100, MIB, MIB, 100, 3 * MIB, 100, 100, MIB]) await world.fill('T', 1, { bytes });
   const damagedAt = (await world.drain('T'))[5]!.physicalOffset + 4;

@@ -7,20 +7,20 @@ import { BucketError } from '../../../../bucket/target/index.ts';
 import { SeededRandom } from '../../../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { GROUP, HOUR_MS, stored } from '../role/group.test.support.ts';
-import { ColdWorld, DAY_MS, FILE_BYTES, range } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, DAY_MS, FILE_BYTES, range } from './bucket-brokers.test.support.ts';
 
-function bytesOf(world: ColdWorld, prefix: string): number {
+function bytesOf(world: BucketBrokers, prefix: string): number {
   return world.keys(prefix).reduce((sum, key) => sum + world.bucket.objects.get(key)!.length, 0);
 }
 
-async function pass(world: ColdWorld, ms: number): Promise<void> {
+async function pass(world: BucketBrokers, ms: number): Promise<void> {
   world.group.aheadMs += ms;
   await world.settle();
   await world.broker.internals.keeping.check();
 }
 
 test('the log expires from the bucket, and a topic that is kept longer is repacked and then expires too', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.setTopic('Long', '+gantry.keep=30d', 2);
   await world.setTopic('Reserved', '+reserve.time=240');
@@ -64,7 +64,7 @@ test('the log expires from the bucket, and a topic that is kept longer is repack
 });
 
 test('verify names damaged objects of the cold tier, but none that expire while it runs', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('Long', '+gantry.keep=30d');
   await world.fill('Long', 200);
   await world.freeze();
@@ -103,7 +103,7 @@ test('verify names damaged objects of the cold tier, but none that expire while 
 });
 
 test('a master that has not noticed its successor lets no repacked topic expire', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('Long', '+gantry.keep=30d');
   await world.fill('Long', 10);
   await world.freeze();
@@ -119,7 +119,7 @@ test('a master that has not noticed its successor lets no repacked topic expire'
 });
 
 test('--keep hides messages on the disk too, and reserve.time only those in the bucket', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   const topics = ['Short', 'Reserved'];
   await world.setTopic('Short', '+gantry.keep=1h');
   await world.setTopic('Reserved', '+reserve.time=1');
@@ -138,7 +138,7 @@ test('--keep hides messages on the disk too, and reserve.time only those in the 
 });
 
 test('without a bucket a topic can be kept for a shorter time, and a longer one is refused', async (t) => {
-  const world = await ColdWorld.start(t, { config: { gantryBucket: '' } });
+  const world = await BucketBrokers.start(t, { config: { gantryBucket: '' } });
   const { keeping, store } = world.broker.internals;
   assert.match(
     (await world.setTopic('T', '+gantry.keep=30d')).remark ?? '',
@@ -161,7 +161,7 @@ test('without a bucket a topic can be kept for a shorter time, and a longer one 
 });
 
 test('a topic that is deleted and created again never gets its old messages', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T', '+gantry.keep=30d');
   await world.fill('T', 100);
   await world.freeze();
@@ -189,7 +189,7 @@ test('a topic that is deleted and created again never gets its old messages', as
 });
 
 test('the bucket keeps what a timer still needs', async (t) => {
-  const world = await ColdWorld.start(t, { store: { gantryBucketReservedHours: 1 } });
+  const world = await BucketBrokers.start(t, { store: { gantryBucketReservedHours: 1 } });
   await world.group.send(world.broker, { TIMER_DELAY_SEC: String(5 * 3600) }, 'Timed');
   await world.freeze();
   await pass(world, 2 * HOUR_MS);
@@ -200,7 +200,7 @@ test('the bucket keeps what a timer still needs', async (t) => {
 
 test('with a bucket that fails, loses answers and delivers late, nothing that is kept is lost or left over', async (t) => {
   for (const seed of [1, 2, 3]) {
-    const world = await ColdWorld.start(t);
+    const world = await BucketBrokers.start(t);
     const { bucket } = world;
     const random = new SeededRandom(seed);
     await world.setTopic('Long', '+gantry.keep=300d');
@@ -226,7 +226,7 @@ test('with a bucket that fails, loses answers and delivers late, nothing that is
 });
 
 test('expiry comes before indexing that can wait, but an expiry that fails does not hold the indexing up', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 1);
   await world.freeze();

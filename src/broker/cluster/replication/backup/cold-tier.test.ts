@@ -10,10 +10,10 @@ import { retryTopic, TRANS_HALF_TOPIC } from '../../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import { GROUP, HOUR_MS, stored } from '../role/group.test.support.ts';
-import { ColdWorld, FILE_BYTES, numbersOf, range } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, FILE_BYTES, numbersOf, range } from './bucket-brokers.test.support.ts';
 
 test('pulls, filters, times, keys, ids and send-backs reach messages that have left the disk', async (t) => {
-  const world = await ColdWorld.start(t, { config: { enablePropertyFilter: true } });
+  const world = await BucketBrokers.start(t, { config: { enablePropertyFilter: true } });
   await world.setTopic('T', '', 2);
   await world.fill('T', 200);
   await world.fill('T', 50, { queueId: 1 });
@@ -53,7 +53,7 @@ test('pulls, filters, times, keys, ids and send-backs reach messages that have l
 });
 
 test('batch queues and light queues are read from the bucket', async (t) => {
-  const world = await ColdWorld.start(t, { store: { enableLmq: true, enableMultiDispatch: true } });
+  const world = await BucketBrokers.start(t, { store: { enableLmq: true, enableMultiDispatch: true } });
   await world.setTopic('B', '+queue.type=BatchCQ');
   await world.fill('B', 40);
   for (let i = 0; i < 3; i++) await world.group.send(world.broker, { INNER_MULTI_DISPATCH: '%LMQ%a' });
@@ -65,7 +65,7 @@ test('batch queues and light queues are read from the bucket', async (t) => {
 
 test('pops come back, timers and delays fire and transactions commit from the bucket, also after restore --recent', async (t) => {
   for (const isRestored of [false, true]) {
-    const world = await ColdWorld.start(t, { config: { transactionCheckInterval: 100 * HOUR_MS } });
+    const world = await BucketBrokers.start(t, { config: { transactionCheckInterval: 100 * HOUR_MS } });
     const { group } = world;
     await world.setTopic('T');
     await world.fill('T', 2);
@@ -103,7 +103,7 @@ test('pops come back, timers and delays fire and transactions commit from the bu
 
 test('restore --recent fetches the log from the oldest transaction that is open in RocksDB', async (t) => {
   const rows = { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false };
-  const world = await ColdWorld.start(t, { store: rows });
+  const world = await BucketBrokers.start(t, { store: rows });
   const { group } = world;
   await world.setTopic('T');
   await world.fill('T', 200);
@@ -125,7 +125,7 @@ test('restore --recent fetches the log from the oldest transaction that is open 
 });
 
 test('a consumer waits while the bucket is away or an object is damaged, even across a start', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 100);
   await world.group.send(world.broker, { TIMER_DELAY_SEC: '3600' }, 'Timed');
@@ -169,7 +169,7 @@ test('a consumer waits while the bucket is away or an object is damaged, even ac
 });
 
 test('a consumer waits if the bucket looks empty, as before its mount', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 100);
   await world.freeze();
@@ -188,7 +188,7 @@ test('a consumer waits if the bucket looks empty, as before its mount', async (t
 });
 
 test('a mistyped prefix begins no backup that hides the old messages, unless that is asked for', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 100);
   await world.freeze();
@@ -212,7 +212,7 @@ test('a mistyped prefix begins no backup that hides the old messages, unless tha
 });
 
 test('files wait for their upload, until a full disk forces them out, which is said', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   const { store } = world.broker.internals;
   await world.setTopic('T');
   await world.fill('T', 100);
@@ -239,7 +239,7 @@ test('files wait for their upload, until a full disk forces them out, which is s
 });
 
 test('a new slave serves what only the bucket has, and never writes there', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 300);
   await world.freeze();
@@ -255,7 +255,7 @@ test('a new slave serves what only the bucket has, and never writes there', asyn
 });
 
 test('on a slave that was never master, too, a consumer waits if the bucket looks empty', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 300);
   await world.freeze();
@@ -273,7 +273,7 @@ test('on a slave that was never master, too, a consumer waits if the bucket look
 });
 
 test("a store never serves another store's bucket, and keeps its files", async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.fill('T', 300);
   await world.freeze();
   await world.broker.stop();
@@ -292,7 +292,7 @@ test("a store never serves another store's bucket, and keeps its files", async (
 });
 
 test('after a fork the tier has the new history, and nothing of the one that it replaced', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 200);
   await world.settle();
@@ -314,7 +314,7 @@ test('after a fork the tier has the new history, and nothing of the one that it 
 test('one topic of a hundred takes a GET for 100 messages at most, and the cache keeps to its limit', async (t) => {
   const gantryColdCacheBytes = 1 << 20;
   const store = { mappedFileSizeCommitLog: 48 << 20, gantryColdCacheBytes, messageIndexEnable: false };
-  const world = await ColdWorld.start(t, { store });
+  const world = await BucketBrokers.start(t, { store });
   await world.setTopic('T7', '', 4);
   for (let round = 0; round < 400; round++) {
     for (let topic = 0; topic < 100; topic++) world.put(`T${topic}`, round % 4, 1024);
@@ -340,7 +340,7 @@ test('one topic of a hundred takes a GET for 100 messages at most, and the cache
 
 for (const way of ['queue offset', 'physical offset']) {
   test(`a slave that follows a fork serves nothing that it has cached of the replaced log: by ${way}`, async (t) => {
-    const world = await ColdWorld.start(t);
+    const world = await BucketBrokers.start(t);
     await world.setTopic('T');
     await world.fill('T', 200);
     await world.settle();
@@ -381,7 +381,7 @@ for (const way of ['queue offset', 'physical offset']) {
 }
 
 test('with fixed roles, the readers of a new slave wait until its master has published a fork', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 200);
   const lagging = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } });
@@ -408,7 +408,7 @@ test('with fixed roles, the readers of a new slave wait until its master has pub
 });
 
 test('the finding of failed reads ends as soon as all of them have succeeded', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   for (const topic of ['T', 'U']) {
     await world.setTopic(topic);
     await world.fill(topic, 100);
@@ -425,7 +425,7 @@ test('the finding of failed reads ends as soon as all of them have succeeded', a
 });
 
 test('a master that has copied its log back leads although old messages cannot be read', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   const slave = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } });
   await world.setTopic('Idle');
   await world.pull('Idle', 0);

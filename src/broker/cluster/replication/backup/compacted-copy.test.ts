@@ -5,11 +5,11 @@ import { type TestContext, test } from 'node:test';
 import { restoreStore } from '../../../../bucket/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { HOUR_MS } from '../role/group.test.support.ts';
-import { ColdWorld, FILE_BYTES } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, FILE_BYTES } from './bucket-brokers.test.support.ts';
 
 /** The bucket has the three messages of Keys only in its copy, which covers the whole log. */
-async function withCopy(t: TestContext): Promise<ColdWorld> {
-  const world = await ColdWorld.start(t);
+async function withCopy(t: TestContext): Promise<BucketBrokers> {
+  const world = await BucketBrokers.start(t);
   await world.setTopic('Keys', '+cleanup.policy=COMPACTION');
   await world.fill('Keys', 3);
   await world.fill('Filler', 3, { bytes: FILE_BYTES / 3 });
@@ -22,7 +22,7 @@ async function withCopy(t: TestContext): Promise<ColdWorld> {
   return world;
 }
 
-async function restore(world: ColdWorld, wishes: { logStart?: number; untilMs?: number }): Promise<void> {
+async function restore(world: BucketBrokers, wishes: { logStart?: number; untilMs?: number }): Promise<void> {
   await world.broker.stop();
   const fs = new MemoryFileSystem({ clock: world.clock, directories: ['/store'] });
   await restoreStore(world.bucket, '/store', wishes, { fs, clock: world.clock, logger: world.group.logger });
@@ -54,7 +54,7 @@ for (const [count, logStart] of [
   });
 }
 
-function untilReplaced(world: ColdWorld): Promise<void> {
+function untilReplaced(world: BucketBrokers): Promise<void> {
   const { uploader } = world.broker.internals.backup!;
   return world.group.until(async () => {
     await uploader.uploadNow();

@@ -6,11 +6,11 @@ import type { UploadStatus } from '../../../../bucket/backup/index.ts';
 import { type BucketLog, type Manifest, restoreStore } from '../../../../bucket/index.ts';
 import { onlyLogging, silentLogger } from '../../../../common/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
-import { ColdWorld, range } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, range } from './bucket-brokers.test.support.ts';
 import { olderLog } from './older-log.ts';
 
 test('a slave that was away catches up from the bucket, also from a master that was restored with --recent', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   const wishes = { config: { brokerId: 1 }, store: { brokerRole: 'SLAVE', gantryLocalReservedBytes: 0 } } as const;
   await world.setTopic('T');
   await world.fill('T', 10);

@@ -7,16 +7,16 @@ import { decodeDocument, encodeDocument, restoreStore, verifyBucket } from '../.
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { HOUR_MS } from '../role/group.test.support.ts';
-import { ColdWorld, DAY_MS, range } from './bucket-brokers.test.support.ts';
+import { BucketBrokers, DAY_MS, range } from './bucket-brokers.test.support.ts';
 
-async function pass(world: ColdWorld, ms: number): Promise<void> {
+async function pass(world: BucketBrokers, ms: number): Promise<void> {
   world.group.aheadMs += ms;
   await world.settle();
   await world.broker.internals.keeping.check();
 }
 
 /** Deletes T, lets `after` happen, and replaces the broker by a restore to the time before the deletion. */
-async function deleteAndRestore(world: ColdWorld, after: () => Promise<void>, recent = false): Promise<void> {
+async function deleteAndRestore(world: BucketBrokers, after: () => Promise<void>, recent = false): Promise<void> {
   await world.broker.internals.backup!.uploader.uploadNow();
   const untilMs = world.clock.now() + HOUR_MS / 2;
   world.group.aheadMs += HOUR_MS;
@@ -33,7 +33,7 @@ async function deleteAndRestore(world: ColdWorld, after: () => Promise<void>, re
   world.broker = await world.add({ fs, config: { gantryBucketTakeOver: 1 } });
 }
 
-const AFTERWARDS: Record<string, (world: ColdWorld) => Promise<void>> = {
+const AFTERWARDS: Record<string, (world: BucketBrokers) => Promise<void>> = {
   'nothing is sent afterwards': (world) => world.settle(),
   'more is sent': (world) => world.freeze(),
   'the topic is created again': async (world) => {
@@ -51,7 +51,7 @@ const AFTERWARDS: Record<string, (world: ColdWorld) => Promise<void>> = {
 
 for (const [name, afterwards] of Object.entries(AFTERWARDS)) {
   test(`a topic that is restored from before its deletion outlasts its files on disk: ${name}`, async (t) => {
-    const world = await ColdWorld.start(t);
+    const world = await BucketBrokers.start(t);
     await world.setTopic('T');
     await world.fill('T', 200);
     await world.settle();
@@ -65,7 +65,7 @@ for (const [name, afterwards] of Object.entries(AFTERWARDS)) {
 }
 
 test('its repacked messages come back too, and a consumer waits for them instead of skipping them', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T', '+gantry.keep=30d');
   await world.fill('T', 200);
   await world.freeze();
@@ -80,7 +80,7 @@ test('its repacked messages come back too, and a consumer waits for them instead
 });
 
 test('a restore of the recent log keeps the keys of a compacted topic', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('Keys', '+cleanup.policy=COMPACTION');
   await world.fill('Keys', 3);
   await world.freeze();
@@ -92,7 +92,7 @@ test('a restore of the recent log keeps the keys of a compacted topic', async (t
 });
 
 test("a topic's shorter time removes nothing until the grace period is over, also across a restart", async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T', '+gantry.keep=30d');
   await world.fill('T', 200);
   await world.freeze();
@@ -115,7 +115,7 @@ test("a topic's shorter time removes nothing until the grace period is over, als
 });
 
 test('so does a broker that starts with a shorter gantryBucketReservedHours', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', 200);
   await world.freeze();
@@ -128,7 +128,7 @@ test('so does a broker that starts with a shorter gantryBucketReservedHours', as
 });
 
 test('the original loses nothing to a rehearsal that has taken the backup over, and says what to do', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T', '+gantry.keep=30d');
   await world.fill('T', 200);
   await world.freeze();

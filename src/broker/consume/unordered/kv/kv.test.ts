@@ -4,15 +4,15 @@ import { loadRows, readRows } from '../../../../io/rocksdb/rows.test.support.ts'
 import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import { numbered } from '../../../broker-rig.test.support.ts';
-import { type Popped, PopWorld } from '../../pop/pop-broker.test.support.ts';
+import { PopBroker, type Popped } from '../../pop/pop-broker.test.support.ts';
 import { checkPointOf, decodeRow, dueOf, keysOf, type PopRow, rowOf } from './pop-row.ts';
 
 const PATH = '/store/kvStore';
 const RETRY = '%RETRY%G_T';
 const ALWAYS = Number.POSITIVE_INFINITY;
 
-async function opened(messages: number, broker: Partial<BrokerConfig> = {}): Promise<PopWorld> {
-  const w = await PopWorld.open({
+async function opened(messages: number, broker: Partial<BrokerConfig> = {}): Promise<PopBroker> {
+  const w = await PopBroker.open({
     broker: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true, ...broker },
   });
   w.context.revive.start();
@@ -22,15 +22,15 @@ async function opened(messages: number, broker: Partial<BrokerConfig> = {}): Pro
   return w;
 }
 
-async function pop(w: PopWorld, maxMsgNums = 32): Promise<Popped[]> {
+async function pop(w: PopBroker, maxMsgNums = 32): Promise<Popped[]> {
   return (await w.pop({ invisibleTime: 5000, maxMsgNums })).popped;
 }
 
-async function rows(w: PopWorld): Promise<PopRow[]> {
+async function rows(w: PopBroker): Promise<PopRow[]> {
   return (await readRows(w.fs, PATH))['popState']!.map(([, value]) => decodeRow(Buffer.from(value!, 'hex'))!);
 }
 
-async function revivedAfter(w: PopWorld, ms: number): Promise<string[]> {
+async function revivedAfter(w: PopBroker, ms: number): Promise<string[]> {
   await w.pass(ms, 100);
   return (await w.bodies(RETRY)).sort();
 }

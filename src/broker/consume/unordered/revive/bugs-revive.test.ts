@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ackUniqueId, encodeAckMsg } from '../../../../message/index.ts';
 import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
-import { ReviveWorld, ROUNDS_MS } from './revive-broker.test.support.ts';
+import { ReviveBroker, ROUNDS_MS } from './revive-broker.test.support.ts';
 
 test('acknowledgements without a pop, and the same ones again, let the position move on', async () => {
-  const w = await new ReviveWorld().start();
+  const w = await new ReviveBroker().start();
   w.make(['T']);
   await w.send(20);
   let reads = 0;
@@ -43,14 +43,14 @@ test('acknowledgements without a pop, and the same ones again, let the position 
  * At least ten messages in two files of the log, the first file with m0 to m7. Messages 5 to 12 are popped, and 8 to 12
  * acknowledged.
  */
-async function popOverFiles(remove: boolean): Promise<ReviveWorld> {
+async function popOverFiles(remove: boolean): Promise<ReviveBroker> {
   const files = {
     mappedFileSizeCommitLog: 65_536,
     fileReservedTime: 0,
     deleteWhen: '',
     deleteCommitLogFilesInterval: 0,
   };
-  const w = await new ReviveWorld({}, files).start();
+  const w = await new ReviveBroker({}, files).start();
   w.make(['T']);
   await w.send(13, 'T', { body: Buffer.alloc(7900, 'x') });
   const ck = await w.pop([5, 6, 7, 8, 9, 10, 11, 12]);
@@ -80,7 +80,7 @@ test('exactly those that are not acknowledged come back, once', async () => {
 });
 
 test('a number that does not exist: a reader that goes on behind it hands out what follows', async () => {
-  const w = await new ReviveWorld().start();
+  const w = await new ReviveBroker().start();
   w.make(['T']);
   await w.send(13);
   // As in a compacted topic.
@@ -100,7 +100,7 @@ test('a number that does not exist: a reader that goes on behind it hands out wh
 
 test('check points of a topic that was deleted and made again are dropped; other topics come back on time', async () => {
   for (const sendAtOnce of [false, true]) {
-    const w = await new ReviveWorld().start();
+    const w = await new ReviveBroker().start();
     w.make(['T', 'U']);
     await w.send(100);
     await w.send(4, 'U');

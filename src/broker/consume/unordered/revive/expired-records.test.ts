@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NewEvent } from '../../../../common/index.ts';
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
-import { ReviveWorld, ROUNDS_MS } from './revive-broker.test.support.ts';
+import { ReviveBroker, ROUNDS_MS } from './revive-broker.test.support.ts';
 
 /** Finishes three pops, removes the file with their records, and stops reviving. Returns the events from then on. */
-async function withExpiredRecords(): Promise<{ w: ReviveWorld; events: NewEvent[] }> {
-  const w = await new ReviveWorld({}, { mappedFileSizeCommitLog: 65_536 }).start();
+async function withExpiredRecords(): Promise<{ w: ReviveBroker; events: NewEvent[] }> {
+  const w = await new ReviveBroker({}, { mappedFileSizeCommitLog: 65_536 }).start();
   w.make(['T']);
   await w.send(3);
   for (const offset of [0, 1, 2]) await w.ack(await w.pop([offset]), [offset]);

@@ -22,7 +22,7 @@ import type { MessageStoreConfig } from '../../../../store/index.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import type { InternalMessage } from '../../../base/internal-put.ts';
 import { messageWith } from '../../../broker-fixture.test.support.ts';
-import { ClockWorld } from '../../../broker-rig.test.support.ts';
+import { BrokerRig } from '../../../broker-rig.test.support.ts';
 import { applyTimer } from '../../../produce/timer/timer-put.ts';
 import type { ReviveCounts } from './revive-dependencies.ts';
 
@@ -30,7 +30,7 @@ import type { ReviveCounts } from './revive-dependencies.ts';
 export const ROUNDS_MS = 20_000;
 const CLUSTER = 'DefaultCluster';
 
-export class ReviveWorld extends ClockWorld {
+export class ReviveBroker extends BrokerRig {
   readonly topic: string = reviveTopic(CLUSTER);
   /** Most unfinished pops of one queue. */
   maxOpen: number | undefined;

@@ -7,11 +7,11 @@ import { PutMessageStatus } from '../../../../store/index.ts';
 import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
 import { numbered } from '../../../broker-rig.test.support.ts';
 import { EarlierRetries } from './earlier-retries.ts';
-import { ReviveWorld, ROUNDS_MS } from './revive-broker.test.support.ts';
+import { ReviveBroker, ROUNDS_MS } from './revive-broker.test.support.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';
 
 /** Messages m0 to m9 of T. */
-async function tenMessages(world: ReviveWorld): Promise<ReviveWorld> {
+async function tenMessages(world: ReviveBroker): Promise<ReviveBroker> {
   await world.start();
   world.make(['T', 'U']);
   await world.send(10);
@@ -19,7 +19,7 @@ async function tenMessages(world: ReviveWorld): Promise<ReviveWorld> {
 }
 
 test('what is not acknowledged in time comes back once, with one more try counted', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   const ck = await w.pop([0, 1, 2, 3, 4]);
   await w.ack(ck, [0, 3]);
   await w.pass(4900, 100);
@@ -51,7 +51,7 @@ test('what is not acknowledged in time comes back once, with one more try counte
 });
 
 test('an acknowledgement that comes with the very last moment counts', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   const ck = await w.pop([0, 1, 2]);
   await w.pass(4990, 10);
   await w.ackTogether(ck, [0, 1]);
@@ -60,7 +60,7 @@ test('an acknowledgement that comes with the very last moment counts', async () 
 });
 
 test('enableRetryTopicV2: the retry topic is that of the new kind; useSeparateRetryQueue: one queue for each of the topic', async () => {
-  const w = await new ReviveWorld({ enableRetryTopicV2: true, useSeparateRetryQueue: true }).start();
+  const w = await new ReviveBroker({ enableRetryTopicV2: true, useSeparateRetryQueue: true }).start();
   w.make(['T'], 3);
   await w.send(4, 'T', { queueId: 2 });
   await w.pop([1], { queueId: 2 });
@@ -72,7 +72,7 @@ test('enableRetryTopicV2: the retry topic is that of the new kind; useSeparateRe
 });
 
 test('a message of a retry topic goes back into it; one that is suspended is not counted as tried', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   w.broker.context.topics.createInSendBack('%RETRY%G_T', 1, 6, false, 0);
   w.broker.context.topics.persistIfChanged();
   const properties = new Map([['1ST_POP_TIME', '7']]);
@@ -86,7 +86,7 @@ test('a message of a retry topic goes back into it; one that is suspended is not
 });
 
 test('bodies that are no check point and no acknowledgement are set aside by name and stop nothing behind them', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   const at = w.clock.now() + 4000;
   const bodies = [
     ['ck', '{"so":'],
@@ -113,7 +113,7 @@ test('bodies that are no check point and no acknowledgement are set aside by nam
 });
 
 test('a check point that claims more messages than it lists, or lists the same, brings back what is there', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   await w.pop([1], { num: 9 });
   await w.pop([2, 4], { bitMap: 1, popTime: w.clock.now() + 1 });
   await w.pass(5000 + ROUNDS_MS, 100);
@@ -121,7 +121,7 @@ test('a check point that claims more messages than it lists, or lists the same, 
 });
 
 test('offsets that never were, below and beyond the queue, in queues that are not there: dropped with one line for a pop', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   await w.pop([8, 9, 10, 11]);
   await w.pop([100]);
   await w.pop([0], { queueId: 5 });
@@ -136,7 +136,7 @@ test('offsets that never were, below and beyond the queue, in queues that are no
 
 test('pops of a deleted topic or group are dropped; popReviveSkipIfGroupAbsent=false brings those of a group back', async () => {
   for (const popReviveSkipIfGroupAbsent of [true, false]) {
-    const w = await tenMessages(new ReviveWorld({ popReviveSkipIfGroupAbsent }));
+    const w = await tenMessages(new ReviveBroker({ popReviveSkipIfGroupAbsent }));
     let expired = 0;
     w.broker.context.pop.jobs.expired = () => void expired++;
     await w.pop([0], { topic: 'V' });
@@ -153,7 +153,7 @@ test('pops of a deleted topic or group are dropped; popReviveSkipIfGroupAbsent=f
 
 test('an acknowledgement that stands before its check point counts, also over a kill', async () => {
   for (const kill of [false, true]) {
-    const w = await tenMessages(new ReviveWorld());
+    const w = await tenMessages(new ReviveBroker());
     const ck = w.popOf([0, 1], { invisibleTimeMs: 8000 });
     const ack = { ...ck, ackOffset: 0 };
     // This happens if the timer lags: messages that it reads too late are delivered before those in its wheel.
@@ -173,7 +173,7 @@ test('an acknowledgement that stands before its check point counts, also over a 
 });
 
 test('a broker that was away for an hour knows what was acknowledged before', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   for (let offset = 0; offset < 10; offset++) {
     const ck = await w.pop([offset], { invisibleTimeMs: 3000 + offset * 700 });
     if (offset % 2 === 0) await w.ack(ck, [offset]);
@@ -189,7 +189,7 @@ test('a broker that was away for an hour knows what was acknowledged before', as
 
 test('stops, kills and power cuts at any time: all that is not acknowledged comes back, and nothing else', async () => {
   for (let seed = 0; seed < 12; seed++) {
-    const w = await tenMessages(new ReviveWorld({}, { flushDiskType: 'SYNC_FLUSH' }, seed));
+    const w = await tenMessages(new ReviveBroker({}, { flushDiskType: 'SYNC_FLUSH' }, seed));
     const ck = await w.pop([0, 1, 2, 3, 4, 5]);
     await w.ack(ck, [1, 4]);
     await w.pass(3500 + seed * 450, 50);
@@ -207,7 +207,7 @@ test('stops, kills and power cuts at any time: all that is not acknowledged come
 });
 
 test('what an earlier run has revived is remembered of so many messages alone', async () => {
-  const w = await new ReviveWorld().start();
+  const w = await new ReviveBroker().start();
   w.make(['R1', 'R2']);
   for (const topic of ['R1', 'R2']) await w.send(3, topic);
   const { clock, store } = w.broker.context;
@@ -225,7 +225,7 @@ test('what an earlier run has revived is remembered of so many messages alone', 
 });
 
 test('a kill before the position is saved: what was revived is not stored once more, whatever became of the retry', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   await w.pop([0, 1, 2]);
   while ((await w.revivedBodies()).length < 3) await w.pass(50, 50);
   assert.equal(w.position()[0], -1);
@@ -239,7 +239,7 @@ test('a kill before the position is saved: what was revived is not stored once m
 
 test('an orderly stop at any moment repeats nothing, whatever the order of the times', async () => {
   for (let ms = 5000; ms < 9000; ms += 200) {
-    const w = await tenMessages(new ReviveWorld());
+    const w = await tenMessages(new ReviveBroker());
     // Both are due within the same second of the timer, in reverse order.
     const first = w.clock.now() % 1000;
     await w.pop([0, 1], { invisibleTimeMs: 6900 - first });
@@ -257,7 +257,7 @@ test('an orderly stop at any moment repeats nothing, whatever the order of the t
 test('a power cut before the log is flushed: the saved position is behind what was revived, which comes again', async (t) => {
   let lost = 0;
   for (let seed = 0; seed < 10; seed++) {
-    const w = await tenMessages(new ReviveWorld({}, { flushCommitLogThoroughInterval: 600_000 }, seed));
+    const w = await tenMessages(new ReviveBroker({}, { flushCommitLogThoroughInterval: 600_000 }, seed));
     await w.pop([0, 1]);
     while (w.position()[1] === 0) await w.pass(50, 50);
     // Everything except the retries is on disk.
@@ -278,7 +278,7 @@ test('a power cut before the log is flushed: the saved position is behind what w
 });
 
 test('a position beyond the end of the queue skips nothing that is put in its place', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   w.broker.context.offsets.commit('test', REVIVE_GROUP, w.topic, 0, 17);
   await w.stop();
   w.die((fs) => fs.kill(w.random));
@@ -289,7 +289,7 @@ test('a position beyond the end of the queue skips nothing that is put in its pl
 });
 
 test('a store that takes nothing for a while: pops wait, and come back when it does', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   await w.pop([0, 1]);
   await w.pass(4500, 100);
   const full = w.fs.fail({
@@ -308,7 +308,7 @@ test('a store that takes nothing for a while: pops wait, and come back when it d
 
 test('messages that no retry topic takes are tried again after longer and longer; skipWhenCKRePutReachMaxTimes ends that', async () => {
   for (const skip of [false, true]) {
-    const w = await tenMessages(new ReviveWorld({ skipWhenCKRePutReachMaxTimes: skip }));
+    const w = await tenMessages(new ReviveBroker({ skipWhenCKRePutReachMaxTimes: skip }));
     await w.send(1, 'T', { body: Buffer.alloc(5000) });
     const { store } = w.broker.context;
     const put = store.put.bind(store);
@@ -335,7 +335,7 @@ test('messages that no retry topic takes are tried again after longer and longer
 });
 
 test('a message whose properties leave no room for the marks of a pop comes back without them, in the retry topic that no other group shares', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   const properties = new Map([
     ['UNIQ_KEY', 'full'],
     ['long', 'x'.repeat(32_740)],
@@ -352,7 +352,7 @@ test('a message whose properties leave no room for the marks of a pop comes back
 });
 
 test('a check point that is far ahead holds nobody up, and still comes back', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   const ck = w.popOf([0], { invisibleTimeMs: 200_000 });
   // Stored without the timer, as after a change of the clock.
   await w.put('ck', encodeCheckPoint(ck), w.clock.now() - 1, 'far');
@@ -366,7 +366,7 @@ test('a check point that is far ahead holds nobody up, and still comes back', as
 });
 
 test('more pops than may be open at once: none is lost, and acknowledgements far behind them count', async () => {
-  const w = new ReviveWorld();
+  const w = new ReviveBroker();
   w.maxOpen = 4;
   await w.start();
   w.make(['T']);
@@ -383,7 +383,7 @@ test('more pops than may be open at once: none is lost, and acknowledgements far
 
 test('retention leaves the records of pops under way', async () => {
   const w = await tenMessages(
-    new ReviveWorld({}, { mappedFileSizeCommitLog: 16_384, fileReservedTime: 0, deleteWhen: '' }),
+    new ReviveBroker({}, { mappedFileSizeCommitLog: 16_384, fileReservedTime: 0, deleteWhen: '' }),
   );
   await w.pop([0], { invisibleTimeMs: 600_000 });
   await w.put('ck', encodeCheckPoint(w.popOf([1], { invisibleTimeMs: 4000 })), w.clock.now() - 1, 'k');
@@ -394,7 +394,7 @@ test('retention leaves the records of pops under way', async () => {
 });
 
 test('idle: no reads at all; while pops are open, at most one a second for each queue', async () => {
-  const w = await tenMessages(new ReviveWorld({ reviveQueueNum: 8 }));
+  const w = await tenMessages(new ReviveBroker({ reviveQueueNum: 8 }));
   const { store } = w.broker.context;
   let reads = 0;
   interceptReads(store, {
@@ -411,7 +411,7 @@ test('idle: no reads at all; while pops are open, at most one a second for each 
 });
 
 test('disappearTimeAfterStart: nothing comes back until that time is over', async () => {
-  const w = await tenMessages(new ReviveWorld({ disappearTimeAfterStart: 60_000 }));
+  const w = await tenMessages(new ReviveBroker({ disappearTimeAfterStart: 60_000 }));
   await w.pop([0]);
   await w.pass(55_000, 500);
   assert.deepEqual(await w.revivedBodies(), []);
@@ -420,7 +420,7 @@ test('disappearTimeAfterStart: nothing comes back until that time is over', asyn
 });
 
 test('a suspended retry that a master with a later clock has stored is not taken for its own retry', async () => {
-  const w = await new ReviveWorld().start();
+  const w = await new ReviveBroker().start();
   const topic = '%RETRY%G_T';
   w.make(['T', topic]);
   await w.send(1, topic);
@@ -433,7 +433,7 @@ test('a suspended retry that a master with a later clock has stored is not taken
 });
 
 test('the pops of a group are a loss if the group is missing, but not if an operator has deleted it', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   const { findings, offsets } = w.broker.context;
   const events: NewEvent[] = [];
   findings.sendEventsTo((event) => events.push(event));
@@ -455,7 +455,7 @@ test('the pops of a group are a loss if the group is missing, but not if an oper
 });
 
 test('records that lie in the revive topic of an earlier cluster name are revived once', async () => {
-  const w = await tenMessages(new ReviveWorld({ reviveInterval: 600_000 }));
+  const w = await tenMessages(new ReviveBroker({ reviveInterval: 600_000 }));
   await w.ack(await w.pop([0, 1]), [0]);
   await w.pass(7000, 100);
   assert.deepEqual([w.position(), await w.revivedBodies()], [[-1, 2], []]);
@@ -469,7 +469,7 @@ test('records that lie in the revive topic of an earlier cluster name are revive
 });
 
 test('after the clock is set back by hours, pops expire on time, and not before their acknowledgements', async () => {
-  const w = await tenMessages(new ReviveWorld());
+  const w = await tenMessages(new ReviveBroker());
   await w.pass(5000, 100);
   // This one has no check point, and is in the revive topic when the clock steps.
   const stray = { ...w.popOf([9]), ackOffset: 9 };
