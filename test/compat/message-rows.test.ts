@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TimerBroker } from '../../src/broker/produce/timer/timer-broker.test.support.ts';
-import { FakeClock } from '../../src/common/index.ts';
 import { type HexRows, loadRows, readRows } from '../../src/io/rocksdb/rows.test.support.ts';
 import { type GoldenManifest, goldenFiles, goldenManifest, unpack } from './golden.ts';
 
@@ -13,17 +12,17 @@ const manifest = goldenManifest(NAME) as GoldenManifest & { rocksdbAfterJavaShut
 const java = manifest.rocksdbAfterJavaShutdown.rocksdbstore;
 const isRow = ([key]: readonly string[]): boolean => key!.startsWith('00');
 
-function worldAt(nowMs: number): TimerBroker {
+function brokerAt(nowMs: number): TimerBroker {
   const sizes = Object.entries(manifest.brokerConf).filter(([key]) => /^(mappedFileSize|maxHash|maxIndex)/.test(key));
   const conf = Object.fromEntries(sizes.map(([key, value]) => [key, Number(value)]));
   const w = new TimerBroker(conf, { ...conf, indexRocksDBEnable: true, timerRocksDBEnable: true });
-  w.clock = new FakeClock(nowMs);
+  w.startClockAt(nowMs);
   unpack(w.fs, '/store', goldenFiles(NAME));
   return w;
 }
 
 test("the rows built from the log are Java's, and those of the keys that Java leaves out", async () => {
-  const w = worldAt(manifest.messages[0]!.storeTimestamp);
+  const w = brokerAt(manifest.messages[0]!.storeTimestamp);
   w.fs.removeTree(DB);
   await w.start();
   await w.pass(1500);
@@ -48,7 +47,7 @@ test("the rows built from the log are Java's, and those of the keys that Java le
 });
 
 test('the timed messages that Java has left are delivered, and no others', async () => {
-  const w = worldAt(manifest.messages.at(-1)!.storeTimestamp + 30 * 86_400_000);
+  const w = brokerAt(manifest.messages.at(-1)!.storeTimestamp + 30 * 86_400_000);
   await loadRows(w.fs, DB, java);
   await w.start();
   await w.pass(5000);

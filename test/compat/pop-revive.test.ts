@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ReviveBroker, ROUNDS_MS } from '../../src/broker/consume/unordered/revive/revive-broker.test.support.ts';
-import { FakeClock } from '../../src/common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../src/io/index.ts';
 import { REVIVE_GROUP } from '../../src/protocol/index.ts';
 import { goldenFiles, goldenManifest, unpack } from './golden.ts';
@@ -25,7 +24,7 @@ async function openGolden(name: string, forgetPosition: boolean): Promise<Revive
     },
     storeConfig(brokerConf),
   );
-  w.clock = new FakeClock(messages.at(-1)!.storeTimestamp + 5000);
+  w.startClockAt(messages.at(-1)!.storeTimestamp + 5000);
   w.fs = new MemoryFileSystem({ clock: w.clock });
   unpack(w.fs, '/store', goldenFiles(name));
   if (forgetPosition) {

@@ -140,7 +140,7 @@ class History {
     }
     await this.#start();
     await this.#drain();
-    assert.ok(await this.#world.stop());
+    assert.ok(await this.#world.tryStop());
     return this.report;
   }
 
@@ -180,7 +180,7 @@ class History {
     let kind = world.fs.isDown ? 2 : this.#random.int(3);
     if (kind === 0) {
       this.#trace('stop');
-      if (await world.stop()) {
+      if (await world.tryStop()) {
         this.report.stops++;
         world.die(() => {});
         return;

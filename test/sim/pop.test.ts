@@ -134,7 +134,7 @@ test('a slow consumer, 10 messages a second in batches of 32 with 60 s each: non
       await w.pass(100, 100);
       assert.equal((await w.tryAck('G', one))?.code, 0);
       if (i !== stopAt) continue;
-      assert.ok(await w.stop());
+      assert.ok(await w.tryStop());
       w.die(() => {});
       await w.settle(w.start());
     }

@@ -35,7 +35,7 @@ export class SimulatedPopBroker extends PopBroker {
   }
 
   /** Stops in order. Returns false if the power goes meanwhile. */
-  async stop(): Promise<boolean> {
+  async tryStop(): Promise<boolean> {
     const { pop, revive, timer, store, topics, groups, offsets } = this.broker.context;
     const steps = [
       () => revive.stop(),

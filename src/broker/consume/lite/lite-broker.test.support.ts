@@ -2,15 +2,13 @@
 // clock that is moved by hand.
 
 import assert from 'node:assert/strict';
-import { setImmediate } from 'node:timers/promises';
 import type { FakeClock } from '../../../common/index.ts';
 import type { MemoryFileSystem } from '../../../io/index.ts';
 import { decodeMessages, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { lightQueueOf } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import type { MessageStoreConfig } from '../../../store/index.ts';
-import type { BrokerConfig } from '../../base/broker-config.ts';
-import { type Answer, BrokerFixture, FakeChannel } from '../../broker-fixture.test.support.ts';
+import { type Answer, FakeChannel } from '../../broker-fixture.test.support.ts';
+import { BrokerRig, type RigOptions } from '../../broker-rig.test.support.ts';
 import { Sender } from '../../produce/send/sender.test.support.ts';
 import { defaultGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import { TopicConfig } from '../../state/topic/topic-config.ts';
@@ -35,40 +33,29 @@ export interface Popped {
   readonly answer: Answer;
 }
 
-export class LiteBroker {
-  readonly broker: BrokerFixture;
-  readonly #sender: Sender;
+export class LiteBroker extends BrokerRig {
+  #sender!: Sender;
 
-  private constructor(broker: BrokerFixture) {
-    this.broker = broker;
-    this.#sender = new Sender(broker);
-  }
-
-  static async open(
-    options: {
-      fs?: MemoryFileSystem;
-      clock?: FakeClock;
-      broker?: Partial<BrokerConfig>;
-      store?: Partial<MessageStoreConfig>;
-    } = {},
-  ): Promise<LiteBroker> {
-    const store = { enableLmq: true, enableMultiDispatch: true, ...options.store };
-    const broker = await BrokerFixture.open({ ...options, store });
-    const { context } = broker;
-    for (const table of [context.topics, context.groups, context.offsets]) table.load();
+  /** With `fs` and `clock`, the broker starts on the disk and at the time that an earlier broker has left. */
+  static async open(options: RigOptions & { fs?: MemoryFileSystem; clock?: FakeClock } = {}): Promise<LiteBroker> {
+    const rig = new LiteBroker(options.broker ?? {}, { enableLmq: true, enableMultiDispatch: true, ...options.store });
+    rig.fs = options.fs ?? rig.fs;
+    if (options.clock !== undefined) rig.startClockAt(options.clock.now());
+    await rig.openWithTables();
+    const { broker, context } = rig;
     broker.registerRest();
     new AckMessageProcessor(context).register(broker);
     new ChangeInvisibleTimeProcessor(context).register(broker);
-    const world = new LiteBroker(broker);
+    rig.#sender = new Sender(broker);
     context.pop.leases.start();
     context.lite.start();
-    if (!context.topics.has('P')) world.makeTopic('P', { '+message.type': 'LITE' });
-    if (!context.groups.has('G')) world.makeGroup('G');
-    return world;
+    if (!context.topics.has('P')) rig.makeTopic('P', { '+message.type': 'LITE' });
+    if (!context.groups.has('G')) rig.makeGroup('G');
+    return rig;
   }
 
   makeTopic(topic: string, attributes: Record<string, string>): void {
-    const { topics } = this.broker.context;
+    const { topics } = this.context;
     void topics.update([
       {
         topic: new TopicConfig(topic, { readQueueNums: 2, writeQueueNums: 2 }),
@@ -80,7 +67,7 @@ export class LiteBroker {
 
   makeGroup(group: string, attributes: Record<string, string> = {}, parent = 'P'): void {
     const all = { '+lite.bind.topic': parent, ...attributes };
-    this.broker.context.groups.update([{ ...defaultGroupConfig(group), attributes: new Map(Object.entries(all)) }]);
+    this.context.groups.update([{ ...defaultGroupConfig(group), attributes: new Map(Object.entries(all)) }]);
   }
 
   /** Sends to a lite topic; with '' only to the parent topic. */
@@ -151,14 +138,14 @@ export class LiteBroker {
     return await this.broker.ask(code, { ...header, invisibleTime, ...fields });
   }
 
-  /** Lets time pass, and runs everything that is due. */
-  async pass(ms: number): Promise<void> {
-    this.broker.clock.advance(ms);
-    for (let turn = 0; turn < 8; turn++) await setImmediate();
+  /** Lets the time pass in one step. */
+  override async pass(ms: number): Promise<void> {
+    this.clock.advance(ms);
+    await this.turns(8);
   }
 
   offsetOf(lite: string, group = 'G'): number {
-    return this.broker.context.offsets.query(group, lightQueueOf('P', lite), 0);
+    return this.context.offsets.query(group, lightQueueOf('P', lite), 0);
   }
 }
 

@@ -1,7 +1,6 @@
 // A broker with a topic to pop from, and a clock that is moved by hand.
 
 import { setImmediate } from 'node:timers/promises';
-import { FakeClock } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import {
   decodeMessages,
@@ -11,10 +10,8 @@ import {
   type StoredMessage,
 } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import type { MessageStoreConfig } from '../../../store/index.ts';
-import type { BrokerConfig } from '../../base/broker-config.ts';
-import { type Answer, type BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { BrokerRig } from '../../broker-rig.test.support.ts';
+import { type Answer, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
+import { BrokerRig, type RigOptions } from '../../broker-rig.test.support.ts';
 import { withGuards } from '../../request-guards.ts';
 import { AckMessageProcessor } from './ack-message.ts';
 import { ChangeInvisibleTimeProcessor } from './change-invisible-time.ts';
@@ -40,31 +37,21 @@ export class PopBroker extends BrokerRig {
   readonly channel: FakeChannel = new FakeChannel();
   #processors: Array<{ endTurn(): void }> = [];
 
-  static async open(
-    options: {
-      broker?: Partial<BrokerConfig>;
-      store?: Partial<MessageStoreConfig>;
-      queues?: number;
-      now?: number;
-    } = {},
-  ): Promise<PopBroker> {
-    const world = new PopBroker({ reviveQueueNum: 2, ...options.broker }, options.store ?? {});
+  static async open(options: RigOptions & { queues?: number; now?: number } = {}): Promise<PopBroker> {
+    const rig = new PopBroker({ reviveQueueNum: 2, ...options.broker }, options.store ?? {});
     if (options.now !== undefined) {
-      world.clock = new FakeClock(options.now);
-      world.fs = new MemoryFileSystem({ clock: world.clock, random: world.random, directories: ['/store/config'] });
+      rig.startClockAt(options.now);
+      rig.fs = new MemoryFileSystem({ clock: rig.clock, random: rig.random, directories: ['/store/config'] });
     }
-    await world.start();
-    const { topics } = world.context;
-    topics.createInSend('T', 'TBW102', 'test', options.queues ?? 1, 0);
-    topics.persistIfChanged();
-    return world;
+    await rig.start();
+    rig.createTopic('T', options.queues ?? 1);
+    return rig;
   }
 
   /** Opens the broker with the files on disk, and starts pops and timer. */
   async start(): Promise<void> {
-    await this.open();
-    const { context } = this.broker;
-    for (const table of [context.topics, context.groups, context.offsets]) table.load();
+    await this.openWithTables();
+    const { context } = this;
     await this.settle(context.timer.load());
     new PopMessageProcessor(context).register(this.broker);
     const acks = new AckMessageProcessor(context);
@@ -74,11 +61,8 @@ export class PopBroker extends BrokerRig {
     this.#processors = [acks, changes];
     context.timer.start();
     context.pop.start();
+    this.services = [context.pop, context.timer];
     await this.broker.dispatched();
-  }
-
-  get context(): BrokerFixture['context'] {
-    return this.broker.context;
   }
 
   /** Ends an event-loop turn, as a server does. */
@@ -190,7 +174,7 @@ export class PopBroker extends BrokerRig {
 
   /** Kills the process; data passed to the operating system is kept. */
   async kill(): Promise<void> {
-    this.die((fs) => fs.kill(this.random));
+    this.die();
     await this.start();
   }
 

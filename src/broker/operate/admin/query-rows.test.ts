@@ -24,14 +24,13 @@ class RowIndexBroker extends BrokerRig {
     return this;
   }
 
-  /** Stops the store, and returns the rows of its index. */
-  async stop(): Promise<ReadonlyArray<readonly string[]>> {
+  async stopAndReadRows(): Promise<ReadonlyArray<readonly string[]>> {
     await this.broker.context.store.close();
     return (await readRows(this.fs, DB))['default']!;
   }
 
   async startAfter(ms: number): Promise<void> {
-    await this.stop();
+    await this.stopAndReadRows();
     this.clock.advance(ms);
     await this.start();
   }
@@ -107,13 +106,13 @@ test('rows go some time after their file of the log', async () => {
   w.broker.context.store.config.fileReservedTime = 0;
   w.broker.context.store.retention.request();
   await w.pass(3000);
-  assert.deepEqual([await w.ids(), (await w.stop()).length], ['new', 3 + 2]);
+  assert.deepEqual([await w.ids(), (await w.stopAndReadRows()).length], ['new', 3 + 2]);
 });
 
 test('damage that a search finds is named, and the next start builds the index again', async () => {
   const w = await new RowIndexBroker().start();
   await w.put('a');
-  const [first, ...rest] = await w.stop();
+  const [first, ...rest] = await w.stopAndReadRows();
   await loadRows(w.fs, DB, { default: [[first![0]!, '00'], ...rest] });
   assert.match((await (await w.start()).ask({})).remark!, /rocksdbstore: the row \w+ of the family default/);
   await w.startAfter(0);
@@ -130,7 +129,7 @@ test('after cuts and power cuts the rows are those that the log alone gives', as
         await w.pass(w.random.int(400), 400);
       }
       // RocketMQ leaves the rows of a log that it cuts.
-      const ahead = w.random.int(4) === 0 ? await w.stop() : undefined;
+      const ahead = w.random.int(4) === 0 ? await w.stopAndReadRows() : undefined;
       if (ahead) await w.start();
       if (ahead || w.random.int(2) === 0) await w.broker.context.store.truncateTo(offsets[w.random.int(10)]!);
       w.die((fs) => fs.powerCut(w.random));
@@ -138,9 +137,9 @@ test('after cuts and power cuts the rows are those that the log alone gives', as
       await w.start();
     }
     await w.put('last');
-    const kept = await w.stop();
+    const kept = await w.stopAndReadRows();
     w.fs.removeTree(DB);
-    assert.deepEqual(kept, await (await w.start()).stop(), `seed ${seed}`);
+    assert.deepEqual(kept, await (await w.start()).stopAndReadRows(), `seed ${seed}`);
   }
 });
 
@@ -149,6 +148,6 @@ test('a very long id is not repeated in the row of each key', async () => {
   const id = 'x'.repeat(16_000);
   await w.put(id, numbered(1000).join(' '));
   for (const key of ['m999', id]) assert.equal(await w.ids({ key }), id);
-  const bytes = (await w.stop()).reduce((sum, [key]) => sum + key!.length / 2, 0);
+  const bytes = (await w.stopAndReadRows()).reduce((sum, [key]) => sum + key!.length / 2, 0);
   assert.ok(bytes < 200_000, `${bytes} bytes of keys`);
 });

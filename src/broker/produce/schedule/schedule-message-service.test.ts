@@ -29,16 +29,9 @@ class DelayBroker extends BrokerRig {
     this.haveTopics('T');
     this.broker.context.schedule.offsets.load();
     this.broker.context.schedule.start();
+    this.services = [this.context.schedule];
     await this.pass(0);
     return this;
-  }
-
-  /** An orderly stop. */
-  async stop(): Promise<void> {
-    const { schedule, store } = this.broker.context;
-    schedule.stop();
-    await this.settle(store.close());
-    await this.settle(schedule.close());
   }
 
   async send(level: number, body: string, properties: Record<string, string> = {}): Promise<void> {

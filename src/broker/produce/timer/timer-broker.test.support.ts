@@ -14,18 +14,11 @@ export class TimerBroker extends BrokerRig {
   async start(): Promise<this> {
     await this.open();
     this.haveTopics('T', 'U');
-    await this.broker.context.timer.load();
-    this.broker.context.timer.start();
+    await this.context.timer.load();
+    this.context.timer.start();
+    this.services = [this.context.timer];
     await this.pass(0);
     return this;
-  }
-
-  /** An orderly stop. */
-  async stop(): Promise<void> {
-    const { timer, store } = this.broker.context;
-    await this.settle(timer.stop());
-    await this.settle(store.close());
-    await this.settle(timer.close());
   }
 
   /** Stores a message as a send does. Returns the reason if it is refused. */
@@ -36,10 +29,10 @@ export class TimerBroker extends BrokerRig {
       body: Buffer.from(body),
       properties: new Map(Object.entries({ UNIQ_KEY: body, ...properties })),
     });
-    const refusal = applyTimer(this.broker.context, message);
+    const refusal = applyTimer(this.context, message);
     if (refusal !== undefined) return refusal;
     const stored = this.broker.put(message);
-    this.broker.context.timer.noted();
+    this.context.timer.noted();
     await stored;
     return undefined;
   }

@@ -130,7 +130,7 @@ test('a stop whose last sync fails saves no position of ends that are not on dis
   const flush = t.mock.method(store, 'flushLog', () => new Promise(() => {}));
   await w.end(await w.half('u1'), COMMIT);
   await w.pass(4000);
-  await w.settled(transactions.check());
+  await w.settle(transactions.check());
   flush.mock.restore();
   w.fs.fail({ operation: 'sync', path: 'commitlog', times: Number.POSITIVE_INFINITY });
   await w.stop();

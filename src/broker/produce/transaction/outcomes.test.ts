@@ -55,7 +55,7 @@ for (const [where, store] of Object.entries(STORES)) {
       await w.answer(0, ROLLBACK);
       await between(w);
       for (let repeat = 0; repeat < 2; repeat++) {
-        assert.equal((await w.settled(w.end(half, COMMIT, { fromTransactionCheck: true }))).code, 0);
+        assert.equal((await w.settle(w.end(half, COMMIT, { fromTransactionCheck: true }))).code, 0);
       }
       assert.deepEqual(await w.delivered(), ['u']);
     }
@@ -64,8 +64,8 @@ for (const [where, store] of Object.entries(STORES)) {
   test(`a commit after the producer's own rollback is refused, since it stores nothing (${where})`, async () => {
     const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
-    await w.settled(w.end(half, ROLLBACK));
-    const { code, remark } = await w.settled(w.end(half, COMMIT));
+    await w.settle(w.end(half, ROLLBACK));
+    const { code, remark } = await w.settle(w.end(half, COMMIT));
     assert.deepEqual([code, remark], [ResponseCode.ILLEGAL_OPERATION, 'the transaction is already rolled back']);
     assert.deepEqual(await w.delivered(), []);
   });
@@ -86,9 +86,9 @@ for (const [where, store] of Object.entries(STORES)) {
   test(`an operator cannot roll back what was committed before a restart (${where})`, async () => {
     const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
-    assert.equal((await w.settled(w.end(half, COMMIT, OPERATOR))).code, 0);
+    assert.equal((await w.settle(w.end(half, COMMIT, OPERATOR))).code, 0);
     await restart(w);
-    const { remark } = await w.settled(w.end(half, ROLLBACK, OPERATOR));
+    const { remark } = await w.settle(w.end(half, ROLLBACK, OPERATOR));
     assert.equal(remark, 'the transaction is already committed');
     assert.deepEqual(await w.delivered(), ['u']);
   });
@@ -100,8 +100,8 @@ for (const [where, store] of Object.entries(STORES)) {
       ['rolled back', ROLLBACK, COMMIT],
     ] as const) {
       const half = await w.half(key);
-      await w.settled(w.end(half, first));
-      const { code, remark } = await w.settled(w.end(half, second, OPERATOR));
+      await w.settle(w.end(half, first));
+      const { code, remark } = await w.settle(w.end(half, second, OPERATOR));
       assert.equal(code, ResponseCode.ILLEGAL_OPERATION, key);
       assert.match(remark!, /already/);
     }
@@ -111,18 +111,18 @@ for (const [where, store] of Object.entries(STORES)) {
   test(`an operator's rollback stands after a round of checks has passed it (${where})`, async () => {
     const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
-    assert.equal((await w.settled(w.end(half, ROLLBACK, OPERATOR))).code, 0);
+    assert.equal((await w.settle(w.end(half, ROLLBACK, OPERATOR))).code, 0);
     await w.round();
-    assert.equal((await w.settled(w.end(half, COMMIT))).code, ResponseCode.ILLEGAL_OPERATION);
+    assert.equal((await w.settle(w.end(half, COMMIT))).code, ResponseCode.ILLEGAL_OPERATION);
     assert.deepEqual(await w.delivered(), []);
   });
 
   test(`an operator's rollback stands, also after a restart, and the producer is told (${where})`, async () => {
     const w = await new TransactionBroker({}, store).start();
     const half = await w.half('u');
-    assert.equal((await w.settled(w.end(half, ROLLBACK, OPERATOR))).code, 0);
+    assert.equal((await w.settle(w.end(half, ROLLBACK, OPERATOR))).code, 0);
     for (let start = 0; start < 2; start++) {
-      const { code, remark } = await w.settled(w.end(half, COMMIT));
+      const { code, remark } = await w.settle(w.end(half, COMMIT));
       assert.deepEqual(
         [code, remark],
         [ResponseCode.ILLEGAL_OPERATION, 'the transaction is already rolled back by an operator'],
@@ -138,9 +138,9 @@ test('a commit stands, and is not repeated, after a round of checks has passed i
   const w = await new TransactionBroker().start();
   const repeated = await w.half('r');
   const contradicted = await w.half('c');
-  for (const half of [repeated, contradicted]) await w.settled(w.end(half, COMMIT));
+  for (const half of [repeated, contradicted]) await w.settle(w.end(half, COMMIT));
   await w.round();
-  assert.equal((await w.settled(w.end(repeated, COMMIT))).code, 0);
-  const { remark } = await w.settled(w.end(contradicted, ROLLBACK, OPERATOR));
+  assert.equal((await w.settle(w.end(repeated, COMMIT))).code, 0);
+  const { remark } = await w.settle(w.end(contradicted, ROLLBACK, OPERATOR));
   assert.deepEqual([await w.delivered(), remark], [['r', 'c'], 'the transaction is already committed']);
 });

@@ -154,7 +154,7 @@ test("cleaning unused topics leaves the broker's own queues; nobody is asked abo
   const { offset } = (await w.all('T', 1)).map((message) => ({ offset: message.physicalOffset }))[0]!;
   w.broker.context.groups.findOrCreate('G');
   const sendBack = { group: 'G', offset, delayLevel: 2, originTopic: 'T' };
-  assert.equal((await w.settled(w.broker.ask(RequestCode.CONSUMER_SEND_MSG_BACK, sendBack))).code, 0);
+  assert.equal((await w.settle(w.broker.ask(RequestCode.CONSUMER_SEND_MSG_BACK, sendBack))).code, 0);
   await w.broker.put(messageWith({ topic: '%RETRY%G' }));
   const own = ['rmq_sys_wheel_timer', 'rmq_sys_REVIVE_LOG_DefaultCluster'];
   for (const topic of own) await w.broker.put(messageWith({ topic }));
@@ -183,10 +183,10 @@ test("cleaning unused topics leaves the broker's own queues; nobody is asked abo
     context.topics.createInSend('Unrelated', 'TBW102', 'test', 4, 0);
     context.topics.persistIfChanged();
     await w.broker.put(messageWith({ topic: 'Unrelated' }));
-    await w.settled(w.broker.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Unrelated' }));
-    await w.settled(w.broker.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'unrelated' }));
-    await w.settled(w.broker.ask(RequestCode.CLEAN_UNUSED_TOPIC));
-    await w.settled(w.broker.ask(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE));
+    await w.settle(w.broker.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Unrelated' }));
+    await w.settle(w.broker.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'unrelated' }));
+    await w.settle(w.broker.ask(RequestCode.CLEAN_UNUSED_TOPIC));
+    await w.settle(w.broker.ask(RequestCode.CLEAN_EXPIRED_CONSUMEQUEUE));
     assert.deepEqual(queues(), before);
   };
   await clean();
@@ -314,7 +314,7 @@ test('10,000 transactions, one in 100 unknown: two rounds end all, nobody is ask
   await w.round();
   assert.deepEqual(new Set(w.asked), unknown);
   assert.equal(w.asked.length, 100);
-  for (let i = 0; i < 100; i++) await w.settled(w.answer(i, COMMIT));
+  for (let i = 0; i < 100; i++) await w.settle(w.answer(i, COMMIT));
   await w.round();
   assert.equal(w.asked.length, 100);
   const { store, transactions } = w.broker.context;
@@ -357,7 +357,7 @@ test('a half message that is confirmed only after the last round is still checke
   const sent = w.send('late');
   await w.pass(100_000, 2000);
   slowDisk.end();
-  await w.settled(sent);
+  await w.settle(sent);
   await w.pass(40_000, 2000);
   assert.ok(w.asked.includes('late'), `${w.asked}`);
 });
@@ -382,6 +382,6 @@ test('overlapping reads of the ends take each record once', async () => {
   const { transactions } = w.broker.context;
   await w.broker.put(messageWith({ topic: TRANS_OP_HALF_TOPIC }));
   await w.broker.dispatched();
-  await w.settled(Promise.all([transactions.readEnds(), transactions.readEnds()]));
+  await w.settle(Promise.all([transactions.readEnds(), transactions.readEnds()]));
   assert.equal(transactions.counts.setAside, 1, 'the record names no transaction');
 });

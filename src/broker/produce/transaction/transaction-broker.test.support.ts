@@ -1,8 +1,5 @@
 // The basis of the transaction tests: a broker whose clock is moved by hand, and a producer that can answer checks.
 
-import { setImmediate } from 'node:timers/promises';
-import { FakeClock, SeededRandom } from '../../../common/index.ts';
-import { MemoryFileSystem } from '../../../io/index.ts';
 import {
   decodeOffsetMessageId,
   propertiesText,
@@ -14,8 +11,8 @@ import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../pro
 import { type ExtFields, RequestCode } from '../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
-import { messagesOf, selectLater } from '../../base/store-reads.ts';
-import { type Answer, BrokerFixture, FakeChannel } from '../../broker-fixture.test.support.ts';
+import { type Answer, FakeChannel } from '../../broker-fixture.test.support.ts';
+import { BrokerRig } from '../../broker-rig.test.support.ts';
 import { SendMessageProcessor } from '../send/send-message.ts';
 import { EndTransactionProcessor } from './end-transaction.ts';
 
@@ -27,16 +24,6 @@ export const UNKNOWN = 0;
 const NEVER_MS = 1_000_000_000;
 /** Checks run periodically. */
 export const ROUNDS = { transactionCheckInterval: 30_000 };
-
-/** Counts started timers. */
-class CountingClock extends FakeClock {
-  started = 0;
-
-  override after(delayMs: number, fn: () => void): ReturnType<FakeClock['after']> {
-    this.started++;
-    return super.after(delayMs, fn);
-  }
-}
 
 /** The position and the id of a half message. */
 export interface Half {
@@ -58,26 +45,17 @@ export function endFields(half: Half, outcome: number = COMMIT): Record<string, 
   };
 }
 
-export class TransactionBroker {
-  clock: CountingClock = new CountingClock();
-  fs: MemoryFileSystem;
-  broker!: BrokerFixture;
+export class TransactionBroker extends BrokerRig {
   producer: FakeChannel = new FakeChannel();
   #endTurn: () => void = () => {};
-  readonly #config: Partial<BrokerConfig>;
-  /** Settings for the next start. */
-  readonly store: Partial<MessageStoreConfig>;
 
   constructor(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}) {
-    this.#config = { transactionCheckInterval: NEVER_MS, ...config };
-    this.store = { mappedFileSizeCommitLog: 4 * 1024 * 1024, ...store };
-    this.fs = new MemoryFileSystem({ clock: this.clock, directories: ['/store/config'] });
+    super({ transactionCheckInterval: NEVER_MS, ...config }, { mappedFileSizeCommitLog: 4 * 1024 * 1024, ...store });
   }
 
   async start(): Promise<this> {
-    const { fs, clock } = this;
-    this.broker = await BrokerFixture.open({ fs, clock, store: this.store, broker: this.#config });
-    const { context } = this.broker;
+    await this.openWithTables();
+    const { context } = this;
     this.broker.registerRest();
     const ids = new UniqueIds({ ip: context.storeHost.subarray(0, 4), pid: 1, salt: 1 }, 1);
     const send = new SendMessageProcessor(context, ids);
@@ -88,14 +66,12 @@ export class TransactionBroker {
       send.endTurn();
       ends.endTurn();
     };
-    context.topics.load();
-    context.topics.createInSend('T', 'TBW102', 'test', 4, 0);
-    context.topics.persistIfChanged();
-    context.offsets.load();
+    this.createTopic('T', 4);
     context.transactions.metrics.load();
     // Where the test starts all rounds itself, a new half message must not start an early one.
-    if (this.#config.transactionCheckInterval === NEVER_MS) context.transactions.halfStored = () => {};
+    if (this.config.transactionCheckInterval === NEVER_MS) context.transactions.halfStored = () => {};
     context.transactions.start();
+    this.services = [context.transactions];
     this.connect();
     return this;
   }
@@ -105,49 +81,23 @@ export class TransactionBroker {
     this.producer?.close('the producer has reconnected');
     this.producer = new FakeChannel();
     const client = { channel: this.producer, clientId: 'p', language: 'JAVA', version: 513 };
-    this.broker.context.producers.register('PG', { ...client, lastUpdateMs: this.clock.now() });
+    this.context.producers.register('PG', { ...client, lastUpdateMs: this.clock.now() });
   }
 
-  /** An orderly stop. */
-  async stop(): Promise<void> {
-    const { transactions, store, offsets } = this.broker.context;
-    await this.settled(transactions.stop());
-    await this.settled(store.close());
-    await this.settled(transactions.close());
-    offsets.persistIfChanged();
+  /** Kills the process. The next start gets the same disk, not a copy, so what was not synced still isn't. */
+  override die(): void {
+    this.fs.kill(this.random);
+    this.startClockAt(this.clock.now());
   }
 
-  /** Ends the process abruptly; data written to files is kept. Its timers no longer run. */
-  die(): void {
-    this.fs.kill(new SeededRandom(1));
-    this.clock = new CountingClock(this.clock.now());
-  }
-
-  /** Waits for work while time passes. */
-  async settled<T>(work: Promise<T>): Promise<T> {
-    let done = false;
-    void work.finally(() => {
-      done = true;
-    });
-    while (!done) {
-      await setImmediate();
-      this.clock.advance(10);
-    }
-    return await work;
-  }
-
-  /** Lets time pass, with enough event-loop turns for everything that is due. */
-  async pass(ms: number, stepMs = 500): Promise<void> {
-    const until = this.clock.now() + ms;
-    do {
-      this.clock.advance(Math.min(stepMs, until - this.clock.now()));
-      for (let turn = 0; turn < 6; turn++) await setImmediate();
-    } while (this.clock.now() < until);
+  /** Checks are seconds apart, so the steps can be long. */
+  override pass(ms: number, stepMs = 500): Promise<void> {
+    return super.pass(ms, stepMs);
   }
 
   /** Runs one round of checks, and waits until its positions are saved. */
   async round(): Promise<void> {
-    await this.settled(this.broker.context.transactions.check());
+    await this.settle(this.context.transactions.check());
     await this.pass(11_000, 500);
   }
 
@@ -215,17 +165,10 @@ export class TransactionBroker {
     return this.end({ ...half, id: String(ext['msgId']) }, outcome, { fromTransactionCheck: true });
   }
 
+  /** Reads a queue after the writes that are under way have arrived in it. */
   async all(topic: string, queueId = 0): Promise<StoredMessage[]> {
-    const { store } = this.broker.context;
-    for (let turn = 0; turn < 8; turn++) await setImmediate();
-    const all: StoredMessage[] = [];
-    let at: number = store.minOffsetInQueue(topic, queueId);
-    while (at < store.maxOffsetInQueue(topic, queueId)) {
-      const result = await selectLater(store, topic, queueId, at, 32, 1 << 20);
-      all.push(...(await messagesOf(store, result)));
-      at = Math.max(result.nextBeginOffset, at + 1);
-    }
-    return all;
+    await this.turns(8);
+    return await this.drain(topic, queueId);
   }
 
   /** Unique keys of the messages delivered to T. */
@@ -239,7 +182,7 @@ export class TransactionBroker {
 
   /** Returns the saved positions in the half queue and in the op queue. */
   get positions(): [number, number] {
-    const { offsets } = this.broker.context;
+    const { offsets } = this.context;
     return [offsets.query(TRANS_GROUP, TRANS_HALF_TOPIC, 0), offsets.query(TRANS_GROUP, TRANS_OP_HALF_TOPIC, 0)];
   }
 }

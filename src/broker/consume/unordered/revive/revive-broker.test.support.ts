@@ -40,34 +40,21 @@ export class ReviveBroker extends BrokerRig {
   }
 
   async start(): Promise<this> {
-    await this.open();
-    const { context } = this.broker;
-    for (const table of [context.topics, context.groups, context.offsets]) table.load();
+    await this.openWithTables();
+    const { context } = this;
     context.offsets.clampTo(context.store);
     await context.timer.load();
     context.timer.start();
     context.revive.start(this.maxOpen);
+    this.services = [context.revive, context.timer];
     await this.pass(0);
     return this;
   }
 
-  /** An orderly stop. */
-  async stop(): Promise<void> {
-    const { revive, timer, store, topics, groups, offsets } = this.broker.context;
-    await this.settle(revive.stop());
-    await this.settle(timer.stop());
-    await this.settle(store.close());
-    await this.settle(timer.close());
-    revive.close();
-    for (const table of [topics, groups, offsets]) table.persistIfChanged();
-  }
-
   /** Creates topics with `queues` queues, and the group G. */
   make(topics: readonly string[], queues = 1): void {
-    const { context } = this.broker;
-    for (const topic of topics) context.topics.createInSend(topic, 'TBW102', 'test', queues, 0);
-    context.topics.persistIfChanged();
-    context.groups.findOrCreate('G');
+    for (const topic of topics) this.createTopic(topic, queues);
+    this.context.groups.findOrCreate('G');
   }
 
   /** Sends m0, m1, ... to queue 0. */
@@ -130,20 +117,20 @@ export class ReviveBroker extends BrokerRig {
       ['UNIQ_KEY', key],
     ]);
     const message = messageWith({ topic: this.topic, queueId, body: Buffer.from(body), properties });
-    const refusal = past ? undefined : applyTimer(this.broker.context, message);
+    const refusal = past ? undefined : applyTimer(this.context, message);
     if (refusal !== undefined) throw new Error(refusal.reason);
     const stored = this.broker.put(message);
-    this.broker.context.timer.noted();
+    this.context.timer.noted();
     await this.settle(stored);
   }
 
   get counts(): Readonly<ReviveCounts> {
-    return this.broker.context.revive.counts;
+    return this.context.revive.counts;
   }
 
   /** Messages in the retry topic. */
   revived(topic = 'T', group = 'G'): Promise<StoredMessage[]> {
-    return this.drain(popRetryTopic(topic, group, this.broker.context.config.enableRetryTopicV2));
+    return this.drain(popRetryTopic(topic, group, this.context.config.enableRetryTopicV2));
   }
 
   async revivedBodies(topic = 'T', group = 'G'): Promise<string[]> {
@@ -152,7 +139,7 @@ export class ReviveBroker extends BrokerRig {
 
   /** Returns the saved position (the last finished record), and the last record of the revive queue. */
   position(queueId = 0): [saved: number, end: number] {
-    const { offsets, store } = this.broker.context;
+    const { offsets, store } = this.context;
     return [offsets.query(REVIVE_GROUP, this.topic, queueId), store.maxOffsetInQueue(this.topic, queueId)];
   }
 
