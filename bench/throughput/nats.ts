@@ -95,7 +95,7 @@ export async function measureNats({
 async function measureLoad(pid: number, { generator, stored }: PeerLoad, effort: Effort): Promise<Figures[]> {
   const counts = async () => ({ messages: await stored(), ms: performance.now(), cpu: cpuMicros(pid) });
   const expectRunning = (): void => {
-    if (generator.hasExited) throw new Error(`the peer's generator has ended\n${generator.tail()}`);
+    if (generator.hasEnded) throw new Error(`the peer's generator has ended\n${generator.tail()}`);
   };
   try {
     const first = await stored();

@@ -1,31 +1,27 @@
 // Runs the program in processes of its own, in a folder that is also its home folder.
 
 import assert from 'node:assert/strict';
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { Subprocess } from '../common/subprocess.test.support.ts';
 import { type Outcome, runCommand } from './commands.test.support.ts';
 
 export const program: string = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 export const base: string = fs.mkdtempSync(`${tmpdir()}/gantry-cli-`);
 
-const runs: Run[] = [];
 // A server that still runs would make new files while the folder is being removed.
 after(async () => {
-  await Promise.all(runs.map((run) => run.stop('SIGKILL')));
+  await Promise.all(Subprocess.running().map((run) => run.stop('SIGKILL')));
   // The child processes of a killed server stop by themselves, and write a few files as they do.
   await fs.promises.rm(base, { recursive: true, force: true, maxRetries: 20 });
 });
 
-/** A running command with all that it has written. */
-export class Run {
-  readonly child: ChildProcessWithoutNullStreams;
-  stdout = '';
-  stderr = '';
-  readonly #closed: Promise<number | null>;
+/** A command of `gantry`, with pipes for all three streams. */
+export class Run extends Subprocess {
+  declare readonly child: ChildProcessWithoutNullStreams;
 
   /** `launcher` is a command that runs the rest of its arguments, as `nice` does. */
   constructor(
@@ -36,43 +32,18 @@ export class Run {
     limitMs = 60_000,
   ) {
     const [command, ...rest] = [...launcher, process.execPath, script, ...args];
-    this.child = spawn(command!, rest, {
-      cwd: base,
-      env: { PATH: process.env['PATH'], HOME: base, USERPROFILE: base, ...environment },
-      timeout: limitMs,
-    });
-    this.child.stdout.setEncoding('utf8').on('data', (text) => {
-      this.stdout += text;
-    });
-    this.child.stderr.setEncoding('utf8').on('data', (text) => {
-      this.stderr += text;
-    });
-    this.child.stdin.on('error', () => {});
-    runs.push(this);
-    this.#closed = new Promise((resolve) => this.child.on('close', (code) => resolve(code)));
+    const env = { PATH: process.env['PATH'], HOME: base, USERPROFILE: base, ...environment };
+    super(command!, rest, { cwd: base, env, timeoutMs: limitMs });
   }
 
   /** Resolves with the match once stdout or stderr holds it. Fails when the command ends before. */
   async until(pattern: RegExp): Promise<RegExpExecArray> {
-    for (;;) {
-      const match = pattern.exec(this.stdout) ?? pattern.exec(this.stderr);
-      if (match !== null) return match;
-      const more = [once(this.child.stdout, 'data'), once(this.child.stderr, 'data')];
-      const ended = await Promise.race([...more.map((wait) => wait.then(() => false)), this.#closed.then(() => true)]);
-      assert.ok(
-        !ended || pattern.test(this.stdout + this.stderr),
-        `ended without ${pattern}: ${this.stdout}${this.stderr}`,
-      );
-    }
+    return (await this.printed(pattern)) ?? assert.fail(`ended without ${pattern}: ${this.stdout}${this.stderr}`);
   }
 
-  end(): Promise<number | null> {
-    return this.#closed;
-  }
-
-  stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
-    this.child.kill(signal);
-    return this.#closed;
+  /** Resolves to the exit code, or to null if a signal has ended the command. */
+  async end(): Promise<number | null> {
+    return (await this.exited).code;
   }
 }
 

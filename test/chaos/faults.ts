@@ -19,7 +19,8 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../src/common/index.ts';
-import { GANTRY, run, type Server } from './server.ts';
+import { outputOf } from '../../src/common/subprocess.test.support.ts';
+import { GANTRY, type Server } from './server.ts';
 import { CLIENTS, cutLinks, type Link, type Servers } from './servers.ts';
 import type { Member } from './supervised.ts';
 
@@ -148,7 +149,7 @@ async function upgrade({ brokers, healed, master, random, servers }: Scene): Pro
     const handover = ['cluster', 'handover', '-n', servers.namesrv.addr, '-b', server.addr, '--yes'];
     // The witness never stops sending to a former master, so the command must not wait for that.
     if (members.includes(server) && brokers.length > 2) {
-      await run(process.execPath, [GANTRY, ...handover, '--wait-for-replicas', '1m', '--linger', '0s']);
+      await outputOf(process.execPath, [GANTRY, ...handover, '--wait-for-replicas', '1m', '--linger', '0s']);
     }
     await down([server], atOnce, 'SIGTERM');
     await healed();

@@ -1,12 +1,11 @@
 // Machines for `--machines`: network namespaces that hang on a bridge, with the kernel's own TCP between them. This
 // process is the clients' machine. It must run in namespaces of its own, from which no link leads out.
 
-import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { outputOf, Subprocess } from '../../src/common/subprocess.test.support.ts';
 
 export const CLIENTS_IP = '10.0.0.100';
 /** This name has the addresses of all three machines. */
@@ -46,7 +45,7 @@ export class Machine {
   /** The last part of its IP address. It always has two digits. */
   number: number;
   /** Keeps the namespace alive. It ends with this process, when its input closes. */
-  #holder: ChildProcess | undefined;
+  #holder: Subprocess | undefined;
 
   constructor(name: string, number: number) {
     this.name = name;
@@ -64,8 +63,10 @@ export class Machine {
 
   /** Gives the machine a network stack that knows no connection. */
   async boot(): Promise<void> {
-    const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo; exec cat'], { stdio: ['pipe', 'pipe', 'inherit'] });
-    await once(holder.stdout, 'data');
+    const holder = new Subprocess('unshare', ['--net', 'sh', '-c', 'echo; exec cat'], {
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
+    await holder.printed(/\n/);
     this.#holder = holder;
     const card = `eth0 address 02:00:00:00:00:${this.number} netns ${holder.pid}`;
     shell(`ip link add ${this.name} type veth peer name ${card}; ip link set ${this.name} master lan up`);
@@ -75,13 +76,13 @@ export class Machine {
   /** Pulls the cable for good, so that no peer sees a FIN or a reset when the machine's processes end. */
   vanish(): void {
     shell(`ip link delete ${this.name}`);
-    this.#holder!.stdin!.end();
+    this.#holder!.child.stdin!.end();
   }
 
   /** Takes the machine off the bridge for a while. Its own link stays up, as when a switch further away fails over. */
   async dropOut(ms: number): Promise<void> {
     const line = `ip link set ${this.name} nomaster; sleep ${ms / 1000}; ip link set ${this.name} master lan`;
-    await promisify(execFile)('sh', ['-ec', line], { env });
+    await outputOf('sh', ['-ec', line], { env });
   }
 
   /** Silently drops the packets from other machines that match any of these nft expressions, and lets all others pass. */

@@ -134,7 +134,7 @@ async function runSeed(plan: Plan, ports: string): Promise<Result> {
     logFile: join(dir, 'clients.log'),
   });
   let outcome: Result['outcome'] | undefined;
-  while (!child.hasExited || child.rows.length > 0) {
+  while (!child.hasEnded || child.rows.length > 0) {
     const row = child.rows.shift();
     if (row === undefined) await delay(200);
     else if (row['outcome'] === undefined) say(String(row['progress']));

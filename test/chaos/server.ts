@@ -1,10 +1,9 @@
 // One server of the cluster: a real process on the loopback address or on a machine, and what can be done to it.
 
-import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
+import { outputOf } from '../../src/common/subprocess.test.support.ts';
 import { Child } from '../interop/child.ts';
 import { untilReady } from '../interop/java-system.ts';
 import { call } from '../interop/probe.ts';
@@ -15,7 +14,6 @@ import type { Troubles } from './preload.ts';
 
 export const HOST = '127.0.0.1';
 export const GANTRY: string = join(import.meta.dirname, '../../lib/gantry.js');
-export const run: (command: string, args: string[]) => Promise<unknown> = promisify(execFile);
 const PRELOAD = new URL('preload.js', import.meta.url).href;
 const HANGING_DISK = new URL('hanging-disk.js', import.meta.url).href;
 const UNKNOWN_REQUEST = 9999;
@@ -68,14 +66,14 @@ export abstract class Server {
     const backup = join(this.dir, 'backup');
     mkdirSync(backup);
     this.signal('SIGSTOP');
-    await run('cp', ['-a', '--', ...this.#ownFiles(), backup]).finally(() => this.signal('SIGCONT'));
+    await outputOf('cp', ['-a', '--', ...this.#ownFiles(), backup]).finally(() => this.signal('SIGCONT'));
   }
 
   async replaceStore(by: 'nothing' | 'backup'): Promise<void> {
     const layoutFile = join(this.store, 'gantry/layout.json');
     const layout = existsSync(layoutFile) ? readFileSync(layoutFile) : undefined;
     for (const path of this.#ownFiles()) await rm(path, { recursive: true });
-    if (by === 'backup') await run('cp', ['-a', `${this.dir}/backup/.`, this.store]);
+    if (by === 'backup') await outputOf('cp', ['-a', `${this.dir}/backup/.`, this.store]);
     if (layout === undefined) return;
     mkdirSync(dirname(layoutFile), { recursive: true });
     writeFileSync(layoutFile, layout);
@@ -134,7 +132,7 @@ export class OwnProcess extends Server {
   }
 
   get death(): string | undefined {
-    return this.#shouldRun && this.#child!.hasExited ? this.#child!.tail(5) : undefined;
+    return this.#shouldRun && this.#child!.hasEnded ? this.#child!.tail(5) : undefined;
   }
 
   async start(): Promise<void> {
@@ -155,6 +153,6 @@ export class OwnProcess extends Server {
   }
 
   signal(signal: NodeJS.Signals): void {
-    if (this.#shouldRun && !this.#child!.hasExited) process.kill(this.#child!.pid, signal);
+    if (this.#shouldRun && !this.#child!.hasEnded) process.kill(this.#child!.pid, signal);
   }
 }

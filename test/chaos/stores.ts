@@ -4,8 +4,9 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AdminRequests } from '../../src/client/index.ts';
+import { Subprocess } from '../../src/common/subprocess.test.support.ts';
 import type { Mode } from './plan.ts';
-import { GANTRY, run, type Server } from './server.ts';
+import { GANTRY, type Server } from './server.ts';
 
 /** Behind the marker that ends a full file the bytes mean nothing. No record of a run is longer than this. */
 const MAX_UNUSED_BYTES = 4096;
@@ -39,9 +40,8 @@ export async function storeProblems(mode: Mode, brokers: readonly Server[], end:
       : `the log of ${name} has ${logs[at]}, that of ${brokers[0]!.name} ${logs[0]}`,
   );
   for (const { name, store, confFile } of brokers) {
-    await run(process.execPath, [GANTRY, 'store', 'verify', store, '-c', confFile]).catch(({ stdout, stderr }) =>
-      problems.push(`store verify of ${name}: ${`${stdout}${stderr}`.trim().slice(-500)}`),
-    );
+    const verify = new Subprocess(process.execPath, [GANTRY, 'store', 'verify', store, '-c', confFile]);
+    if ((await verify.ended) !== 0) problems.push(`store verify of ${name}: ${verify.output.slice(-500)}`);
   }
   return problems;
 }

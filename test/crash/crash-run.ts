@@ -10,10 +10,11 @@ import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Ports } from '../../src/common/free-ports.test.support.ts';
 import { SeededRandom, systemClock } from '../../src/common/index.ts';
+import { Child } from '../interop/child.ts';
+import { CrashError } from './crash-error.ts';
 import type { DeleterState } from './deleter.ts';
 import type { KillMoment, LoadOptions, LoadReport } from './load.ts';
 import { Expectation } from './manifest.ts';
-import { CrashError, Program } from './program.ts';
 import { Verifier } from './verify.ts';
 
 /** What a run is told. */
@@ -62,7 +63,7 @@ const BROKER = join(import.meta.dirname, '../../lib/gantry.js');
 const SENDER = join(import.meta.dirname, 'load.js');
 const START_LIMIT_MS = 30_000;
 const LOAD_LIMIT_MS = 45_000;
-const READY = ' is ready after ';
+const READY = / is ready after /;
 const LOADGEN_TOPIC = 'loadgen';
 /** Probes after a restart are lives of their own. */
 const PROBE_LIFE = 1000;
@@ -89,9 +90,9 @@ class CrashRun {
   #starts = 0;
   /** How long the first start took: kills during a later one are spread over so long. */
   #startMs = 0;
-  #broker: Program | undefined;
+  #broker: Child | undefined;
   #deleter: DeleterState | undefined;
-  readonly #helpers: Program[] = [];
+  readonly #helpers: Child[] = [];
 
   constructor(options: RunOptions) {
     const { seed, dir } = options;
@@ -166,19 +167,21 @@ class CrashRun {
     writeFileSync(this.#conf, lines.join(''));
   }
 
-  #spawn(): Program {
+  #spawn(): Child {
     const words = ['--store', this.#store, '--port', String(this.#port), '--namesrv-port', String(this.#namesrvPort)];
     // Another program may have the default ports, and a start that warns of that would fail the run.
     words.push('--proxy-port', '0', '--dashboard-port', '0');
     const log = join(this.#options.dir, `broker-${++this.#starts}.log`);
-    this.#broker = new Program('the broker', process.execPath, [BROKER, 'start', '-c', this.#conf, ...words], log);
+    this.#broker = Child.client('the broker', process.execPath, [BROKER, 'start', '-c', this.#conf, ...words], {
+      logFile: log,
+    });
     return this.#broker;
   }
 
   async #start(): Promise<void> {
     const started = systemClock.monotonic();
     const broker = this.#spawn();
-    if (!(await broker.prints(READY, START_LIMIT_MS))) {
+    if (!(await broker.printsWithin(READY, START_LIMIT_MS))) {
       throw new CrashError(
         `start ${this.#starts} of the broker ended with ${JSON.stringify(broker.exit)}\n${broker.tail()}`,
       );
@@ -207,17 +210,17 @@ class CrashRun {
     const generator = this.#sendAlong(life);
     const words = [SENDER, JSON.stringify(options)];
     const sender = this.#helper('the sender', process.execPath, words, `sender-${life}.log`);
-    const exit = await sender.ended(LOAD_LIMIT_MS);
+    const exit = await sender.endsWithin(LOAD_LIMIT_MS);
     if (exit.code !== 0) throw new CrashError(`the sender ended with ${JSON.stringify(exit)}\n${sender.tail()}`);
     const report = JSON.parse(sender.stdout) as LoadReport;
-    const ended = await broker.ended(START_LIMIT_MS);
+    const ended = await broker.endsWithin(START_LIMIT_MS);
     if (report.faults.length > 0 || ended.signal !== 'SIGKILL') {
       const faults = report.faults.slice(0, 5).join('\n');
       throw new CrashError(
         `before the kill: ${faults}\nthe broker ended with ${JSON.stringify(ended)}\n${broker.tail()}`,
       );
     }
-    const generated = await generator?.ended(LOAD_LIMIT_MS);
+    const generated = await generator?.endsWithin(LOAD_LIMIT_MS);
     // 3: the connection was lost in the middle. 1: it could not even begin.
     if (generated !== undefined && generated.code !== 3 && generated.code !== 1) {
       throw new CrashError(`the load generator ended with ${JSON.stringify(generated)}\n${generator!.tail()}`);
@@ -233,7 +236,7 @@ class CrashRun {
     }
   }
 
-  #sendAlong(life: number): Program | undefined {
+  #sendAlong(life: number): Child | undefined {
     const { loadgen } = this.#options;
     if (loadgen === undefined) return undefined;
     const words = {
@@ -311,7 +314,7 @@ class CrashRun {
       '-max=1000',
     ];
     const verifier = this.#helper("the load generator's verifier", loadgen, args, `loadgen-verify-${life}.log`);
-    const exit = await verifier.ended(LOAD_LIMIT_MS);
+    const exit = await verifier.endsWithin(LOAD_LIMIT_MS);
     if (exit.code !== 0) {
       throw new CrashError(`${verifier.name} ended with ${JSON.stringify(exit)}\n${verifier.stdout}${verifier.tail()}`);
     }
@@ -334,14 +337,14 @@ class CrashRun {
 
   async #stop(): Promise<void> {
     const broker = this.#broker!;
-    broker.signal('SIGTERM');
-    const exit = await broker.ended(START_LIMIT_MS);
+    broker.child.kill('SIGTERM');
+    const exit = await broker.endsWithin(START_LIMIT_MS);
     if (exit.code !== 0) throw new CrashError(`a stop ended with ${JSON.stringify(exit)}\n${broker.tail()}`);
     if (existsSync(join(this.#store, 'abort'))) throw new CrashError('a clean stop left the file abort behind');
   }
 
-  #helper(name: string, command: string, args: readonly string[], log: string): Program {
-    const program = new Program(name, command, args, join(this.#options.dir, log));
+  #helper(name: string, command: string, args: readonly string[], log: string): Child {
+    const program = Child.client(name, command, args, { logFile: join(this.#options.dir, log) });
     this.#helpers.push(program);
     return program;
   }

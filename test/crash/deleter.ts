@@ -3,7 +3,7 @@
 
 import type { Channel } from '../../src/remoting/index.ts';
 import { RequestCode, type ResponseCallback, ResponseCode } from '../../src/remoting/index.ts';
-import { CrashError } from './program.ts';
+import { CrashError } from './crash-error.ts';
 
 const TOPIC = 'Crash-deleted';
 const MAX_MESSAGES = 40;

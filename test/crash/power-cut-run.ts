@@ -12,8 +12,8 @@ import { createTopic } from '../../bench/load/requests.ts';
 import { SeededRandom } from '../../src/common/index.ts';
 import { decodeMessages } from '../../src/message/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import { Child } from '../interop/child.ts';
 import { RawConnection } from '../interop/probe.ts';
-import { Program } from './program.ts';
 import type { RealDisk } from './real-disk.ts';
 
 const GANTRY = join(import.meta.dirname, '../../lib/gantry.js');
@@ -69,7 +69,7 @@ export class PowerCutRun {
   readonly #consumer = new Reader('billing', 0);
   /** The queue offset of each message that was acknowledged since the last check, by its id. */
   readonly #sent = new Map<number, number>();
-  #broker: Program | undefined;
+  #broker: Child | undefined;
   #starts = 0;
   #serial = 0;
 
@@ -102,11 +102,11 @@ export class PowerCutRun {
         await this.#start(conf);
         await this.#check();
       }
-      this.#broker!.signal('SIGTERM');
-      assert.equal((await this.#broker!.ended(START_LIMIT_MS)).code, 0, this.#broker!.tail());
+      this.#broker!.child.kill('SIGTERM');
+      assert.equal((await this.#broker!.endsWithin(START_LIMIT_MS)).code, 0, this.#broker!.tail());
       const words = [GANTRY, 'store', 'verify', store, '-c', conf];
-      const verify = new Program('verify', process.execPath, words, join(this.#dir, 'verify.log'));
-      assert.equal((await verify.ended(START_LIMIT_MS)).code, 0, `${verify.stdout}${verify.tail()}`);
+      const verify = Child.client('verify', process.execPath, words, { logFile: join(this.#dir, 'verify.log') });
+      assert.equal((await verify.endsWithin(START_LIMIT_MS)).code, 0, `${verify.stdout}${verify.tail()}`);
     } finally {
       await this.#broker?.kill();
     }
@@ -114,8 +114,8 @@ export class PowerCutRun {
 
   async #start(conf: string): Promise<void> {
     const log = join(this.#dir, `broker-${++this.#starts}.log`);
-    this.#broker = new Program('the broker', process.execPath, [GANTRY, 'broker', '-c', conf], log);
-    assert.ok(await this.#broker.prints(' is ready', START_LIMIT_MS), this.#broker.tail());
+    this.#broker = Child.client('the broker', process.execPath, [GANTRY, 'broker', '-c', conf], { logFile: log });
+    assert.ok(await this.#broker.printsWithin(/ is ready/, START_LIMIT_MS), this.#broker.tail());
   }
 
   async #send(connection: RawConnection, size: number): Promise<number> {
@@ -144,7 +144,7 @@ export class PowerCutRun {
     ]);
     const end = performance.now() + 1000 + this.#random.int(3000);
     while (performance.now() < end && this.#sent.size * size < MAX_ROUND_BYTES) await delay(5);
-    this.#broker!.signal('SIGSTOP');
+    this.#broker!.child.kill('SIGSTOP');
     this.#disk.cutPower();
     await this.#broker!.kill();
     for (const loop of await loops) {

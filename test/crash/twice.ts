@@ -3,12 +3,11 @@
 //
 //   node dist/test/crash/twice.js [--messages 20000] [--rounds 3] [--port 25140] [--flush SYNC_FLUSH] [--kill no]
 
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { Subprocess } from '../../src/common/subprocess.test.support.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { jsonRequest, sendFields, WirePeer } from '../e2e/wire-peer.ts';
 
@@ -31,36 +30,23 @@ const WINDOW = 256;
 
 interface Broker {
   peer: WirePeer;
-  pid: number;
+  server: Subprocess;
   /** Ms until it answered. */
   startMs: number;
-  log: () => string;
-  end(signal: 'SIGKILL' | 'SIGTERM'): Promise<void>;
 }
 
 async function start(): Promise<Broker> {
   const began = performance.now();
   const args = [gantry, 'start', '-c', conf, '--store', join(dir, 'store'), '--host', '127.0.0.1'];
-  const child = spawn(process.execPath, [...args, '--port', `${port}`, '--namesrv-port', `${port + 1}`], {
-    stdio: ['ignore', 'ignore', 'pipe'],
-  });
-  let log = '';
-  child.stderr.on('data', (data: Buffer) => {
-    log += data.toString();
-  });
+  const server = new Subprocess(process.execPath, [...args, '--port', `${port}`, '--namesrv-port', `${port + 1}`]);
   let peer: WirePeer | undefined;
   while (peer === undefined) {
-    if (child.exitCode !== null) throw new Error(`the broker ended with ${child.exitCode}:\n${log}`);
+    if (server.hasEnded) throw new Error(`the broker ended with ${await server.ended}:\n${server.stderr}`);
     peer = await WirePeer.open(`127.0.0.1:${port}`).catch(() => undefined);
     if (peer === undefined) await new Promise((resolve) => setTimeout(resolve, 20));
   }
   const startMs = performance.now() - began;
-  const end = async (signal: 'SIGKILL' | 'SIGTERM'): Promise<void> => {
-    const exit = once(child, 'exit');
-    child.kill(signal);
-    await exit;
-  };
-  return { peer, pid: child.pid!, startMs, log: () => log, end };
+  return { peer, server, startMs };
 }
 
 /** Sends all messages of a round, some at a time; answers the places by message. `until` stops it after so many answers. */
@@ -102,19 +88,19 @@ try {
     let broker = await start();
     const isKilled = values.kill === 'yes';
     const first = await sendAll(broker, round, isKilled ? Math.floor(messages * (0.3 + 0.2 * (round % 4))) : messages);
-    await broker.end(isKilled ? 'SIGKILL' : 'SIGTERM');
+    await broker.server.stop(isKilled ? 'SIGKILL' : 'SIGTERM');
     broker = await start();
     const again = await sendAll(broker, round, messages);
     const moved = [...first].filter(([n, place]) => again.get(n) !== place).length;
     const count = await stored(broker);
-    const rss = Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${broker.pid}/status`, 'utf8'))?.[1]) / 1024;
+    const rss = Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${broker.server.pid}/status`, 'utf8'))?.[1]) / 1024;
     console.log(
       `round ${round}: ${first.size} acknowledged before, ${moved} answered otherwise; ${count} stored of ${(round + 1) * messages}; ` +
         `start ${broker.startMs.toFixed(0)} ms, ${rss.toFixed(0)} MiB resident; ` +
-        `${/send de-duplication: [^"\n]*/.exec(broker.log())?.[0]}`,
+        `${/send de-duplication: [^"\n]*/.exec(broker.server.stderr)?.[0]}`,
     );
     if (moved > 0 || count !== (round + 1) * messages) failed++;
-    await broker.end('SIGTERM');
+    await broker.server.stop('SIGTERM');
   }
 } finally {
   rmSync(dir, { recursive: true, force: true });

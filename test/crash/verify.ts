@@ -15,10 +15,10 @@ import {
   RequestCode,
   ResponseCode,
 } from '../../src/remoting/index.ts';
+import { CrashError } from './crash-error.ts';
 import { callerOf, type DeleterState, verifyDeleted } from './deleter.ts';
 import type { Expectation } from './manifest.ts';
 import { type Draft, draftOf, GROUP, idOf, QUEUES, topicNames } from './messages.ts';
-import { CrashError } from './program.ts';
 import { placesOf, sendDraft } from './send.ts';
 
 /** What a verification saw. */

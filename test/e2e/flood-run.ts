@@ -16,7 +16,7 @@ import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { encodeBatch } from '../../src/message/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
-import { Program } from '../crash/program.ts';
+import { Child } from '../interop/child.ts';
 import { jsonRequest, ONEWAY, sendFields, WirePeer } from './wire-peer.ts';
 
 const { values } = parseArgs({
@@ -151,20 +151,20 @@ async function main(): Promise<void> {
     '--log-level',
     'error',
   ];
-  const broker = new Program('the broker', process.execPath, args, join(dir, 'log'));
+  const broker = Child.client('the broker', process.execPath, args, { logFile: join(dir, 'log') });
   const died = broker.exited.then(({ code, signal }) => {
     throw new Error(`the broker ended with ${code ?? signal}:\n${broker.tail()}`);
   });
   died.catch(() => {});
   try {
     // Not until somebody answers: that may be another broker on the same port.
-    await Promise.race([broker.prints(' is ready after ', START_LIMIT_MS), died]);
+    await Promise.race([broker.printsWithin(/ is ready after /, START_LIMIT_MS), died]);
     await Promise.race([rounds(broker.pid), died]);
   } catch (error) {
     console.error(error instanceof Error ? error.message : error);
     process.exitCode = 1;
   } finally {
-    broker.signal('SIGTERM');
+    broker.child.kill('SIGTERM');
     await broker.exited;
     rmSync(dir, { recursive: true, force: true });
   }

@@ -1,7 +1,7 @@
 // Runs RocketMQ's own clients and mqadmin, each in a separate process. Rows are their JSON output lines.
 
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
+import { Subprocess } from '../../src/common/subprocess.test.support.ts';
 import { Child, type Row } from './child.ts';
 import { JAVA_OPENS } from './java-system.ts';
 import type { JavaTools, PythonTools } from './toolchain.ts';
@@ -62,23 +62,16 @@ export class JavaClient {
     return output;
   }
 
-  async #output(args: readonly string[]): Promise<{ status: number | null; output: string }> {
-    const child = spawn(this.#tools.java, args, {
+  async #output(args: readonly string[]): Promise<{ status: number | string; output: string }> {
+    const java = new Subprocess(this.#tools.java, args, {
       cwd: this.#dir,
       env: { ...process.env, ROCKETMQ_HOME: this.#dir, TZ: 'UTC' },
       stdio: ['ignore', 'pipe', 'pipe'],
-      timeout: 120_000,
+      timeoutMs: 120_000,
     });
-    let output = '';
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding('utf8').on('data', (text: string) => (output += text));
-    }
-    const status = await new Promise<number | null>((resolve, reject) => {
-      child.once('error', reject);
-      child.once('close', resolve);
-    });
+    const status = await java.ended;
     // The logging library tells of its own start.
-    return { status, output: output.replaceAll(/^.*\|-(INFO|WARN) in .*\n/gm, '') };
+    return { status, output: (java.stdout + java.stderr).replaceAll(/^.*\|-(INFO|WARN) in .*\n/gm, '') };
   }
 
   #jvm(): string[] {

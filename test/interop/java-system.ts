@@ -215,7 +215,7 @@ export async function untilReady(child: Child, what: string, condition: () => Pr
     await until(
       `server ${what}`,
       async () => {
-        if (child.hasExited) throw new InteropError('the server ended during its start');
+        if (child.hasEnded) throw new InteropError('the server ended during its start');
         return await condition().catch(() => false);
       },
       START_LIMIT_MS,

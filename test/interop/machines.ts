@@ -46,7 +46,7 @@ export class Machine {
   async untilAnswers(name: string, port: number, path: string): Promise<void> {
     const child = this.process(name);
     const answers = async (): Promise<boolean> => {
-      assert.ok(!child.hasExited, `${name} on ${this.ip} has ended:\n${child.tail()}`);
+      assert.ok(!child.hasEnded, `${name} on ${this.ip} has ended:\n${child.tail()}`);
       const response = await fetch(`http://${this.ip}:${port}${path}`).catch(() => undefined);
       await response?.text();
       return response?.ok === true;

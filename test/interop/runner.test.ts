@@ -53,7 +53,7 @@ test('the end of a scenario ends its clients, and none of another scenario', asy
   const envs = ['pop', 'pop-kv'].map((name) => new Env({ ...common, dir: join(dir, name) }));
   const children = envs.map((env) => client(env.dir, 'process.stdin.resume()'));
   await envs[0]!.close();
-  assert.equal(children[0]!.hasExited, true);
+  assert.equal(children[0]!.hasEnded, true);
   assert.deepEqual(await children[1]!.close(), []);
 });
 

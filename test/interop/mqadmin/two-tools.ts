@@ -1,8 +1,8 @@
 // Runs a line with RocketMQ's mqadmin and with that of our image, on one cluster, and collects the differences.
 
-import { execFile } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Subprocess } from '../../../src/common/subprocess.test.support.ts';
 import { GANTRY_ENTRY } from '../gantry-system.ts';
 import type { Env } from '../runner.ts';
 import { InteropError } from '../wait.ts';
@@ -77,19 +77,11 @@ export class TwoTools {
     return `${line} -n {namesrv}`.split(' ').map((word) => fillIn(word, { ...this.values, own }));
   }
 
-  #ours(words: string[], until?: RegExp): Promise<{ code: unknown; stdout: string; stderr: string }> {
+  async #ours(words: string[], until?: RegExp): Promise<{ code: unknown; stdout: string; stderr: string }> {
     const env = { TZ: process.env['TZ'], GANTRY_MQADMIN: 'rocketmq', ROCKETMQ_HOME: this.#env.dir };
-    return new Promise((resolve) => {
-      const args = [GANTRY_ENTRY, 'mqadmin', ...words];
-      const child = execFile(process.execPath, args, { env, timeout: 60_000 }, (error, stdout, stderr) =>
-        resolve({ code: error ? (error.code ?? error.signal) : 0, stdout, stderr }),
-      );
-      let printed = '';
-      child.stdout!.on('data', (text) => {
-        printed += text;
-        if (until?.test(printed)) child.kill();
-      });
-    });
+    const tool = new Subprocess(process.execPath, [GANTRY_ENTRY, 'mqadmin', ...words], { env, timeoutMs: 60_000 });
+    if (until !== undefined && (await tool.printed(until))) await tool.stop();
+    return { code: await tool.ended, stdout: tool.stdout, stderr: tool.stderr };
   }
 
   #compare(line: string, java: string, ours: string): void {

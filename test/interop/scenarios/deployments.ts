@@ -2,11 +2,10 @@
 // nor Docker takes part: their commands run here as they stand, with names and folders replaced by local ones.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { parseAllDocuments } from 'yaml';
+import { outputOf } from '../../../src/common/subprocess.test.support.ts';
 import { selfSignedCertificate } from '../../../src/remoting/certificate.ts';
 import { Machine, Traffic, type Variables } from '../machines.ts';
 import type { Env, Suite } from '../runner.ts';
@@ -23,7 +22,7 @@ const SHORT_LINGER = '--linger=1s';
 const PASSWORD = 'a "b" \\c $(d) `é`';
 
 async function output(program: string, ...words: string[]): Promise<string> {
-  return (await promisify(execFile)(program, words, { maxBuffer: 1 << 24 })).stdout;
+  return await outputOf(program, words);
 }
 
 async function freePorts(env: Env): Promise<Ports> {
@@ -286,7 +285,7 @@ const fromCompose = withMachines(async (env, next, closing) => {
   }
   for (const name of machines.keys()) {
     const isHealthy = () =>
-      promisify(execFile)(process.execPath, [join(ROOT, 'dist/lib/health-check.js')], { env: socketOf(name) }).then(
+      outputOf(process.execPath, [join(ROOT, 'dist/lib/health-check.js')], { env: socketOf(name) }).then(
         () => true,
         () => false,
       );

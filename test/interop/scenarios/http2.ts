@@ -1,8 +1,7 @@
 // Our HTTP/2 under h2spec, the conformance suite of the protocol.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { outputOf } from '../../../src/common/subprocess.test.support.ts';
 import { splitAddress } from '../../../src/remoting/index.ts';
 import type { Suite } from '../runner.ts';
 import { prepareGo } from '../toolchain.ts';
@@ -23,7 +22,7 @@ export const http2: Suite = {
       async run(env) {
         const { port } = splitAddress(env.broker.grpcAddr!);
         const program = prepareGo(() => {}, 'h2spec');
-        const { stdout } = await promisify(execFile)(program, [String(port)], { timeout: 300_000 });
+        const stdout = await outputOf(program, [String(port)], { timeoutMs: 300_000 });
         const [, failures = ''] = stdout.split('Failures:');
         const failed = [...failures.matchAll(/× \d+: (.*)/g)].map(([, name]) => name);
         assert.deepEqual(failed, KNOWN_FAILURES, failures);

@@ -2,8 +2,7 @@
 // goes back to Java. The others follow the steps of docs/start/from-java.md.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { outputOf } from '../../../src/common/subprocess.test.support.ts';
 import { RequestCode } from '../../../src/remoting/index.ts';
 import type { Child, Row } from '../child.ts';
 import { GANTRY_ENTRY } from '../gantry-system.ts';
@@ -99,7 +98,7 @@ async function thereAndBack(env: Env): Promise<void> {
 }
 
 async function gantry(...words: string[]): Promise<string> {
-  return (await promisify(execFile)(process.execPath, [GANTRY_ENTRY, ...words])).stdout;
+  return await outputOf(process.execPath, [GANTRY_ENTRY, ...words]);
 }
 
 async function pairByTheManual(env: Env): Promise<void> {

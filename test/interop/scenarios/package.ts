@@ -3,14 +3,13 @@
 // docs/develop/client.md.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { lstatSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { promisify } from 'node:util';
+import { Subprocess } from '../../../src/common/subprocess.test.support.ts';
 import { clientPage } from '../../manual/client-page.test.support.ts';
 import { Child } from '../child.ts';
 import type { Env, Suite } from '../runner.ts';
@@ -39,9 +38,8 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<str
   const env = { ...process.env };
   // What an npm that runs this suite tells its scripts is not for others.
   for (const name of Object.keys(env)) if (name.startsWith('npm_') || name === 'NODE_TEST_CONTEXT') delete env[name];
-  const ended = promisify(execFile)(command, args, { cwd, env, timeout: LIMIT_MS });
-  const { stdout, stderr } = await ended.catch((error) => assert.fail(`${error.message}${error.stdout}`));
-  return stdout + stderr;
+  const program = new Subprocess(command, args, { cwd, env, timeoutMs: LIMIT_MS });
+  return (await program.succeeded()) + program.stderr;
 }
 
 /** An empty project with the package and some tools installed, and the recipes in their folders. */

@@ -74,7 +74,7 @@ async function runTests(env: Env, classes: string): Promise<Row[]> {
   const servers = new TestServers(env);
   try {
     for (let next = 0; ; next++) {
-      await until('the next test', () => jvm.rows.length > next || jvm.hasExited, MAX_SILENCE_MS);
+      await until('the next test', () => jvm.rows.length > next || jvm.hasEnded, MAX_SILENCE_MS);
       const row = jvm.rows[next];
       if (row === undefined) return (await jvm.finish()).filter((result) => result['test'] !== undefined);
       if (row['ask'] === undefined) appendFileSync(join(env.dir, 'results.jsonl'), `${JSON.stringify(row)}\n`);

@@ -2,13 +2,13 @@
 // disk, lose an object, kill the broker, verify, restore, and read every message.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
+import { Subprocess } from '../../../src/common/subprocess.test.support.ts';
 import { RequestCode } from '../../../src/remoting/index.ts';
 import { Child } from '../child.ts';
 import { GANTRY_ENTRY } from '../gantry-system.ts';
@@ -36,13 +36,13 @@ interface Variant extends S3ServerOptions {
 
 /** Runs `gantry` with no other variables than these, so that it finds neither credentials nor a proxy of the machine. */
 function gantryWith(env: NodeJS.ProcessEnv) {
-  return (words: readonly string[], input = ''): Promise<{ isDone: boolean; out: string; text: string }> =>
-    new Promise((resolve) => {
-      const child = execFile(process.execPath, [GANTRY_ENTRY, ...words], { env, timeout: 180_000 }, (error, out, err) =>
-        resolve({ isDone: error === null, out, text: `gantry ${words.join(' ')}\n${out.slice(-3000)}${err}` }),
-      );
-      child.stdin!.end(input);
-    });
+  return async (words: readonly string[], input = ''): Promise<{ isDone: boolean; out: string; text: string }> => {
+    const gantry = new Subprocess(process.execPath, [GANTRY_ENTRY, ...words], { env, timeoutMs: 180_000 });
+    gantry.child.stdin!.end(input);
+    const isDone = (await gantry.ended) === 0;
+    const { stdout, stderr } = gantry;
+    return { isDone, out: stdout, text: `gantry ${words.join(' ')}\n${stdout.slice(-3000)}${stderr}` };
+  };
 }
 
 /** An HTTP proxy whose tunnels lead only to `endpoint`. */

@@ -1,12 +1,11 @@
 // `gantry store migrate`: both brokers start on a moved store, and a running broker moves while clients go on.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { parseProperties } from '../../../src/common/config/index.ts';
 import { portOf } from '../../../src/common/free-ports.test.support.ts';
+import { outputOf } from '../../../src/common/subprocess.test.support.ts';
 import { nodeFileSystem } from '../../../src/io/index.ts';
 import { savedOffsets } from '../../../src/offline/consumer-offsets.ts';
 import { inspectStore } from '../../../src/offline/index.ts';
@@ -23,7 +22,7 @@ const GANTRY = join(import.meta.dirname, '../../../lib/gantry.js');
 const TOPIC = 'Moving';
 
 async function gantry(...words: string[]): Promise<{ settings: Conf; step?: { number: number }; isDone: boolean }> {
-  return JSON.parse((await promisify(execFile)(process.execPath, [GANTRY, ...words, '--json'])).stdout);
+  return JSON.parse(await outputOf(process.execPath, [GANTRY, ...words, '--json']));
 }
 
 function offline(name: string, to: string): Scenario {

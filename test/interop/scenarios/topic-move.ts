@@ -1,13 +1,11 @@
 // A Gantry broker joins a Java cluster, takes over one topic under load, and gives it back.
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { AdminClient } from '../../../src/client/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
+import { Subprocess } from '../../../src/common/subprocess.test.support.ts';
 import { Gantry, PROGRAM } from '../../monitoring/gantry.ts';
 import { ACL_CONF, ADMIN, SHOP } from '../../security/configured-cluster.ts';
 import { Child } from '../child.ts';
@@ -54,12 +52,9 @@ function startOld(
 
 /** Kills the command as soon as it has reported a step. */
 async function killAt(step: number, words: string, env: Record<string, string>): Promise<void> {
-  const child = spawn(process.execPath, [PROGRAM, ...words.split(' ')], { env, stdio: ['ignore', 'pipe', 'inherit'] });
-  createInterface({ input: child.stdout }).on(
-    'line',
-    (line) => line.startsWith(`Step ${step}:`) && child.kill('SIGKILL'),
-  );
-  assert.deepEqual(await once(child, 'exit'), [null, 'SIGKILL']);
+  const gantry = new Subprocess(process.execPath, [PROGRAM, ...words.split(' ')], { env });
+  await gantry.printed(new RegExp(`^Step ${step}:.*\\n`, 'm'));
+  assert.equal(await gantry.stop('SIGKILL'), 'SIGKILL', gantry.output);
 }
 
 /**
