@@ -15,6 +15,7 @@ import { hasCommand, prepareJava, ROOT, withJavaProxy } from '../test/interop/to
 import { DAY_SETUPS } from './day/rounds.ts';
 import { AGAINST_ROWS, compareWith } from './method/against.ts';
 import { SharedBrokers } from './method/shared-brokers.ts';
+import { PROGRAM_ROWS } from './programs.ts';
 import { writePage } from './report/page.ts';
 import { addRow, type RowRecord, readRecord } from './report/record.ts';
 import { linesOf, table } from './report/report.ts';
@@ -22,7 +23,7 @@ import { ROWS, TABLE } from './rows.ts';
 import { DIMENSION_NAMES, measureScale } from './scale/main.ts';
 import { type Effort, workloads } from './throughput/workloads.ts';
 
-const USAGE = `usage: npm run bench -- [options] [ROW…]
+const USAGE = `usage: npm run bench -- [options] [ROW…] [-- ARGUMENT…]
   --table            the rows of docs/internals/performance.md in five rounds, or only the named ones.
                      After each row, it updates the record and that page
   --against COMMIT   compare the CPU time for a message with that of a commit, or with \`release\`, the latest one.
@@ -41,6 +42,8 @@ const USAGE = `usage: npm run bench -- [options] [ROW…]
   --json             JSON instead of the table
 A row that fails doesn't stop the others, but makes the exit code 1.
 rows: ${ROWS.map(({ name }) => name).join(' ')}
+The rows from ${PROGRAM_ROWS[0]!.name} on are programs with reports of their own. Of the options above they take only --quick.
+Their own follow a second --, as in \`npm run bench -- job-outage -- --jobs 1000\`; the head of each file lists them.
 
 usage: npm run bench -- scale [--quick | --full-size] [DIMENSION…]
   runs each dimension at a tenth of its size and at its size, or with these options only at one of them. The exit code is 1
@@ -48,7 +51,10 @@ usage: npm run bench -- scale [--quick | --full-size] [DIMENSION…]
   GANTRY_BENCH_PROFILE=1 it names the functions of such a turn.
 dimensions: ${DIMENSION_NAMES.join(' ')}`;
 
+const words = process.argv.slice(2);
+const programArguments = words.includes('--') ? words.splice(words.indexOf('--')).slice(1) : [];
 const { values, positionals } = parseArgs({
+  args: words,
   allowPositionals: true,
   options: {
     table: { type: 'boolean', default: false },
@@ -73,12 +79,15 @@ const { values, positionals } = parseArgs({
 const say = (line: string): void => void process.stderr.write(`${line}\n`);
 const recordFile = values.record ?? (values.table || values.page ? join(ROOT, 'bench/results.json') : undefined);
 const isScale = positionals[0] === 'scale';
-const words = isScale ? DIMENSION_NAMES : ROWS.map(({ name }) => name);
-const unknown = positionals.slice(isScale ? 1 : 0).find((word) => !words.includes(word));
+const known = isScale ? DIMENSION_NAMES : ROWS.map(({ name }) => name);
+const unknown = positionals.slice(isScale ? 1 : 0).find((word) => !known.includes(word));
 if (unknown !== undefined) refuse(`there is no row ${unknown}`);
 const chosen = ROWS.filter(({ name }) =>
   positionals.length > 0 ? positionals.includes(name) : !values.table || name in TABLE,
 );
+if (programArguments.length > 0 && !(chosen.length === 1 && PROGRAM_ROWS.includes(chosen[0]!))) {
+  refuse('the arguments after -- need exactly one row that is a program');
+}
 const processor = `${cpus().length} × ${cpus()[0]?.model}`;
 const machine = `${processor}, ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${release()}, Node ${process.version}`;
 
@@ -98,7 +107,8 @@ else if (values.against !== undefined) {
   const rows = await measureAll();
   const results = rows.flatMap((row) => row.results);
   const withLines = results.map((result) => ({ ...result, lines: linesOf(result) }));
-  const text = values.json ? JSON.stringify({ machine, results: withLines }, null, 2) : `${machine}\n${table(results)}`;
+  const report = results.length === 0 ? machine : `${machine}\n${table(results)}`;
+  const text = values.json ? JSON.stringify({ machine, results: withLines }, null, 2) : report;
   const failed = rows.filter(({ error }) => error !== undefined).map(({ name }) => name);
   if (failed.length > 0) say(`failed: ${failed.join(' ')}`);
   process.stdout.write(`${text}\n`, () => process.exit(failed.length === 0 ? 0 : 1));
@@ -134,6 +144,8 @@ async function measureAll(): Promise<RowRecord[]> {
         base,
         effort,
         isQuick: values.quick,
+        programArguments,
+        reportFd: (values.json ? process.stderr : process.stdout).fd,
         warmUps: record.warmUps,
         say,
       };
@@ -173,7 +185,7 @@ function effortOf(tableSeconds = 3): Effort {
 
 /** Returns the Java system in a list, which is empty if it cannot be had here. */
 function javaSystem(ports: Ports, base: string): System[] {
-  if (values['no-java']) return [];
+  if (values['no-java'] || chosen.every((row) => PROGRAM_ROWS.includes(row))) return [];
   const home = process.env['ROCKETMQ_HOME'];
   if (!(home === undefined ? ['java', 'javac', 'mvn'] : ['java']).every(hasCommand)) {
     say('neither a JDK and Maven nor Java and ROCKETMQ_HOME are here: Gantry alone');

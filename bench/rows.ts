@@ -16,6 +16,7 @@ import { startTimed } from './load/requests.ts';
 import { measureEcho, measureLoop, measureWrite } from './method/limits.ts';
 import { warmUp } from './method/rounds.ts';
 import type { Setup, SharedBroker } from './method/shared-brokers.ts';
+import { PROGRAM_ROWS } from './programs.ts';
 import { measureBacklog } from './reads/backlog.ts';
 import { measureColdReads } from './reads/cold-reads.ts';
 import { measureFilter } from './reads/filter-load.ts';
@@ -52,6 +53,10 @@ export interface RowDependencies {
   effort: Effort;
   /** Chooses small amounts of data. */
   isQuick: boolean;
+  /** The words after `--`, for a row that is a program of its own. */
+  programArguments: readonly string[];
+  /** Such a program prints its report to this file descriptor. */
+  reportFd: number;
   warmUps: RowRecord['warmUps'];
   say(line: string): void;
 }
@@ -135,6 +140,7 @@ export const ROWS: readonly Row[] = [
     run: (d) => measureKeyLookups(d.gantry, d.base, d.isQuick ? 1000 : 100_000, { ...d.effort, rounds: 1 }, d.say),
   },
   { name: 'filter', run: measureFilters },
+  ...PROGRAM_ROWS,
 ];
 
 /** In each round, the brokers and the limit take turns. */

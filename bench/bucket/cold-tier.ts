@@ -1,5 +1,5 @@
 // A sequential read from the cold tier, beside a plain download of the same pieces:
-// node dist/bench/bucket/cold-tier.js [--dir /where] [--megabytes 512] [--size 1024]
+// npm run bench -- cold-tier -- [--dir /where] [--megabytes 512] [--size 1024]
 //   [--bucket s3://NAME/PREFIX --endpoint URL]
 //
 // One topic is sent, indexed, and pulled once while it is on disk. Then its files leave the disk, and a new broker

@@ -1,6 +1,6 @@
 // A restore against a plain download of the same objects into a file:
 //
-//   node dist/bench/bucket/restore.js [--mib 512] [--size 1024] [--runs 1] [--only directory|seaweed|network]
+//   npm run bench -- restore -- [--mib 512] [--size 1024] [--runs 1] [--only directory|seaweed|network]
 //
 // Both come from a directory, and from SeaweedFS on the loopback if `weed` is on the PATH. Such a bucket is as fast as
 // the processor allows, so the last row limits both to a network's speed.

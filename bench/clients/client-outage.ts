@@ -1,6 +1,6 @@
 // What an outage costs the program that holds a producer, which goes on with 4,000 sends a second.
 //
-//   node --expose-gc dist/bench/clients/client-outage.js dead|electing|paused [SECONDS]
+//   npm run bench -- client-outage -- dead|electing|paused [SECONDS]
 //
 // `dead` is a broker without replicas, `electing` one whose slave never becomes master, and `paused` takes no bytes. The default
 // is ten minutes. It fails if memory grows, or if the event loop stands for 100 ms. On Linux that is the CPU time of the loop's

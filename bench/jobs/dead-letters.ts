@@ -1,7 +1,7 @@
 // Selects and replays 400 dead letters behind 100,000 others, and then drops those others. Meanwhile a producer sends one
 // message after the other. The figures are the time of each step, the broker's memory, and the slowest send.
 //
-//   node dist/bench/jobs/dead-letters.js [--letters 100000] [--heap 128]
+//   npm run bench -- dead-letters -- [--letters 100000] [--heap 128]
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

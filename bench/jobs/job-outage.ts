@@ -1,7 +1,7 @@
 // Measures what a long outage costs a broker with a small heap, beside an earlier version. All jobs have a key and a
 // trace context, fail once, and then wait for their retry. The figures are the broker's own CPU time and memory.
 //
-//   node dist/bench/jobs/job-outage.js [--against COMMIT_OR_BIN] [--jobs 1000000] [--heap 256] [--delay-minutes 120]
+//   npm run bench -- job-outage -- [--against COMMIT_OR_BIN] [--jobs 1000000] [--heap 256] [--delay-minutes 120]
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

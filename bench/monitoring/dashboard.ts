@@ -1,6 +1,6 @@
 // The dashboard of a broker with 5,000 topics and 200 groups: how soon it shows data, and what watching costs sends.
 //
-//   node dist/bench/monitoring/dashboard.js [--rounds 4] [--seconds 10]
+//   npm run bench -- dashboard -- [--rounds 4] [--seconds 10]
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,6 @@
 // What metrics cost: a scrape with 1,000 groups that are behind, and sends with metrics on and off.
 // Also how long commands take from start to end.
-// node dist/bench/monitoring/metrics.js [--rounds 9] [--seconds 2]
+// npm run bench -- metrics -- [--rounds 9] [--seconds 2]
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,5 +1,5 @@
 // Measures how long `gantry start --replicas 3` takes until it is ready, beside a single broker in the same run:
-// `node dist/bench/replicas/replicas-start.js`. A ready group has a master and its replicas in sync.
+// `npm run bench -- replicas-start`. A ready group has a master and its replicas in sync.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,5 +1,5 @@
 // What an append costs with each kind of segments, and for how long it holds the loop up while the disk is being synced. The store runs in
-// this process, on a real disk, without a network: node dist/bench/store/segments.js [--dir /where] [--seconds 3] [--rounds 3]
+// this process, on a real disk, without a network: npm run bench -- segments -- [--dir /where] [--seconds 3] [--rounds 3]
 //
 // Each loop turn puts and commits the messages that are due, as a broker does for a socket's chunk. Other clients would
 // wait for that time. CPU is measured for the whole process, so it includes other threads.

@@ -1,4 +1,4 @@
-// What self-repair costs the sends: node dist/bench/store/self-repair.js [--dir /where] [--ms 25] [--rounds 240] [--size 1024]
+// What self-repair costs the sends: npm run bench -- self-repair -- [--dir /where] [--ms 25] [--rounds 240] [--size 1024]
 //
 // Two stores in this process take messages as fast as they can, in short slices. One has no self-repair. The other
 // has checksums, and in every second slice of its own the background pass as well.

@@ -1,6 +1,6 @@
 // Time and memory of `gantry store`, beside a Java broker that recovers the same store without its derived files.
 //
-//   node dist/bench/store/store-tools.js [--quick] [--no-java]
+//   npm run bench -- store-tools -- [--quick] [--no-java]
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

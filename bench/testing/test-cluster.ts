@@ -1,7 +1,7 @@
 // Measures how long a test cluster takes to start, to fail over and to stop, beside the start of one test broker. The
 // first row includes loading the code.
 //
-//   node dist/bench/testing/test-cluster.js
+//   npm run bench -- test-cluster
 
 import { startBroker, startCluster } from '../../src/entry/testing.ts';
 

@@ -1,6 +1,6 @@
 // What `gantry start --brokers` gains and costs, on Linux:
 //
-//   node dist/bench/throughput/brokers.js [--loadgen PATH]
+//   npm run bench -- brokers -- [--loadgen PATH]
 //
 // It compares the sends of two brokers with those of one, shows the CPU time of each thread of eight brokers under
 // load, and the memory of each further idle broker. The machine should otherwise be idle.
