@@ -13,11 +13,13 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, watch } from 'node:fs';
 import { posix } from 'node:path';
 import { parseArgs } from 'node:util';
+import { needsBundle } from './runner/needs-bundle.ts';
 import { runTests } from './runner/run-tests.ts';
 import {
   builtOf,
   DURATIONS,
   FOLDERS,
+  filesWithWords,
   hasMoreSeeds,
   LONG_TESTS,
   pathIn,
@@ -43,8 +45,8 @@ const jobs = values.jobs === undefined ? undefined : Number(values.jobs);
 const recordPath = process.env['GANTRY_RECORD_DURATIONS'] || (values.record ? DURATIONS : undefined);
 if (values['all-seeds']) process.env['GANTRY_ALL_SEEDS'] = '1';
 
-function hasWord(path: string): boolean {
-  return words.some((word) => path.includes(word));
+function build(...options: string[]): boolean {
+  return spawnSync(process.execPath, ['scripts/build-if-stale.js', ...options], { stdio: 'inherit' }).status === 0;
 }
 
 async function run(files: string[]): Promise<number> {
@@ -52,6 +54,8 @@ async function run(files: string[]): Promise<number> {
     console.error(`no test file matches ${words.join(' ') || 'the change'}`);
     return 2;
   }
+  // A bundle that is out of date has been deleted by now. The file named here is the last that a build writes.
+  if (!existsSync('dist/lib/testing.d.ts') && files.some(needsBundle) && !build()) return 1;
   const durations = new Map<string, number>();
   const longestFirst = files.toSorted((a, b) => secondsOf(b) - secondsOf(a));
   const exitCode = await runTests(longestFirst.map(builtOf), { isVerbose: words.length > 0, jobs, durations });
@@ -72,12 +76,12 @@ function runAfterChanges(): void {
     if (files !== undefined) await run(files);
     console.log('Waiting for a change. Ctrl-C ends.');
   };
-  let running = runAndSay(words.length > 0 ? testFiles().filter(hasWord) : undefined);
+  let running = runAndSay(words.length > 0 ? filesWithWords(words) : undefined);
   const buildAndRun = (): void => {
     running = running.then(async () => {
       if (changed.size === 0) return;
-      const isBuilt = spawnSync('npm run --silent build', { shell: true, stdio: 'inherit' }).status === 0;
-      const files = testFiles().filter(words.length > 0 ? hasWord : isNear);
+      const isBuilt = build('--no-bundle');
+      const files = words.length > 0 ? filesWithWords(words) : testFiles().filter(isNear);
       changed.clear();
       await runAndSay(isBuilt ? files : undefined);
     });
@@ -101,10 +105,8 @@ if (gone.length > 0) {
   process.exitCode = 2;
 } else if (values.watch) runAfterChanges();
 else if (values['all-seeds']) {
-  process.exitCode = await run(
-    testFiles().filter((path) => hasMoreSeeds(path) && (words.length === 0 || hasWord(path))),
-  );
+  process.exitCode = await run((words.length > 0 ? filesWithWords(words) : testFiles()).filter(hasMoreSeeds));
 } else {
   const isChosen = (path: string): boolean => LONG_TESTS.includes(path) === (values.long ?? false);
-  process.exitCode = await run(testFiles().filter(words.length > 0 ? hasWord : isChosen));
+  process.exitCode = await run(words.length > 0 ? filesWithWords(words) : testFiles().filter(isChosen));
 }

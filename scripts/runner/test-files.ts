@@ -30,6 +30,18 @@ export function testFiles(): string[] {
     .sort();
 }
 
+/** A word that is in no path may leave out folders: `test/tidy` then finds `test/repository/tidy.test.ts`. */
+export function filesWithWords(words: readonly string[]): string[] {
+  const files = testFiles();
+  const chosen = words.flatMap((word) => {
+    const exact = files.filter((path) => path.includes(word));
+    if (exact.length > 0) return exact;
+    const loose = new RegExp(word.replaceAll(/[^\w/]/g, '\\$&').replaceAll('/', '/(.*/)?'));
+    return files.filter((path) => loose.test(path));
+  });
+  return files.filter((path) => chosen.includes(path));
+}
+
 export function secondsOf(path: string): number {
   return durations[path] ?? (LONG_TESTS.includes(path) ? UNKNOWN_LONG_SECONDS : 0);
 }

@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { runTests } from '../../scripts/runner/run-tests.ts';
-import { hasMoreSeeds, recordDurations } from '../../scripts/runner/test-files.ts';
+import { filesWithWords, hasMoreSeeds, recordDurations } from '../../scripts/runner/test-files.ts';
 import { TestProcess } from '../../scripts/runner/test-process.ts';
 
 // Under `node --test`, this would make the children report in a binary format.
@@ -72,6 +72,12 @@ test('the durations of several runs add up, however short, and deleted files dro
     'test/repository/ci.test.ts': 1,
     'test/repository/tidy.test.ts': 3,
   });
+});
+
+test('a word may leave out folders, but only if no path has it whole', () => {
+  assert.deepEqual(filesWithWords(['test/tidy.test', 'no/such(file']), ['test/repository/tidy.test.ts']);
+  assert.deepEqual(filesWithWords(['src/broker/pop/golden']), ['src/broker/consume/pop/golden-pop.test.ts']);
+  assert.ok(!filesWithWords(['src/broker/golden']).includes('src/broker/consume/pop/golden-pop.test.ts'));
 });
 
 test('--all-seeds finds the files that run a part of their seeds', () => {
