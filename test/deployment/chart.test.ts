@@ -1,7 +1,7 @@
 // The Helm chart, with the programs that the PATH has. A test is skipped if one of its programs is missing.
 
 import assert from 'node:assert/strict';
-import { execFile, spawn } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -11,6 +11,8 @@ import { delimiter, join } from 'node:path';
 import { after, type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
 import { parse, parseAllDocuments } from 'yaml';
+import { Ports } from '../../src/common/free-ports.test.support.ts';
+import { Subprocess } from '../../src/common/subprocess.test.support.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { selfSignedCertificate } from '../../src/remoting/certificate.ts';
 
@@ -117,28 +119,19 @@ test("a name server's hook waits only while the quorum depends on its controller
   assert.equal(asked, 2);
 });
 
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
-}
-
 /** Starts Kubernetes without nodes, on the loopback. */
 async function startControlPlane(t: TestContext): Promise<void> {
   const start = (command: string): void => {
     const [program, ...words] = command.split(/\s+/);
-    const child = spawn(program!, words, { cwd: folder, env, stdio: 'ignore' });
-    const ended = once(child, 'exit');
-    t.after(async () => {
-      child.kill('SIGKILL');
-      await ended;
-    });
+    const server = new Subprocess(program!, words, { cwd: folder, env, stdio: 'ignore' });
+    t.after(() => server.stop('SIGKILL'));
   };
-  const etcd = `http://127.0.0.1:${await freePort()}`;
-  const peer = await freePort();
-  const port = await freePort();
+  // The lease keeps the ports from other tests while the servers start.
+  const ports = new Ports().lease();
+  const etcd = `http://127.0.0.1:${await ports.take()}`;
+  const peer = await ports.take();
+  const port = await ports.take();
+  t.after(() => ports.release());
   const { cert, key } = selfSignedCertificate(Date.now());
   write('tls.crt', cert);
   write('tls.key', key);
