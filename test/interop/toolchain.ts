@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { hasRocksDbLibrary } from '../../src/io/rocksdb/index.ts';
 import { InteropError } from './wait.ts';
 
 /** These programs are fetched from conda-forge, as these packages, unless they are on the PATH. */
@@ -30,6 +31,7 @@ export type Need =
   | 'h2spec'
   | 'chromium'
   | 'conda'
+  | 'rocksdb'
   | Program
   | 'wine'
   | 'exfat';
@@ -143,6 +145,10 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
   if (needs.has('conda') && !hasCommand('micromamba')) {
     tools.missing.conda = 'micromamba, which fetches other versions of Node, was not found';
     if (process.env['CI'] === 'true') throw new InteropError(tools.missing.conda);
+  }
+  if (needs.has('rocksdb') && !hasRocksDbLibrary()) {
+    tools.missing.rocksdb = 'the RocksDB library is not installed here';
+    if (process.env['CI'] === 'true') throw new InteropError(tools.missing.rocksdb);
   }
   for (const need of Object.keys(PROGRAMS) as Program[]) {
     if (!needs.has(need)) continue;

@@ -98,7 +98,7 @@ async function finish(env: Env, broker: RunningBroker, admin: Admin, turn: numbe
 
 export const messageRows: Suite = {
   name: 'message-rows',
-  needs: ['java'],
+  needs: ['java', 'rocksdb'],
   shared: 'none',
   scenarios: [{ name: 'to a Java broker and back', run: (env) => handOver(env, [env.sutKind, 'java', env.sutKind]) }],
 };

@@ -95,7 +95,7 @@ async function goldenStore(env: Env): Promise<void> {
 
 export const popKv: Suite = {
   name: 'pop-kv',
-  needs: ['java'],
+  needs: ['java', 'rocksdb'],
   shared: 'none',
   scenarios: [{ name: 'to RocketMQ and back, through a kill, and from kvStore to the log', run: thereAndBack }],
 };

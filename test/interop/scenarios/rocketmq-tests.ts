@@ -34,7 +34,7 @@ const MAX_SILENCE_MS = 900_000;
 
 export const rocketMqTests: Suite = {
   name: 'rocketmq-tests',
-  needs: ['java'],
+  needs: ['java', 'rocksdb'],
   shared: 'none',
   long: true,
   hasJavaProxy: true,

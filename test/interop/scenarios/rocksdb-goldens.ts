@@ -67,7 +67,7 @@ function bothWays(name: string, settings: Conf): Scenario {
 
 export const rocksDbGoldens: Suite = {
   name: 'rocksdb-goldens',
-  needs: ['java'],
+  needs: ['java', 'rocksdb'],
   shared: 'none',
   scenarios: [bothWays('550-rocksdb', ROCKSDB), bothWays('550-combine', BOTH), bothWays('550-rocksmessage', {})],
 };

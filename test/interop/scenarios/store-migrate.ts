@@ -136,7 +136,7 @@ async function online(env: Env): Promise<void> {
 
 export const storeMigrate: Suite = {
   name: 'store-migrate',
-  needs: ['java'],
+  needs: ['java', 'rocksdb'],
   shared: 'none',
   scenarios: [offline('550-plain-clean', 'rocksdb'), offline('550-rocksdb', 'file')],
 };

@@ -84,7 +84,7 @@ function bothWays(name: string, conf: Record<string, string>): Scenario {
 
 export const tableRows: Suite = {
   name: 'table-rows',
-  needs: ['java'],
+  needs: ['java', 'rocksdb'],
   shared: 'none',
   long: true,
   scenarios: [
