@@ -24,15 +24,21 @@ function routeOf(brokers: string): TopicRoute {
 test('keys keep their queues for the first 30 s of each outage, whatever other brokers are gone', () => {
   const clock = new FakeClock();
   const routes = new RouteTable({} as NameServers, clock, new RepeatedLog(silentLogger, clock), () => {});
-  const after = (seconds: number, brokers: string): string => {
+  const keyedAfter = ({ seconds, inRoute }: { seconds: number; inRoute: string }): string => {
     clock.advance(seconds * 1000);
-    routes.put('T', routeOf(brokers));
+    routes.put('T', routeOf(inRoute));
     return routes
       .keyedQueues('T')
       .map(({ brokerName }) => brokerName)
       .join('');
   };
-  assert.deepEqual([after(0, 'abcd'), after(0, 'abc'), after(45, 'abc')], ['abcd', 'abcd', 'abc']);
-  assert.deepEqual([after(0, 'bc'), after(7, 'abc')], ['abc', 'abc']);
-  assert.deepEqual([after(0, 'bc'), after(20, 'c'), after(20, 'c'), after(20, 'c')], ['abc', 'abc', 'bc', 'c']);
+  assert.equal(keyedAfter({ seconds: 0, inRoute: 'abcd' }), 'abcd');
+  assert.equal(keyedAfter({ seconds: 0, inRoute: 'abc' }), 'abcd');
+  assert.equal(keyedAfter({ seconds: 45, inRoute: 'abc' }), 'abc');
+  assert.equal(keyedAfter({ seconds: 0, inRoute: 'bc' }), 'abc');
+  assert.equal(keyedAfter({ seconds: 7, inRoute: 'abc' }), 'abc');
+  assert.equal(keyedAfter({ seconds: 0, inRoute: 'bc' }), 'abc');
+  assert.equal(keyedAfter({ seconds: 20, inRoute: 'c' }), 'abc');
+  assert.equal(keyedAfter({ seconds: 20, inRoute: 'c' }), 'bc');
+  assert.equal(keyedAfter({ seconds: 20, inRoute: 'c' }), 'c');
 });

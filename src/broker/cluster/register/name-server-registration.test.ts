@@ -233,17 +233,17 @@ test('it registers again after 10 s and then each period, which is held between 
   ] as const) {
     const { registration, servers, clock } = harness(periodMs === undefined ? {} : { periodMs });
     await registration.start();
-    const after = async (ms: number): Promise<number> => {
+    const registrationsWithinMs = async (ms: number): Promise<number> => {
       servers['n:1']!.asked.length = 0;
       clock.advance(ms);
       await settle();
       return servers['n:1']!.asked.length;
     };
-    assert.equal(await after(9_999), 0);
-    assert.equal(await after(1), 1);
-    assert.equal(await after(expected - 1), 0);
-    assert.equal(await after(1), 1);
-    assert.equal(await after(expected), 1);
+    assert.equal(await registrationsWithinMs(9_999), 0);
+    assert.equal(await registrationsWithinMs(1), 1);
+    assert.equal(await registrationsWithinMs(expected - 1), 0);
+    assert.equal(await registrationsWithinMs(1), 1);
+    assert.equal(await registrationsWithinMs(expected), 1);
   }
 });
 

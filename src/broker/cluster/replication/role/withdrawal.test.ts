@@ -20,21 +20,21 @@ test('a master withdraws only while it lacks both its controllers and a slave th
   const config = { controllerHeartBeatTimeoutMills: 4000 };
   const deps = { config, peerClock, findings: loggedFindings(silentLogger), store };
   withdrawWhenCutOff(...([deps, elected, registration] as unknown as Arguments));
-  const after = (controllerLostMs: number, slaves: number): boolean[] => {
+  const callsWith = ({ controllerLostMs, slaves }: { controllerLostMs: number; slaves: number }): boolean[] => {
     elected.controllerLostMs = controllerLostMs;
     state.slaves = slaves;
     peerClock.advance(1000);
     return state.calls.splice(0);
   };
-  assert.deepEqual(after(60_000, 2), []);
-  assert.deepEqual(after(0, 0), []);
-  assert.deepEqual(after(4000, 0), []);
-  assert.deepEqual(after(5000, 1), [true]);
-  assert.deepEqual(after(0, 1), [false]);
+  assert.deepEqual(callsWith({ controllerLostMs: 60_000, slaves: 2 }), []);
+  assert.deepEqual(callsWith({ controllerLostMs: 0, slaves: 0 }), []);
+  assert.deepEqual(callsWith({ controllerLostMs: 4000, slaves: 0 }), []);
+  assert.deepEqual(callsWith({ controllerLostMs: 5000, slaves: 1 }), [true]);
+  assert.deepEqual(callsWith({ controllerLostMs: 0, slaves: 1 }), [false]);
   config.controllerHeartBeatTimeoutMills = 10_000;
-  assert.deepEqual(after(9000, 1), []);
+  assert.deepEqual(callsWith({ controllerLostMs: 9000, slaves: 1 }), []);
   store.config.allAckInSyncStateSet = false;
-  assert.deepEqual(after(60_000, 0), []);
+  assert.deepEqual(callsWith({ controllerLostMs: 60_000, slaves: 0 }), []);
   store.config.inSyncReplicas = 2;
-  assert.deepEqual(after(60_000, 0), [true]);
+  assert.deepEqual(callsWith({ controllerLostMs: 60_000, slaves: 0 }), [true]);
 });

@@ -339,9 +339,9 @@ test('a copy that stays behind is a finding until it is current again', () => {
     'groups',
     'timer',
   ]);
-  const after = (seconds: number, ...more: Array<'groups' | 'timer'>): string => {
+  const findingsAfter = ({ seconds, copied = [] }: { seconds: number; copied?: Array<'groups' | 'timer'> }): string => {
     for (let i = 0; i < seconds; i++) {
-      for (const table of ['topics', ...more]) {
+      for (const table of ['topics', ...copied]) {
         status.copied(table, peerClock.monotonic());
       }
       peerClock.advance(1000);
@@ -352,16 +352,16 @@ test('a copy that stays behind is a finding until it is current again', () => {
       .join();
   };
   status.failed(['groups'], new Error('no permission'));
-  assert.equal(after(10), '');
+  assert.equal(findingsAfter({ seconds: 10 }), '');
   assert.match(
-    after(10),
+    findingsAfter({ seconds: 10 }),
     /For 20 s .* the groups, timer of its master m:1: no permission; its CommitLog has not caught up/,
   );
-  assert.match(after(1, 'timer'), /the groups of its master m:1: no permission\./);
-  assert.equal(after(1, 'groups', 'timer'), '');
-  assert.notEqual(after(20), '');
+  assert.match(findingsAfter({ seconds: 1, copied: ['timer'] }), /the groups of its master m:1: no permission\./);
+  assert.equal(findingsAfter({ seconds: 1, copied: ['groups', 'timer'] }), '');
+  assert.notEqual(findingsAfter({ seconds: 20 }), '');
   status.stop();
-  assert.equal(after(20), '');
+  assert.equal(findingsAfter({ seconds: 20 }), '');
 });
 
 test('a master or controller that is away gets a warning only when that has lasted', async () => {
