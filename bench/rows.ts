@@ -7,38 +7,39 @@ import { memory } from '../src/cli/bench/index.ts';
 import type { Ports } from '../src/common/free-ports.test.support.ts';
 import type { System } from '../test/interop/system.ts';
 import { hasCommand } from '../test/interop/toolchain.ts';
-import { measureBacklog } from './backlog.ts';
-import { measureColdReads } from './cold-reads.ts';
+import { measureClients } from './clients/real-clients.ts';
 import { measureDay } from './day/main.ts';
 import { DAY_SETUPS } from './day/rounds.ts';
-import { measureDLedger } from './dledger.ts';
-import { measureFailover } from './failover.ts';
-import { FEATURES, measureFeature } from './features.ts';
-import { measureFilter } from './filter-load.ts';
-import { measureGrpc } from './grpc.ts';
-import { measureJobs } from './jobs.ts';
-import { measureKeyLookups } from './key-lookups.ts';
-import { measureLight } from './light-queues.ts';
-import { measureEcho, measureLoop, measureWrite } from './limits.ts';
-import { measureManyQueues } from './many-queues.ts';
-import { measureNats } from './nats.ts';
-import { measureNeighbour } from './neighbour.ts';
-import { dueTimers } from './picked-reads.ts';
-import { measureProduction } from './production.ts';
-import { measureQueueStores } from './queue-stores.ts';
-import { measureClients } from './real-clients.ts';
-import type { RowRecord } from './record.ts';
-import { measureReplication } from './replication.ts';
-import type { WorkloadResult } from './report.ts';
-import { startTimed } from './requests.ts';
-import { measureQueues, measureRestart, type RestartEffort } from './restart.ts';
-import { warmUp } from './rounds.ts';
-import type { Setup, SharedBroker } from './shared-brokers.ts';
-import { measureSharedLog, sharedLogWorkloads } from './shared-log.ts';
-import { measureSlowDisk } from './slow-disk.ts';
-import { measureSpareCore } from './spare-core.ts';
+import { measureGrpc } from './grpc/grpc.ts';
+import { measureJobs } from './jobs/jobs.ts';
+import { startTimed } from './load/requests.ts';
+import { measureEcho, measureLoop, measureWrite } from './method/limits.ts';
+import { warmUp } from './method/rounds.ts';
+import type { Setup, SharedBroker } from './method/shared-brokers.ts';
+import { PROGRAM_ROWS } from './programs.ts';
+import { measureBacklog } from './reads/backlog.ts';
+import { measureColdReads } from './reads/cold-reads.ts';
+import { measureFilter } from './reads/filter-load.ts';
+import { measureKeyLookups } from './reads/key-lookups.ts';
+import { dueTimers } from './reads/picked-reads.ts';
+import { measureSharedLog, sharedLogWorkloads } from './reads/shared-log.ts';
+import { measureSlowDisk } from './reads/slow-disk.ts';
+import { measureDLedger } from './replicas/dledger.ts';
+import { measureFailover } from './replicas/failover.ts';
+import { measureProduction } from './replicas/production.ts';
+import { measureReplication } from './replicas/replication.ts';
+import type { RowRecord } from './report/record.ts';
+import type { WorkloadResult } from './report/report.ts';
 import { measureStock } from './stock/main.ts';
-import { type Effort, type Figures, REFUSED, type Workload, workloads } from './workloads.ts';
+import { measureLight } from './store/light-queues.ts';
+import { measureManyQueues } from './store/many-queues.ts';
+import { measureQueueStores } from './store/queue-stores.ts';
+import { measureQueues, measureRestart, type RestartEffort } from './store/restart.ts';
+import { FEATURES, measureFeature } from './throughput/features.ts';
+import { measureNats } from './throughput/nats.ts';
+import { measureNeighbour } from './throughput/neighbour.ts';
+import { measureSpareCore } from './throughput/spare-core.ts';
+import { type Effort, type Figures, REFUSED, type Workload, workloads } from './throughput/workloads.ts';
 
 export interface RowDependencies {
   /** Java comes first, if it is there. */
@@ -52,6 +53,10 @@ export interface RowDependencies {
   effort: Effort;
   /** Chooses small amounts of data. */
   isQuick: boolean;
+  /** The words after `--`, for a row that is a program of its own. */
+  programArguments: readonly string[];
+  /** Such a program prints its report to this file descriptor. */
+  reportFd: number;
   warmUps: RowRecord['warmUps'];
   say(line: string): void;
 }
@@ -135,6 +140,7 @@ export const ROWS: readonly Row[] = [
     run: (d) => measureKeyLookups(d.gantry, d.base, d.isQuick ? 1000 : 100_000, { ...d.effort, rounds: 1 }, d.say),
   },
   { name: 'filter', run: measureFilters },
+  ...PROGRAM_ROWS,
 ];
 
 /** In each round, the brokers and the limit take turns. */

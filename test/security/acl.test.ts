@@ -9,10 +9,21 @@ import { writeWhole } from '../../src/io/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, signedFields } from '../../src/remoting/index.ts';
 import { RawPeer } from '../../src/remoting/raw-peer.test.support.ts';
 import { HostileFrames } from '../e2e/hostile-frames.ts';
-import { ACL_CONF, ADMIN, createShop, grant, type Name, ok, SHOP, STATEFUL, sendFields, World } from './world.ts';
+import {
+  ACL_CONF,
+  ADMIN,
+  ConfiguredCluster,
+  createShop,
+  grant,
+  type Name,
+  ok,
+  SHOP,
+  STATEFUL,
+  sendFields,
+} from './configured-cluster.ts';
 
 async function setUp(t: TestContext, conf: Record<string, string> = {}) {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   const broker = await world.broker({ ...ACL_CONF, ...conf });
   const as = (user?: typeof SHOP) => world.asker(broker.address, user);
   const admin = as(ADMIN);
@@ -250,7 +261,7 @@ test('our clients work with Pub and Sub alone, retries included', async (t) => {
 });
 
 test('a start that would be open or locked for all is refused', async (t) => {
-  const world = new World(t);
+  const world = new ConfiguredCluster(t);
   await assert.rejects(world.broker({ authenticationEnabled: true }), /no user .* set initAuthenticationUser/);
   await assert.rejects(world.broker({ ...ACL_CONF, authorizationProvider: 'com.example.Ldap' }), /cannot load Java/);
   await assert.rejects(world.broker({ ...ACL_CONF, initAuthenticationUser: '{a:hush' }), /^(?!.*hush).*line \d+/);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { STRIDE, seedCount } from '../../src/common/seeds.test.support.ts';
 import { type PopReport, runPopHistory } from './pop-history.ts';
-import { PopSimWorld } from './pop-world.ts';
+import { SimulatedPopBroker } from './simulated-pop-broker.ts';
 
 /** From 100 on, pops go to kvStore, and switch between it and the log. */
 const SEEDS = 150;
@@ -56,8 +56,8 @@ test('one seed is one history of pops', async () => {
   assert.deepEqual(await trace(), await trace());
 });
 
-async function opened(seed: number, queues = 1): Promise<PopSimWorld> {
-  const w = new PopSimWorld(seed, { reviveQueueNum: 2 }, { flushDiskType: 'SYNC_FLUSH' });
+async function opened(seed: number, queues = 1): Promise<SimulatedPopBroker> {
+  const w = new SimulatedPopBroker(seed, { reviveQueueNum: 2 }, { flushDiskType: 'SYNC_FLUSH' });
   await w.settle(w.start());
   w.context.topics.createInSend('T', 'TBW102', 'sim', queues, 0);
   w.context.topics.persistIfChanged();
@@ -134,7 +134,7 @@ test('a slow consumer, 10 messages a second in batches of 32 with 60 s each: non
       await w.pass(100, 100);
       assert.equal((await w.tryAck('G', one))?.code, 0);
       if (i !== stopAt) continue;
-      assert.ok(await w.stop());
+      assert.ok(await w.tryStop());
       w.die(() => {});
       await w.settle(w.start());
     }
