@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { AdminRequests } from '../../client/index.ts';
-import { FakeClock, GantryError } from '../../common/index.ts';
+import { type ErrorDetail, FakeClock, GantryError, withDetail } from '../../common/index.ts';
 import { type Invoke, RequestCode } from '../../remoting/index.ts';
 import { diagnoseCluster } from './diagnose-cluster.ts';
 import { groupFindings } from './group-checks.ts';
@@ -25,7 +25,7 @@ const LEDGER = { enableDLegerCommitLog: 'true', dLegerPeers: 'na-a:40911;nb-b:40
 class Scripted {
   down: string[] = [];
   /** These servers run, but a request fails for this reason. */
-  hidden: Record<string, string> = {};
+  hidden: Record<string, ErrorDetail> = {};
   masters = [A];
   /** What the name server lists, by broker id. */
   routed: Record<number, string> = { 0: A, 1: B, 2: C };
@@ -69,7 +69,7 @@ class Scripted {
       throw new GantryError('REMOTING_CONNECT', `cannot connect to ${address}: ECONNREFUSED`);
     }
     if (address in this.hidden) {
-      throw new GantryError('REMOTING_CONNECT', `cannot connect to ${address}: ${this.hidden[address]}`);
+      throw withDetail(new GantryError('REMOTING_CONNECT', `cannot connect to ${address}`), this.hidden[address]);
     }
     const up = CONTROLLERS.filter((one) => !this.down.includes(one));
     const leader = up.length > 1 ? up[0]! : '';
@@ -314,9 +314,9 @@ test('two brokers with one address are both named, once for all name servers', a
 
 test('servers that cannot be asked from here are not taken for absent', async () => {
   for (const [reason, state] of [
-    ['no answer in 3000 ms', 'unreachable'],
-    ['the TLS handshake did not end in 3000 ms', 'slow'],
-    ['the TLS handshake failed: the server does not speak TLS on this port (EPROTO)', 'refusing'],
+    ['connect-timeout', 'unreachable'],
+    ['tls-timeout', 'slow'],
+    ['tls-failed', 'refusing'],
   ] as const) {
     const cluster = new Scripted(CONTROLLED);
     for (const address of [...CONTROLLERS, 'm:9876']) cluster.hidden[address] = reason;
@@ -338,7 +338,7 @@ test('servers that cannot be asked from here are not taken for absent', async ()
 
 test('a master that refuses the survey is not taken for missing', async () => {
   const cluster = new Scripted(CONTROLLED);
-  for (const address of [A, B, C, ...CONTROLLERS]) cluster.hidden[address] = 'the server does not speak TLS';
+  for (const address of [A, B, C, ...CONTROLLERS]) cluster.hidden[address] = 'tls-failed';
   const isMissing = async () => (await cluster.findings()).some((one) => one.includes('group-without-master'));
   assert.equal(await isMissing(), false);
   cluster.routed = { 1: B, 2: C };
@@ -348,7 +348,7 @@ test('a master that refuses the survey is not taken for missing', async () => {
 test('controllers have no leader if too few of them are left that could follow one', async () => {
   const cluster = new Scripted(CONTROLLED);
   cluster.down.push('x:9878', 'y:9878');
-  cluster.hidden['z:9878'] = 'no answer in 3000 ms';
+  cluster.hidden['z:9878'] = 'connect-timeout';
   assert.ok((await cluster.findings()).includes('controllers of g: no-controller'));
 });
 

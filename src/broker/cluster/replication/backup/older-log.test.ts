@@ -39,12 +39,12 @@ test('a slave that was away catches up from the bucket, also from a master that 
   assert.deepEqual(await world.numbers('T', {}, again), range(0, 210));
 });
 
-/** A master whose disk begins at 400, with a bucket whose pieces have 100 bytes. */
+/** A master whose disk begins at 400, with a bucket whose log objects have 100 bytes. */
 function masterWith(changes: Partial<Manifest>, state = 'uploading') {
   const manifest = { writer: 'own', start: 100, end: 500, gaps: [], ...changes } as Manifest;
   const log = {
     manifest,
-    async *pieces(from: number) {
+    async *logObjects(from: number) {
       yield { end: from - (from % 100) + 100 };
     },
     read: async (from: number, to: number): Promise<Uint8Array> => new Uint8Array(to - from),

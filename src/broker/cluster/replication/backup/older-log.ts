@@ -19,7 +19,7 @@ export interface OlderLogDependencies {
   log(): Promise<BucketLog | undefined>;
 }
 
-/** The master holds this much for each such slave. A longer piece takes several GETs. */
+/** The master holds this much for each such slave. A longer log object takes several GETs. */
 const MAX_READ_BYTES = 8 * 1024 * 1024;
 /** Limits the reads under way. A slave connects again if the bucket hangs, and each connection begins another read. */
 const MAX_READS = 8;
@@ -36,7 +36,7 @@ export function olderLog(deps: OlderLogDependencies): ReadOlder {
     if (reads >= MAX_READS) throw new GantryError('BUCKET', `the bucket has not answered ${MAX_READS} earlier reads`);
     reads++;
     try {
-      const bytes = await readPiece(deps, offset);
+      const bytes = await readOlderBytes(deps, offset);
       deps.findings.clear(FINDING.id, FINDING.subject);
       return bytes;
     } catch (error) {
@@ -57,12 +57,12 @@ export function olderLog(deps: OlderLogDependencies): ReadOlder {
   };
 }
 
-async function readPiece(deps: OlderLogDependencies, offset: number): Promise<Uint8Array | undefined> {
+async function readOlderBytes(deps: OlderLogDependencies, offset: number): Promise<Uint8Array | undefined> {
   const log = await deps.log();
   requireOwn(deps, log);
   if (!leadsTo(log.manifest, offset, deps.localMinimum())) return undefined;
   let end = offset + 1;
-  for await (const piece of log.logObjects(offset, offset + 1)) end = Math.min(piece.end, offset + MAX_READ_BYTES);
+  for await (const object of log.logObjects(offset, offset + 1)) end = Math.min(object.end, offset + MAX_READ_BYTES);
   const bytes = await log.read(offset, end);
   // The reader may have switched to a newer manifest meanwhile.
   requireOwn(deps, log);
