@@ -3,8 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ReviveWorld, ROUNDS_MS } from '../../src/broker/consume/unordered/revive/revive-world.test.support.ts';
-import { FakeClock } from '../../src/common/index.ts';
+import { ReviveBroker, ROUNDS_MS } from '../../src/broker/consume/unordered/revive/revive-broker.test.support.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../src/io/index.ts';
 import { REVIVE_GROUP } from '../../src/protocol/index.ts';
 import { goldenFiles, goldenManifest, unpack } from './golden.ts';
@@ -14,9 +13,9 @@ const REVIVE_TOPIC = 'rmq_sys_REVIVE_LOG_GoldenCluster';
 const OFFSETS = '/store/config/consumerOffset.json';
 
 /** A broker on a golden store, some seconds after the Java broker was gone. */
-async function openGolden(name: string, forgetPosition: boolean): Promise<ReviveWorld> {
+async function openGolden(name: string, forgetPosition: boolean): Promise<ReviveBroker> {
   const { brokerConf, messages } = goldenManifest(name);
-  const w = new ReviveWorld(
+  const w = new ReviveBroker(
     {
       brokerName: 'golden-a',
       brokerClusterName: 'GoldenCluster',
@@ -25,7 +24,7 @@ async function openGolden(name: string, forgetPosition: boolean): Promise<Revive
     },
     storeConfig(brokerConf),
   );
-  w.clock = new FakeClock(messages.at(-1)!.storeTimestamp + 5000);
+  w.startClockAt(messages.at(-1)!.storeTimestamp + 5000);
   w.fs = new MemoryFileSystem({ clock: w.clock });
   unpack(w.fs, '/store', goldenFiles(name));
   if (forgetPosition) {

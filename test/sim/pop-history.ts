@@ -8,12 +8,12 @@
 //   * A pop that is not acknowledged makes one copy; a power cut that takes what was not flushed may make it two.
 
 import assert from 'node:assert/strict';
-import type { Popped } from '../../src/broker/consume/pop/pop-world.test.support.ts';
+import type { Popped } from '../../src/broker/consume/pop/pop-broker.test.support.ts';
 import { SeededRandom } from '../../src/common/index.ts';
 import { parseReceiptHandle } from '../../src/message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2, REVIVE_GROUP } from '../../src/protocol/index.ts';
 import type { FlushDiskType } from '../../src/store/index.ts';
-import { PopSimWorld } from './pop-world.ts';
+import { SimulatedPopBroker } from './simulated-pop-broker.ts';
 
 const GROUPS = ['G', 'H'];
 /** Topics and their queues; the last one is deleted now and then. */
@@ -87,7 +87,7 @@ class History {
     deletions: 0,
   };
   readonly #random: SeededRandom;
-  readonly #world: PopSimWorld;
+  readonly #world: SimulatedPopBroker;
   readonly #syncFlush: boolean;
   /** Acknowledgements are kept in memory for a while. */
   readonly #isMerged: boolean;
@@ -110,7 +110,7 @@ class History {
     this.#isMerged = this.#random.int(3) === 0;
     this.#trace = trace;
     const flushDiskType: FlushDiskType = this.#syncFlush ? 'SYNC_FLUSH' : 'ASYNC_FLUSH';
-    this.#world = new PopSimWorld(
+    this.#world = new SimulatedPopBroker(
       seed,
       {
         reviveQueueNum: 1 + this.#random.int(3),
@@ -140,7 +140,7 @@ class History {
     }
     await this.#start();
     await this.#drain();
-    assert.ok(await this.#world.stop());
+    assert.ok(await this.#world.tryStop());
     return this.report;
   }
 
@@ -180,7 +180,7 @@ class History {
     let kind = world.fs.isDown ? 2 : this.#random.int(3);
     if (kind === 0) {
       this.#trace('stop');
-      if (await world.stop()) {
+      if (await world.tryStop()) {
         this.report.stops++;
         world.die(() => {});
         return;

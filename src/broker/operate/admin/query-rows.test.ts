@@ -6,14 +6,14 @@ import { loadRows, readRows } from '../../../io/rocksdb/rows.test.support.ts';
 import { decodeMessages, type StoredMessage } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { type Answer, messageWith } from '../../broker-fixture.test.support.ts';
-import { ClockWorld, numbered } from '../../clock-world.test.support.ts';
+import { BrokerRig, numbered } from '../../broker-rig.test.support.ts';
 import { registerQueryMessage } from './query-message.ts';
 
 const DB = '/store/rocksdbstore';
 const HOUR_MS = 3_600_000;
 type Fields = Record<string, string | number | boolean>;
 
-class World extends ClockWorld {
+class RowIndexBroker extends BrokerRig {
   constructor(seed?: number) {
     super({}, { indexRocksDBEnable: true, indexFileWriteEnable: false, mappedFileSizeCommitLog: 65_536 }, seed);
   }
@@ -24,14 +24,13 @@ class World extends ClockWorld {
     return this;
   }
 
-  /** Stops the store, and returns the rows of its index. */
-  async stop(): Promise<ReadonlyArray<readonly string[]>> {
+  async stopAndReadRows(): Promise<ReadonlyArray<readonly string[]>> {
     await this.broker.context.store.close();
     return (await readRows(this.fs, DB))['default']!;
   }
 
   async startAfter(ms: number): Promise<void> {
-    await this.stop();
+    await this.stopAndReadRows();
     this.clock.advance(ms);
     await this.start();
   }
@@ -55,7 +54,7 @@ class World extends ClockWorld {
 }
 
 test('messages are found by key, tag, id and time, also those from before the setting', async () => {
-  const w = new World();
+  const w = new RowIndexBroker();
   Object.assign(w.store, { indexRocksDBEnable: false, transRocksDBEnable: true });
   await (await w.start()).put('a', 'k  k 键');
   w.store.indexRocksDBEnable = true;
@@ -85,7 +84,7 @@ test('messages are found by key, tag, id and time, also those from before the se
 });
 
 test('lastKey leads through all messages, each once', async () => {
-  const w = await new World().start();
+  const w = await new RowIndexBroker().start();
   for (const id of numbered(150)) {
     if (id === 'm100') await w.startAfter(3 * HOUR_MS);
     await w.put(id);
@@ -100,20 +99,20 @@ test('lastKey leads through all messages, each once', async () => {
 });
 
 test('rows go some time after their file of the log', async () => {
-  const w = await new World().start();
+  const w = await new RowIndexBroker().start();
   await w.put('old', 'k', 40_000);
   await w.startAfter(100 * HOUR_MS);
   await w.put('new', 'k', 40_000);
   w.broker.context.store.config.fileReservedTime = 0;
   w.broker.context.store.retention.request();
   await w.pass(3000);
-  assert.deepEqual([await w.ids(), (await w.stop()).length], ['new', 3 + 2]);
+  assert.deepEqual([await w.ids(), (await w.stopAndReadRows()).length], ['new', 3 + 2]);
 });
 
 test('damage that a search finds is named, and the next start builds the index again', async () => {
-  const w = await new World().start();
+  const w = await new RowIndexBroker().start();
   await w.put('a');
-  const [first, ...rest] = await w.stop();
+  const [first, ...rest] = await w.stopAndReadRows();
   await loadRows(w.fs, DB, { default: [[first![0]!, '00'], ...rest] });
   assert.match((await (await w.start()).ask({})).remark!, /rocksdbstore: the row \w+ of the family default/);
   await w.startAfter(0);
@@ -122,7 +121,7 @@ test('damage that a search finds is named, and the next start builds the index a
 
 test('after cuts and power cuts the rows are those that the log alone gives', async () => {
   for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 20); seed++) {
-    const w = await new World(seed).start();
+    const w = await new RowIndexBroker(seed).start();
     for (let run = 0; run < 4; run++) {
       const offsets: number[] = [];
       for (const id of numbered(10)) {
@@ -130,7 +129,7 @@ test('after cuts and power cuts the rows are those that the log alone gives', as
         await w.pass(w.random.int(400), 400);
       }
       // RocketMQ leaves the rows of a log that it cuts.
-      const ahead = w.random.int(4) === 0 ? await w.stop() : undefined;
+      const ahead = w.random.int(4) === 0 ? await w.stopAndReadRows() : undefined;
       if (ahead) await w.start();
       if (ahead || w.random.int(2) === 0) await w.broker.context.store.truncateTo(offsets[w.random.int(10)]!);
       w.die((fs) => fs.powerCut(w.random));
@@ -138,17 +137,17 @@ test('after cuts and power cuts the rows are those that the log alone gives', as
       await w.start();
     }
     await w.put('last');
-    const kept = await w.stop();
+    const kept = await w.stopAndReadRows();
     w.fs.removeTree(DB);
-    assert.deepEqual(kept, await (await w.start()).stop(), `seed ${seed}`);
+    assert.deepEqual(kept, await (await w.start()).stopAndReadRows(), `seed ${seed}`);
   }
 });
 
 test('a very long id is not repeated in the row of each key', async () => {
-  const w = await new World().start();
+  const w = await new RowIndexBroker().start();
   const id = 'x'.repeat(16_000);
   await w.put(id, numbered(1000).join(' '));
   for (const key of ['m999', id]) assert.equal(await w.ids({ key }), id);
-  const bytes = (await w.stop()).reduce((sum, [key]) => sum + key!.length / 2, 0);
+  const bytes = (await w.stopAndReadRows()).reduce((sum, [key]) => sum + key!.length / 2, 0);
   assert.ok(bytes < 200_000, `${bytes} bytes of keys`);
 });

@@ -6,11 +6,11 @@ import type { UploadStatus } from '../../../../bucket/backup/index.ts';
 import { type BucketLog, type Manifest, restoreStore } from '../../../../bucket/index.ts';
 import { onlyLogging, silentLogger } from '../../../../common/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
-import { ColdWorld, range } from './cold-world.test.support.ts';
+import { BucketBrokers, range } from './bucket-brokers.test.support.ts';
 import { olderLog } from './older-log.ts';
 
 test('a slave that was away catches up from the bucket, also from a master that was restored with --recent', async (t) => {
-  const world = await ColdWorld.start(t);
+  const world = await BucketBrokers.start(t);
   const wishes = { config: { brokerId: 1 }, store: { brokerRole: 'SLAVE', gantryLocalReservedBytes: 0 } } as const;
   await world.setTopic('T');
   await world.fill('T', 10);
@@ -39,12 +39,12 @@ test('a slave that was away catches up from the bucket, also from a master that 
   assert.deepEqual(await world.numbers('T', {}, again), range(0, 210));
 });
 
-/** A master whose disk begins at 400, with a bucket whose pieces have 100 bytes. */
+/** A master whose disk begins at 400, with a bucket whose log objects have 100 bytes. */
 function masterWith(changes: Partial<Manifest>, state = 'uploading') {
   const manifest = { writer: 'own', start: 100, end: 500, gaps: [], ...changes } as Manifest;
   const log = {
     manifest,
-    async *pieces(from: number) {
+    async *logObjects(from: number) {
       yield { end: from - (from % 100) + 100 };
     },
     read: async (from: number, to: number): Promise<Uint8Array> => new Uint8Array(to - from),
