@@ -1,10 +1,9 @@
 // Runs the application and the JUnit test of docs/develop/spring.md as the page prints them, with each starter.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { promisify } from 'node:util';
+import { outputOf } from '../../../src/common/subprocess.test.support.ts';
 import type { Env, Suite } from '../runner.ts';
 import { prepareSpring, ROOT, type SpringStarter } from '../toolchain.ts';
 
@@ -40,10 +39,9 @@ async function runExample(env: Env, starter: SpringStarter): Promise<void> {
   const options = {
     cwd: env.dir,
     env: { ...process.env, PATH: `${installCommand(env)}${delimiter}${process.env['PATH']}` },
-    timeout: LIMIT_MS,
+    timeoutMs: LIMIT_MS,
   };
-  const run = (command: string, ...args: string[]): Promise<{ stdout: string }> =>
-    promisify(execFile)(command, args, options).catch((error) => assert.fail(`${error.message}${error.stdout}`));
+  const run = (command: string, ...args: string[]): Promise<string> => outputOf(command, args, options);
 
   const classPath = `${classes}${delimiter}${prepareSpring(() => {}, starter)}/*`;
   const sources = [...files.keys()].filter((name) => name.endsWith('.java')).map((name) => join(classes, name));
@@ -51,7 +49,7 @@ async function runExample(env: Env, starter: SpringStarter): Promise<void> {
   // RocketMQ's clients write their logs below the home folder.
   const jvm = [`-Duser.home=${env.dir}`, '-XX:TieredStopAtLevel=1', '-cp', classPath];
   const launcher = 'org.junit.platform.console.ConsoleLauncher';
-  const { stdout } = await run('java', ...jvm, launcher, 'execute', '--select-class', 'shop.OrdersTest');
+  const stdout = await run('java', ...jvm, launcher, 'execute', '--select-class', 'shop.OrdersTest');
   assert.match(stdout, /\b1 tests successful/);
 }
 
