@@ -5,6 +5,7 @@ import { abortable, throwIfAborted } from '../connection/abort.ts';
 import { isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
+import { noRoutesError } from '../connection/route-warnings.ts';
 import type { PopSources } from '../fetch/pop-sources.ts';
 import type { ReceiveRequest } from '../fetch/receive-calls.ts';
 import { ReceiveCalls } from '../fetch/receive-calls.ts';
@@ -121,7 +122,7 @@ export class SimpleMember extends PopMember {
     if (targets.every((one) => typeof one === 'string')) throw new GantryError('CONFIG_VALUE', targets[0]!);
     while (this.unroutedTopics().length === this.topics().length) {
       const leftMs = request.deadline - this.#clock.monotonic();
-      if (leftMs <= 0) throw new GantryError('NO_ROUTE', `no route to ${this.topics().join(', ')} is known`);
+      if (leftMs <= 0) throw new GantryError('NO_ROUTE', noRoutesError(this.topics()));
       await this.waiter.sleep(Math.min(RETRY_MS, leftMs));
       await this.rebalance();
       if (!this.isRunning() || signal?.aborted) return [];
