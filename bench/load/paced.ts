@@ -1,7 +1,7 @@
 // Sends far below the broker's capacity, and measures each send's latency from its planned time. This shows how the
 // broker's other work affects a producer.
 
-import type { Load, LoadStatistics, LoadResult, SendShape } from '../../src/cli/bench/index.ts';
+import type { Load, LoadResult, LoadStatistics, SendShape } from '../../src/cli/bench/index.ts';
 import { loadOn } from './drive.ts';
 
 export const CONNECTIONS = 8;
