@@ -56,7 +56,7 @@ export function settingsPage(): string {
   });
   return page(
     'Settings',
-    "These are all settings that have an effect. Their names are RocketMQ's, and Gantry's own begin with `gantry`. [Compatibility](compatibility.md#settings-that-cannot-apply) lists those of RocketMQ that cannot apply. `gantry config explain KEY` shows a setting with its value in force.",
+    "These are all the settings that have an effect. Their names are RocketMQ's, and Gantry's own begin with `gantry`. [Compatibility](compatibility.md#settings-that-cannot-apply) lists those of RocketMQ that cannot apply. `gantry config explain KEY` shows a setting with its value in force.",
     'The line below each description gives the default, and says what [`gantry config set`](commands.md#changing-a-running-server) can do. If a setting is **live**, a change takes effect at once. If it **needs a restart**, a change takes effect at the next start. If it is **fixed**, stored files depend on the setting, so no request can change it.',
     ...sections,
   );

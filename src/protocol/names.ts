@@ -1,5 +1,5 @@
 // The names of topics and groups: which are allowed, which belong to the system, and which are made from the name of a
-// group. No other file spells them out. RocketMQ keeps them in TopicValidator, MixAll and PopAckConstants.
+// group. RocketMQ keeps them in TopicValidator, MixAll and PopAckConstants.
 //
 // `gantry/broker` exports this file as `topicNames`, so nothing in it may be renamed or removed.
 

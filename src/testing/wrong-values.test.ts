@@ -264,7 +264,7 @@ test('consumers outlive wrong values', async () => {
           changeInvisibleDuration: [popped, 1000],
           deadLetter: [popped, 'why'],
         },
-        ['messages'],
+        ['messages', 'useOrderOfGroup'],
       ),
       firstTurn(simple, { maxMessages: 1, invisibleDurationMs: 1, awaitDurationMs: 1 }),
       ...methods(popped!, { runInTrace: [() => {}], parse: [schema] }, [

@@ -6,15 +6,10 @@
 // every round. So the restored store leaves a question here and waits for longer than a round, and a running master
 // answers it.
 //
-// A restored store does not ask if `gantryBucketTakeOver` names the epoch, or if it has since copied newer messages of
-// the backup from a master. A store with `isRehearsal` refuses without asking, and so does a store whose original has
-// stored a manifest since the restore.
-//
-// A store whose `writer` is older than the manifest's `restored.epoch` has been superseded, and refuses. The exception
-// is a store whose log continues the bucket's with more messages, unless there has been a fork since: it asks in the
-// same way, at most once an hour, and goes on if nobody answers. That supersedes the restored store in turn. For
-// `gantryRetentionGraceHours` after `restored.atMs` nothing expires, so the other store finds all that it needs if it
-// returns.
+// An original that a restored store has superseded asks in the same way, at most once an hour, whether that store is
+// still running. `chooseAfterRestore` in take-over.ts decides who asks, and who may then write the backup. Nothing
+// expires for `gantryRetentionGraceHours` after such a change of writer, so the superseded store finds all that it
+// needs if it returns.
 
 import { EPOCHS, writerOfMarker } from '../format/index.ts';
 import { type Bucket, exists, listAll } from '../target/index.ts';

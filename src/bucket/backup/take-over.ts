@@ -191,7 +191,9 @@ function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): vo
  * two is in use.
  *
  * - The restored store takes the backup over unless it is a rehearsal, or the original has outlived the restore: it has
- *   stored a manifest since, or it answers a question (epoch-markers.ts).
+ *   stored a manifest since, or it answers a question (epoch-markers.ts). No question is asked if
+ *   `gantryBucketTakeOver` names the original's writer epoch, or if the restored store has since copied newer messages
+ *   of the backup from a master.
  * - After that, the original is superseded. It takes the backup back only if it has new messages, the bucket has none
  *   of the restored store, and the restored store does not answer. The restore was a rehearsal then, and is superseded.
  *
@@ -339,7 +341,9 @@ async function judge(deps: UploadDependencies, log: BucketLog, fenced: string | 
   return verdict;
 }
 
-/** Returns the newest progress in the bucket that lies within the log up to `end`. */
+/**
+ * Returns the newest copy of the progress tables, such as consumer offsets, that refers only to the log up to `end`.
+ */
 async function progressWithin(deps: UploadDependencies, head: Manifest, end: number): Promise<TableCopy> {
   const { bucket, logger } = deps;
   const warn = (damage: BucketDamage): void => logger.warn(`${damage.message}; the tables are uploaded again`);

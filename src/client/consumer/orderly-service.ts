@@ -20,8 +20,8 @@ import { ListenerCalls, type ListenerOptions } from './listener-calls.ts';
 import type { RetryPlan } from './retry-plan.ts';
 
 /**
- * An ordered listener returns SUCCESS if it is done. If it returns the other status, the same messages are tried again
- * after a pause.
+ * An ordered listener returns SUCCESS if it is done. If it returns SUSPEND_CURRENT_QUEUE_A_MOMENT, the same messages
+ * are tried again after a pause.
  */
 export type OrderlyStatus = 'SUCCESS' | 'SUSPEND_CURRENT_QUEUE_A_MOMENT';
 

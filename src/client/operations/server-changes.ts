@@ -1,5 +1,5 @@
-// Changes the settings and tables of single servers. The server that knows the facts checks each of these itself, so they
-// need no plan.
+// The operations on a single server, such as changing its settings or expiring its log. The server checks each request
+// itself, so these operations need no plan.
 
 import type { ExtFields, RemotingResponse } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';

@@ -14,10 +14,11 @@ import { SharedTexts } from './shared-texts.ts';
 import { SortedRows } from './sorted-rows.ts';
 
 /**
- * The memory of an entry without its error: of a popped message that has a Job of its own, and of a delayed retry with
- * its entry in the index. Pops without a stored record are not counted, because they have limits of their own.
+ * The memory of a popped message that has a Job of its own, without its error. Pops without a stored record are not
+ * counted, because they have limits of their own.
  */
 export const JOB_BYTES = 164;
+/** The memory of a delayed retry with its entry in the index, without its error. */
 export const RETRY_BYTES = 130;
 
 const { BUFFER, CHECK_POINT, DELAYED, NONE, QUEUE, ROW } = Place;
@@ -81,7 +82,7 @@ export class JobTable {
    */
   #older: Map<number, Job[]> | undefined;
   #retries: RetryRows | undefined;
-  /** The retries have texts of their own, so that all can be forgotten at once. */
+  /** The errors and record ids of the retries are in a separate pool, so that all can be forgotten at once. */
   #retryTexts: SharedTexts | undefined;
   #errors: SharedTexts | undefined;
   /** The number of entries with a check point or a row of kvStore. */

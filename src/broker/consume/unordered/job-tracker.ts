@@ -1,4 +1,4 @@
-// Tracks unordered pops. Each method stores a record first, and then updates the table of jobs (popped, unfinished
+// Tracks unordered pops. A change that needs a record stores it before it updates the table of jobs (popped, unfinished
 // messages). The new record of a job always precedes the acknowledgement of its old record, so a crash can repeat a job
 // but can't lose it.
 //

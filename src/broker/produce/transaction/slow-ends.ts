@@ -293,7 +293,11 @@ function deciderOf(half: StoredMessage, { fromCheck, fromOperator }: End): Decid
   return fromCheck || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES) ? 'check' : 'producer';
 }
 
-/** Returns why an end fails: a commit that stores nothing, or an end that contradicts or is sent by an operator. */
+/**
+ * Returns why the second end of a transaction is refused, or undefined if it is answered with success. It is refused
+ * if a commit follows a rollback, if the two ends disagree and an operator has sent either, or if an operator ends a
+ * transaction whose first outcome is no longer known.
+ */
 function refusalAfter(first: Outcome | undefined, second: Outcome): string | undefined {
   // A commit that its producer has sent in time is not remembered.
   if (first === undefined) return second.by === 'operator' ? 'the transaction has already ended' : undefined;

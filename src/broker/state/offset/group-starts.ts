@@ -1,7 +1,10 @@
-// Records when each consumer group began to read each topic, and which groups were deleted lately
-// (config/gantryGroupStarts.json). In a queue where a group has no offset, it begins with the first message that was
-// stored after the recorded time. RocketMQ has no such table and ignores the file: it treats a group as new in every
-// queue where the group has no offset.
+// The saved table of the facts that decide where a consumer group continues when its offset alone can't tell
+// (config/gantryGroupStarts.json). It records when each group began to read each topic, the limits of offsets after a
+// loss, the members of broadcasting groups, and which groups and topics were deleted lately.
+//
+// In a queue where a group has no offset, the group begins with the first message that was stored after the recorded
+// time. RocketMQ has no such table and ignores the file: it treats a group as new in every queue where the group has no
+// offset.
 
 import {
   getOrCreate,

@@ -330,7 +330,7 @@ export class Checkpointer {
       if (this.#closed) throw log.status.error ?? new GantryError('STORE_CLOSED', 'the store is being closed');
       await change();
       await promised((done) => queueStores.flush(done));
-      // The bounds must not cover a record that is not durable (I5).
+      // The saved bounds of the queues must not cover a record that is not durable (invariant I5).
       await promised((done) => log.syncTo(log.committed, done));
       whenDurable?.();
       this.#saveBoundsNow();
