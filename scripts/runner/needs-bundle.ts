@@ -3,11 +3,17 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 
-/**
- * A test reaches the bundle by its path, by the package's name, through a program that it starts, or by asking a
- * dashboard for its page. A false alarm only costs a build. A test that is missed fails on the missing file.
- */
-const REACHES_BUNDLE = /(?<!\/var)\/lib\/|'lib'|['"]gantry\/|(?:from |import\()'gantry'|node:child_process|dashboard/i;
+/** The signs that a test reaches the bundle. A false alarm only costs a build. A missed test fails on the missing file. */
+const SIGNS = [
+  // It names the folder.
+  /(?<!\/var)\/lib\/|'lib'/,
+  // It imports the package by its name, or looks up the entry points.
+  /['"`]gantry\/|(from |import\()'gantry'|package\.json/,
+  // It starts a program, which may do either.
+  /node:child_process/,
+  // It may ask a dashboard for its page.
+  /dashboard/i,
+];
 const RELATIVE_IMPORT = /(?<=from '|import\('|import ')\.[^']+\.ts(?=')/g;
 
 /** The product is left out, since it imports its dashboard and `child_process` whatever a test does with it. */
@@ -19,7 +25,7 @@ export function needsBundle(testFile: string): boolean {
   const paths = new Set([testFile]);
   for (const path of paths) {
     const text = readFileSync(path, 'utf8');
-    if (path.includes('dashboard') || REACHES_BUNDLE.test(text)) return true;
+    if (path.includes('dashboard') || SIGNS.some((sign) => sign.test(text))) return true;
     for (const [specifier] of text.matchAll(RELATIVE_IMPORT)) {
       const imported = posix.join(path, '..', specifier);
       // A test may hold the text of a program, whose imports are not its own.
