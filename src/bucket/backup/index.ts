@@ -1,5 +1,5 @@
 export { compareLogs, divergenceOf } from './compare-logs.ts';
-export { cutPiece } from './cut-piece.ts';
+export { delimitLogObject } from './delimit-log-object.ts';
 export { rebuildPage } from './rebuild-page.ts';
 export {
   type CompactedSource,

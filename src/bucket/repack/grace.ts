@@ -1,5 +1,6 @@
-// A shorter retention takes effect in the bucket only after a grace period, so that a slip can be undone. The times that
-// are in force are a part of the catalog. So the period outlasts a restart, a failover and a restore with other settings.
+// A shorter retention takes effect in the bucket only after a grace period, so that a mistake can be undone. The times
+// that are in force are a part of the catalog. So the period outlasts a restart, a failover and a restore with other
+// settings.
 
 import { durationText, type Findings, timeText } from '../../common/index.ts';
 import { type Limit, nextLimit } from '../../store/index.ts';
@@ -12,13 +13,13 @@ const FINDING = 'retention-shortened';
 export interface Specs {
   readonly nowMs: number;
   readonly graceMs: number;
-  /** How long the settings want the shared pieces to be kept. */
+  /** How long the settings want the shared log objects to be kept. */
   readonly reservedMs: number;
   /** Returns the time of a topic that has one of its own. */
   keepMs(topic: string): number | undefined;
 }
 
-/** Returns how long the bucket keeps a topic's messages, or without `topic` the shared pieces. */
+/** Returns how long the bucket keeps a topic's messages, or without `topic` the shared log objects. */
 export function keptMs({ kept }: Catalog, topic: string = LOG): number {
   return Math.max(kept.get(topic)?.value ?? 0, kept.get(LOG)?.value ?? 0);
 }

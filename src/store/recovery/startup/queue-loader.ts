@@ -44,7 +44,7 @@ import { chooseBackend } from './choose-backend.ts';
 import { SurveyedBackend } from './compare-backends.ts';
 import { QueueEnds } from './recover-queues.ts';
 import { findShortCopies, trimSecondary } from './recover-secondary.ts';
-import { queueProgress } from './report.ts';
+import { QUEUES_ARE_BUILT, queueProgress } from './report.ts';
 import type { SavedStore } from './survey.ts';
 
 interface QueueLoaderOptions extends SavedStore {
@@ -192,7 +192,7 @@ export class QueueLoader {
     this.#keepsDatabase = plan.keep.includes(ROCKSDB);
     this.#keepsFolder = (topic) => plan.keep.includes(FILES) && !(state.filesLackLight && isLightQueue(topic));
     this.#findings.rebuildReason = plan.rebuildReason;
-    if (plan.rebuildReason !== undefined) logger.warn(`${plan.rebuildReason}: they are built from the log`);
+    if (plan.rebuildReason !== undefined) logger.warn(`${plan.rebuildReason}: ${QUEUES_ARE_BUILT}`);
   }
 
   /** Compares the backends on disk. It opens them in temporary stores, which it closes again. */
@@ -222,11 +222,11 @@ export class QueueLoader {
       // A database that cannot be read may be newer than the files.
       const isBlind = !isRead && !isOurs && !sides.includes(ROCKSDB);
       const whole = isBlind ? [] : present.filter((backend) => (isRead || backend === FILES) && !lacks(backend, false));
-      const isAnew = !whole.includes(leader);
+      const isNew = !whole.includes(leader);
       const addEnds = (light: boolean): void =>
         found.default.addEnds(found.defaultRocksDB, light, this.#surveyedEnds, deleted);
-      if (isAnew) addEnds(false);
-      if (isAnew || lacks(lightLeader, true)) addEnds(true);
+      if (isNew) addEnds(false);
+      if (isNew || lacks(lightLeader, true)) addEnds(true);
       if (!bounds.known) bounds.logMinimum = logMinimum;
       // Light queues may have gone to the database only.
       if (config.enableLmq && !isOurs) this.#findings.database = { checkpoint: rocksDb.checkpoint, isAlone: false };

@@ -1,7 +1,7 @@
 // Chooses a queue for an encoded message, sends it, and tries another broker after a failure. RocketMQ calls this
 // DefaultMQProducerImpl.
 
-import { errorText, GantryError, getOrCreate, pause } from '../../common/index.ts';
+import { errorText, GantryError, getOrCreate, pause, withDetail } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import {
   cappedRoute,
@@ -65,7 +65,7 @@ const UNKNOWN_BROKER = '';
 /** Chooses one of the queues. The list is never empty. */
 export type QueueSelector = (queues: readonly MessageQueue[]) => MessageQueue;
 
-export class SendKernel {
+export class SendProtocol {
   /** Gets a note about each message that is stored. */
   readonly #trace: MessageTrace | undefined;
   readonly #client: ClientInstance;
@@ -155,7 +155,7 @@ export class SendKernel {
           ? isLinkDown(error) || isNobodyServing(error)
           : i < tries && isLinkDown(error);
         if (mayPass && rest > 2 * RECONNECT_MS) {
-          // Nothing was sent, so this is no try, and only the send's own time-out ends the wait.
+          // Nothing was sent, so this does not count as an attempt, and only the send's own time-out ends the wait.
           unreachable++;
           if (clock.monotonic() - began < RECONNECT_MS) this.#pauseSendsTo(queue.brokerName);
           if (chosen === undefined) queues = this.#knownQueues(topic, false) ?? queues;
@@ -165,7 +165,8 @@ export class SendKernel {
         const others = rest > 0 && isQueueGone(error) ? await this.#queuesWithout(queue, queues) : [];
         const rechosen = others.length > 0 ? selector?.(others) : undefined;
         if (others.length > 0 && (rechosen === undefined || queueKey(rechosen) !== queueKey(queue))) {
-          // Nothing was stored, so this is no try. It can't repeat for ever, since the list gets shorter each time.
+          // Nothing was stored, so this does not count as an attempt. The loop still ends, since the list gets shorter
+          // each time.
           queues = others;
           chosen = rechosen;
           i--;
@@ -221,8 +222,8 @@ export class SendKernel {
   }
 
   /**
-   * Returns those of `queues` that are left after a broker has said that it has no queue `gone`. The name server may not
-   * have heard of the change yet, so its answer alone is not enough.
+   * Returns those of `queues` that are left after a broker has said that it has no queue `gone`. The name server may
+   * not have heard of the change yet, so its answer alone is not enough.
    */
   async #queuesWithout(gone: MessageQueue, queues: readonly MessageQueue[]): Promise<MessageQueue[]> {
     const { routes } = this.#client;
@@ -402,5 +403,5 @@ function withHistory(error: unknown, failures: readonly string[], tries: number)
   const others = failures.filter((text) => text !== error.message);
   const note = others.length === 0 ? ` (try ${tries})` : ` (try ${tries}; before: ${others.join('; ')})`;
   if (error instanceof BrokerError) return error.withNote(note);
-  return new GantryError(error.code, `${error.message}${note}`, { cause: error.cause });
+  return withDetail(new GantryError(error.code, `${error.message}${note}`, { cause: error.cause }), error.detail);
 }
