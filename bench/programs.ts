@@ -22,11 +22,11 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
   restore: { file: 'bucket/restore', quick: '--mib 32' },
   'replicas-start': { file: 'replicas/replicas-start' },
   'test-cluster': { file: 'testing/test-cluster' },
-  metrics: { file: 'monitoring/metrics', quick: '--rounds 1 --seconds 1' },
+  metrics: { file: 'monitoring/metrics', quick: '--rounds 1' },
   dashboard: { file: 'monitoring/dashboard', quick: '--rounds 1 --seconds 2' },
   'dead-letters': { file: 'jobs/dead-letters', quick: '--letters 2000' },
   'job-outage': { file: 'jobs/job-outage', quick: '--jobs 2000' },
-  'client-outage': { file: 'clients/client-outage', quick: 'dead 20', nodeOptions: ['--expose-gc'] },
+  'client-outage': { file: 'clients/client-outage', quick: 'dead 45', nodeOptions: ['--expose-gc'] },
 };
 
 export const PROGRAM_ROWS: readonly Row[] = Object.entries(PROGRAMS).map(([name, program]) => ({
