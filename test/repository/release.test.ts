@@ -32,7 +32,8 @@ test('--version, the start and doctor show version, commit and store format', as
   await doctor.end();
   assert.match(doctor.stdout, new RegExp(`^broker-a at .*\n  Gantry ${version} \\(${build}\\)$`, 'm'));
   // On Windows, a signal ends a process at once, without an exit code.
-  assert.equal(await run.stop(), process.platform === 'win32' ? 'SIGTERM' : 0);
+  await run.stop();
+  assert.equal(await run.end(), process.platform === 'win32' ? null : 0);
 });
 
 test('a release takes over the unreleased changes, and refuses a changelog that is not ready', () => {
