@@ -8,7 +8,7 @@ const SIGNS = [
   // It names the folder.
   /(?<!\/var)\/lib\/|'lib'/,
   // It imports the package by its name, or looks up the entry points.
-  /['"]gantry\/|(from |import\()'gantry'|package\.json/,
+  /['"`]gantry\/|(from |import\()'gantry'|package\.json/,
   // It starts a program, which may do either.
   /node:child_process/,
   // It may ask a dashboard for its page.
