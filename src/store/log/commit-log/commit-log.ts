@@ -394,6 +394,11 @@ export class CommitLog {
     finish();
   }
 
+  /** @internal Closes a log to which nothing was appended, without a write or a sync. */
+  abandon(): void {
+    this.#end(() => {}, undefined);
+  }
+
   #end(done: (error: GantryError | undefined) => void, failure: GantryError | undefined): void {
     this.#closed = true;
     this.#tail.cutTo(0);
