@@ -39,6 +39,12 @@ export function contextView(internals: Internals): BrokerContext {
     set beforeLeading(prepare) {
       beforeLeading(async () => prepare());
     },
+    get onDeposed() {
+      return internals.role.onReplaced;
+    },
+    set onDeposed(listener) {
+      internals.role.onReplaced = listener;
+    },
   });
 
   // Several services had a hook `events` of their own. All of them now report to `stats.events`.
@@ -55,7 +61,7 @@ export function contextView(internals: Internals): BrokerContext {
   const adapters: Partial<Record<string, object>> = {
     revive: events,
     pop: { revive: withEvents('pop.revive', services.pop?.revive) },
-    timer: { figures: withEvents('timer.statistics', services.timer?.figures) },
+    timer: { figures: withEvents('timer.figures', services.timer?.statistics) },
     watch: {
       network: () => services.watch.server?.network(),
       haInfo: () => services.watch.server?.haInfo(),

@@ -61,7 +61,7 @@ test('the hooks that a release let a program assign are called', async (t) => {
   offsets.persist();
   assert.ok(calls.includes('saving'));
 
-  timer.statistics.events = new Proxy({} as BrokerEvents, { get: (_, name) => () => calls.push(String(name)) });
+  timer.figures.events = new Proxy({} as BrokerEvents, { get: (_, name) => () => calls.push(String(name)) });
   await server.publish('orders', { body: 'later', deliverAt: server.broker.context.clock.now() + 60_000 });
   await until(() => calls.includes('timerEnqueued'));
 });

@@ -89,8 +89,10 @@ async function runExamples(subject: Subject, chosen: readonly Example[], folder:
 
 /** Some pages have a test in their release, which runs their code in the working directory. */
 function pageCheck({ current, released }: Subject, page: string): Check[] {
-  const test = join(released.root, `dist/test/${page}-page.test.js`);
-  if (!existsSync(test)) return [];
+  // Up to version 0.10.0, these tests are directly in `test`.
+  const paths = ['test/manual', 'test'].map((folder) => join(released.root, `dist/${folder}/${page}-page.test.js`));
+  const test = paths.find((path) => existsSync(path));
+  if (test === undefined) return [];
   const run: Check['run'] = async (folder) => {
     current.installIn(folder);
     symlinkSync(join(released.root, 'docs'), join(folder, 'docs'), 'junction');
