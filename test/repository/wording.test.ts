@@ -68,6 +68,7 @@ const RELEASED_MEMBERS: ReadonlyArray<[folder: RegExp, names: string[]]> = [
   [/^src\/(remoting|proxy)/, ['Claim', 'Claimant', 'claim', 'claims', 'claimant']],
   [/^src\/(store|monitoring\/metrics)/, ['mended', 'unmended', 'mendUnit', 'isSound']],
   [/^src\/bucket\/verify/, ['pieces']],
+  [/^src\/deprecated/, ['onDeposed']],
   [/^src\/monitoring\/dashboard\/server/, ['visitorIp']],
 ];
 const COMMENT = /(?<=^|\s)\/\/ .*|\/\*\*[\s\S]*?\*\//gm;
