@@ -4,7 +4,7 @@ import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import type { Answer, Answered, Caller } from '../load/caller.ts';
 import { Kind } from './ledger.ts';
 import type { Scene } from './scene.ts';
-import { QUEUES, TAGS, TOPICS, uniqueKey } from './traffic.ts';
+import { LATE_GROUP, QUEUES, TAGS, TOPICS, uniqueKey } from './traffic.ts';
 
 /** The places in a record whose hosts are IPv4. Of an offset, only the lower six bytes are read. */
 const At = { QUEUE_ID: 12, QUEUE_OFFSET: 22, PHYSICAL_OFFSET: 30, BODY_LENGTH: 84, BODY: 88 } as const;
@@ -192,7 +192,7 @@ export class LateGroup extends Group {
   #idle: Array<{ queueId: number; offset: number }> = [];
 
   constructor(scene: Scene) {
-    super(scene, TOPICS[0]!, Kind.PULL, 'GID-late');
+    super(scene, TOPICS[0]!, Kind.PULL, LATE_GROUP);
   }
 
   protected start(): void {

@@ -71,7 +71,7 @@ export async function measureDay(name: string, deps: RowDependencies): Promise<W
   return { name, title, steps, others, gantry: rounds.pop()!, java: rounds.pop() ?? [] };
 }
 
-/** It runs only at the fixed rate, since it keeps all messages in memory. */
+/** It shows the least CPU time for a message, so it runs only at the fixed rate. */
 async function measurePlainServer({ base, effort, isQuick }: RowDependencies): Promise<Figures[]> {
   const words = [fileURLToPath(new URL('plain-server.js', import.meta.url)), join(base, 'plain-day')];
   const server = Child.client('plain server', process.execPath, words, { logFile: join(base, 'plain-day.log') });

@@ -1,12 +1,13 @@
 // The limit for the ordinary day on Node: a server that parses each request, writes each message to a file before it
-// answers, and delivers it from memory. It has no queue files, index, check points, rights or statistics, and is not
-// tuned. It takes the path of its file, and prints its address.
+// answers, and delivers it from memory. It forgets a message when all groups have read it, so the late group and the
+// retries read from the file. It has no queue files, index, check points, rights or statistics, and is not tuned. It
+// takes the path of its file, and prints its address.
 
-import { openSync, writeSync } from 'node:fs';
+import { openSync, readSync, writeSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { getOrCreate } from '../../src/common/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
-import { QUEUES } from './traffic.ts';
+import { LATE_GROUP, QUEUES } from './traffic.ts';
 
 const BATCH = 32;
 const RETRY_MS = 1000;
@@ -25,34 +26,81 @@ interface Stored {
   readonly isPaid: boolean;
 }
 
-class Topic {
-  readonly queues = Array.from({ length: QUEUES }, () => ({
-    records: [] as Stored[],
-    pulls: [] as Request[],
-    popped: 0,
-  }));
-  readonly retries: Buffer[] = [];
-  pops: Request[] = [];
+class Queue {
+  /** The position and the size in the file of each message. */
+  readonly positions: number[] = [];
+  readonly sizes: number[] = [];
+  /** The newest messages, which some group has not read. */
+  readonly unread: Stored[] = [];
+  pulls: Request[] = [];
+  /** The next offset of each group. */
+  readonly next: { pull: number; filter: number; pop: number };
+
+  /** A retry topic has only the group that pulls it. */
+  constructor(isRetry: boolean) {
+    const others = isRetry ? Number.POSITIVE_INFINITY : 0;
+    this.next = { pull: 0, filter: others, pop: others };
+  }
+
+  get end(): number {
+    return this.positions.length;
+  }
+
+  /** Returns undefined for a message that is forgotten. */
+  stored(offset: number): Stored | undefined {
+    const index = offset - (this.end - this.unread.length);
+    return index < 0 ? undefined : this.unread[index];
+  }
+
+  record(offset: number): Buffer {
+    return this.stored(offset)?.bytes ?? readFile(this.positions[offset]!, this.sizes[offset]!);
+  }
+
+  forget(): void {
+    const { pull, filter, pop } = this.next;
+    const kept = this.end - Math.min(pull, filter, pop);
+    while (this.unread.length > kept) this.unread.shift();
+  }
 }
 
-const file = openSync(process.argv[2]!, 'w');
+class Topic {
+  readonly queues: Queue[];
+  readonly retries: Buffer[] = [];
+  pops: Request[] = [];
+
+  constructor(name: string) {
+    this.queues = Array.from({ length: QUEUES }, () => new Queue(isRetryTopic(name)));
+  }
+}
+
+const file = openSync(process.argv[2]!, 'w+');
 const topics = new Map<string, Topic>();
-const byOffset = new Map<number, Buffer>();
 const output = new Map<Socket, Buffer[]>();
 const unwritten: Buffer[] = [];
 let logEnd = 0;
 let isScheduled = false;
-let slab = Buffer.alloc(0);
 
-const topicOf = (name: string): Topic => getOrCreate(topics, name, () => new Topic());
+const isRetryTopic = (name: string): boolean => name.startsWith('%');
+const topicOf = (name: string): Topic => getOrCreate(topics, name, () => new Topic(name));
+
+function writeFile(): void {
+  if (unwritten.length > 0) writeSync(file, Buffer.concat(unwritten.splice(0)));
+}
+
+function readFile(position: number, size: number): Buffer {
+  writeFile();
+  const bytes = Buffer.allocUnsafe(size);
+  readSync(file, bytes, 0, size, position);
+  return bytes;
+}
 
 function endTurnSoon(): void {
   if (isScheduled) return;
   isScheduled = true;
   setImmediate(() => {
     isScheduled = false;
-    if (unwritten.length > 0) writeSync(file, Buffer.concat(unwritten.splice(0)));
-    for (const [socket, pieces] of output) socket.write(Buffer.concat(pieces));
+    writeFile();
+    for (const [socket, parts] of output) socket.write(Buffer.concat(parts));
     output.clear();
   });
 }
@@ -71,19 +119,18 @@ function append(name: string, queueId: number, body: Buffer, properties: string)
   const topic = topicOf(name);
   const queue = topic.queues[queueId]!;
   const size = At.BODY + body.length + properties.length;
-  if (slab.length < size) slab = Buffer.alloc(256 << 20);
-  const bytes = slab.subarray(0, size);
-  slab = slab.subarray(size);
+  const bytes = Buffer.allocUnsafe(size).fill(0, 0, At.BODY);
   bytes.writeInt32BE(size);
   bytes.writeInt32BE(queueId, At.QUEUE_ID);
-  bytes.writeUIntBE(queue.records.length, At.QUEUE_OFFSET, 6);
+  bytes.writeUIntBE(queue.end, At.QUEUE_OFFSET, 6);
   bytes.writeUIntBE(logEnd, At.PHYSICAL_OFFSET, 6);
   bytes.writeInt32BE(body.length, At.BODY_LENGTH);
   bytes.set(body, At.BODY);
   bytes.write(properties, At.BODY + body.length, 'latin1');
-  byOffset.set(logEnd, bytes);
+  queue.positions.push(logEnd);
+  queue.sizes.push(size);
   logEnd += size;
-  queue.records.push({ bytes, isPaid: properties.includes('TAGS\u0001paid') });
+  queue.unread.push({ bytes, isPaid: properties.includes('TAGS\u0001paid') });
   unwritten.push(bytes);
   endTurnSoon();
   queue.pulls = queue.pulls.filter((request) => !pull(request));
@@ -97,15 +144,17 @@ function wakePops(topic: Topic): void {
 /** Returns whether the request has been answered. */
 function pull(request: Request): boolean {
   const { consumerGroup = '', queueId, queueOffset, topic = '' } = request.extFields;
-  const { records } = topicOf(topic).queues[Number(queueId)]!;
-  const isFiltered = consumerGroup.endsWith('-2') && !topic.startsWith('%');
+  const queue = topicOf(topic).queues[Number(queueId)]!;
+  const isFiltered = consumerGroup.endsWith('-2') && !isRetryTopic(topic);
   const bodies: Buffer[] = [];
   let next = Number(queueOffset);
-  for (; next < records.length && bodies.length < BATCH; next++) {
-    if (!isFiltered || records[next]!.isPaid) bodies.push(records[next]!.bytes);
+  for (; next < queue.end && bodies.length < BATCH; next++) {
+    if (!isFiltered || queue.stored(next)!.isPaid) bodies.push(queue.record(next));
   }
   if (bodies.length === 0) return false;
-  answer(request, `"nextBeginOffset":"${next}","minOffset":"0","maxOffset":"${records.length}"`, bodies);
+  if (consumerGroup !== LATE_GROUP) queue.next[isFiltered ? 'filter' : 'pull'] = next;
+  queue.forget();
+  answer(request, `"nextBeginOffset":"${next}","minOffset":"0","maxOffset":"${queue.end}"`, bodies);
   return true;
 }
 
@@ -114,8 +163,8 @@ function pop(request: Request): boolean {
   const { queues, retries } = topicOf(request.extFields['topic']!);
   const bodies = retries.splice(0);
   for (const queue of queues) {
-    while (queue.popped < queue.records.length && bodies.length < BATCH)
-      bodies.push(queue.records[queue.popped++]!.bytes);
+    while (queue.next.pop < queue.end && bodies.length < BATCH) bodies.push(queue.record(queue.next.pop++));
+    queue.forget();
   }
   if (bodies.length === 0) return false;
   answer(request, `"popTime":"${Date.now()}","reviveQid":"0","startOffsetInfo":"0 0 0;0 1 0;0 2 0;0 3 0"`, bodies);
@@ -142,13 +191,13 @@ function handle(request: Request, body: Buffer): void {
   answer(request);
   if (code === RequestCode.SEND_MESSAGE_V2) send(extFields, body);
   else if (code === RequestCode.CONSUMER_SEND_MSG_BACK) {
-    const bytes = byOffset.get(Number(offset))!;
-    const copy = bytes.subarray(At.BODY, At.BODY + bytes.readInt32BE(At.BODY_LENGTH));
+    const bodyLength = readFile(Number(offset) + At.BODY_LENGTH, 4).readInt32BE();
+    const copy = readFile(Number(offset) + At.BODY, bodyLength);
     setTimeout(append, RETRY_MS, `%RETRY%${group}`, 0, copy, '');
   } else if (code === RequestCode.CHANGE_MESSAGE_INVISIBLETIME) {
     const failed = topicOf(topic);
     setTimeout(() => {
-      failed.retries.push(failed.queues[Number(queueId)]!.records[Number(offset)]!.bytes);
+      failed.retries.push(failed.queues[Number(queueId)]!.record(Number(offset)));
       wakePops(failed);
     }, RETRY_MS);
   }

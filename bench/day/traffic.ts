@@ -4,6 +4,8 @@ import { SeededRandom } from '../../src/common/index.ts';
 
 export const TOPICS: readonly string[] = Array.from({ length: 50 }, (_, i) => `BenchDay${i}`);
 export const QUEUES = 4;
+/** This group reads the busiest topic a minute behind the others. */
+export const LATE_GROUP = 'GID-late';
 /** The filtering groups subscribe to the first. */
 export const TAGS = ['paid', 'created', 'shipped', 'closed'] as const;
 export const MAX_BODY_BYTES = 16_384;

@@ -9,7 +9,6 @@ import type { Scene } from './scene.ts';
 import { BUSIEST_SHARE } from './traffic.ts';
 
 export const BEHIND_SECONDS = 60;
-/** A JVM that has run for days compiles next to nothing, so this time is left out of the broker's. */
 /** The late group's handlers manage this multiple of their topic's rate. */
 const CATCH_UP_FACTOR = 4;
 const HEARTBEAT_MS = 30_000;
@@ -59,6 +58,7 @@ async function runStep(
   const perSecond = (1000 * sent) / (performance.now() - began);
   await scene.until(() => ledger.underWay === 0);
   const generator = cpuMicros(process.pid) - generatorBefore;
+  // A JVM that has run for days compiles next to nothing, so this time is left out of the broker's.
   const compiler = Math.max(0, compilerMicros(pid) - compilerBefore);
   return {
     'sends/s': perSecond,
