@@ -104,7 +104,7 @@ export function registerProcessors(
   const send = new SendMessageProcessor(context, uniqueIds, heldInput, deduplication);
   const writers = [
     send,
-    new EndTransactionProcessor(context),
+    new EndTransactionProcessor(context, deduplication),
     new AckMessageProcessor(context),
     new ChangeInvisibleTimeProcessor(context),
   ];

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { until } from '../../src/common/until.test.support.ts';
-import { encodeBatch } from '../../src/message/index.ts';
+import { encodeBatch, SysFlag } from '../../src/message/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { FakeClock, type StartBrokerOptions, startBroker, type TestBroker } from '../../src/testing/index.ts';
 import { type Fields, type Frame, jsonRequest, ONEWAY, sendFields, WirePeer } from './wire-peer.ts';
@@ -342,5 +342,64 @@ describe('a message that will not be delivered answers no later send', () => {
     const stored = await after.end('T', 0);
     await after.stop();
     assert.deepEqual([...answers.map(({ ext }) => ext['queueOffset']), stored], ['0', '1', '2', 1]);
+  });
+});
+
+describe('a transactional message that is sent twice', () => {
+  const { TRANSACTION_COMMIT: COMMIT, TRANSACTION_ROLLBACK: ROLLBACK } = SysFlag;
+  /** As in Java's producer, each attempt has a born timestamp of its own. */
+  const begin = (sender: Sender, more: Record<string, string> = {}): Promise<Frame> =>
+    sender.send(
+      { UNIQ_KEY: 'A1', TRAN_MSG: 'true', PGROUP: 'P', tenant: 'a', ...more },
+      { f: '4', g: `${sender.opaque}` },
+    );
+
+  async function end(sender: Sender, { ext }: Frame, outcome: number, isCheck: boolean): Promise<void> {
+    const { code, remark } = await sender.ask(RequestCode.END_TRANSACTION, {
+      producerGroup: 'P',
+      msgId: 'A1',
+      tranStateTableOffset: ext['queueOffset']!,
+      commitLogOffset: String(Number.parseInt(ext['msgId']!.slice(-16), 16)),
+      commitOrRollback: String(outcome),
+      fromTransactionCheck: String(isCheck),
+    });
+    assert.equal(code, 0, remark);
+  }
+
+  async function openTransactions(sender: Sender): Promise<number> {
+    const { transactions } = sender.server.broker.internals;
+    await transactions.check();
+    return [...transactions.progress()].reduce((sum, { open }) => sum + open, 0);
+  }
+
+  const orders = [
+    ['two commits', COMMIT, COMMIT],
+    ['a rollback and a commit', ROLLBACK, COMMIT],
+    ['a commit and a rollback', COMMIT, ROLLBACK],
+  ] as const;
+  for (const [name, one, other] of orders) {
+    for (const between of ['nothing', 'a check', 'stop', 'kill'] as const) {
+      it(`is delivered once after ${name}, with ${between} in between`, async () => {
+        let sender = await Sender.open();
+        const [first, second] = [await begin(sender), await begin(sender)];
+        await end(sender, first, one, between === 'a check');
+        if (between === 'stop' || between === 'kill') sender = await sender.again(between);
+        await end(sender, second, other, false);
+        const stored = await sender.end('T', 0);
+        const { duplicates } = sender;
+        // A kill may lose the record of the first end, which a check then asks for again.
+        const open = between === 'kill' ? 0 : await openTransactions(sender);
+        await sender.stop();
+        assert.deepEqual({ stored, duplicates, open }, { stored: 1, duplicates: one === other ? 1 : 0, open: 0 });
+      });
+    }
+  }
+
+  it('is another message if its content differs', async () => {
+    const sender = await Sender.open();
+    for (const tenant of ['a', 'b']) await end(sender, await begin(sender, { tenant }), COMMIT, false);
+    const stored = await sender.end('T', 0);
+    await sender.stop();
+    assert.equal(stored, 2);
   });
 });

@@ -7,8 +7,9 @@
 // the entries from the end of the log. Retry and dead-letter topics are excluded, because clients send the same
 // UNIQ_KEY there after each failure.
 //
-// A response never names a message that will not be delivered. So transactions are excluded, since the first may be
-// rolled back, and a delayed message is forgotten once it is recalled or cancelled (cancelled-sends.ts).
+// A response never names a message that will not be delivered. So a delayed message is forgotten once it is recalled or
+// cancelled (cancelled-sends.ts). A half message may still be rolled back, so a transaction is de-duplicated when it is
+// committed, and not when it is sent.
 
 import { type Clock, viewOf } from '../../../common/index.ts';
 import {
@@ -54,8 +55,6 @@ type Context = Pick<
 /** The messages of these system topics wait to be stored in another topic. */
 const WAITING_TOPICS: readonly string[] = [SCHEDULE_TOPIC, TIMER_TOPIC];
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS];
-/** This bit is set for both commits and rollbacks. */
-const TRANSACTION_ENDED = SysFlag.TRANSACTION_COMMIT & SysFlag.TRANSACTION_ROLLBACK;
 
 /** The keys of a batch, in order. A member without a key has undefined. */
 export interface BatchKeys {
@@ -179,7 +178,21 @@ export class SendDeduplication {
     return true;
   }
 
-  /** Remembers the single message of the last `begin` if it was stored. */
+  /**
+   * Checks the message that a commit is about to store in `topic`; `table` has read its `properties`. Returns true if it
+   * is a duplicate. Otherwise it must be stored, and then remembered with `keep`.
+   */
+  beginCommit(topic: string, table: PropertyTable, body: Uint8Array, properties: Uint8Array): boolean {
+    this.#pending = undefined;
+    const whole = { bodyStart: 0, bodyEnd: body.length, propertiesStart: 0, propertiesEnd: properties.length };
+    const key = isLeftOut(topic) ? undefined : this.#keyOf(table, body, whole, properties, whole);
+    if (key === undefined) return false;
+    if (this.#find(topic, key, 0, key.length) !== undefined) return true;
+    this.#pending = table;
+    return false;
+  }
+
+  /** Remembers the single message of the last `begin` or `beginCommit` if it was stored. */
   keep(result: PutResult, queueId: number): void {
     const table = this.#pending;
     if (table === undefined || result.status !== PutMessageStatus.PUT_OK) return;
@@ -394,14 +407,15 @@ export class SendDeduplication {
   }
 
   /**
-   * Returns where a record was sent to, or undefined if it is neither a send with a key nor a cancellation. It leaves
-   * the record's properties in the table.
+   * Returns where a record was sent to, or undefined unless it is a send or a commit with a key, or a
+   * cancellation. It leaves the record's properties in the table.
    */
   #sentTo(bytes: Uint8Array, record: RecordView): { topic: string; queueId: number } | undefined {
-    if ((record.sysFlag & TRANSACTION_ENDED) !== 0) return undefined;
+    const transaction = record.sysFlag & SysFlag.TRANSACTION_MASK;
+    if (transaction === SysFlag.TRANSACTION_ROLLBACK) return undefined;
     const table = this.#table;
     table.read(bytes, record.propertiesStart, record.propertiesEnd);
-    if (isTransactional(table)) return undefined;
+    if (isTransactional(table) && transaction !== SysFlag.TRANSACTION_COMMIT) return undefined;
     const stored = Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
     const realTopic = table.get(PropertyBytes.REAL_TOPIC);
     const waits = WAITING_TOPICS.includes(stored);

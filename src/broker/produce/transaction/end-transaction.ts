@@ -3,7 +3,7 @@
 //
 //   fast (this file)      a commit, and the half message is still in memory ─► store its bytes again, without two properties
 //   slow (slow-ends.ts)   a rollback, or it is on disk, invalid, checked before, has its own immunity time,
-//                         or its queue is gone ─► decode it first
+//                         its queue is gone, or it is a duplicate ─► decode it first
 //
 // The fast way creates no objects per message: it reuses this processor's property table, request and result.
 
@@ -26,6 +26,7 @@ import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { SendDeduplication } from '../send/send-deduplication.ts';
 import { type SendTopic, SendTopics } from '../send/send-topics.ts';
 import { refusalOf } from './end-outcome.ts';
 import { isListed } from './half-listing.ts';
@@ -68,6 +69,7 @@ const MAX_DIGITS = 9;
 export class EndTransactionProcessor {
   readonly #context: Context;
   readonly #slow: SlowEnds;
+  readonly #deduplication: SendDeduplication | undefined;
   readonly #record = new RecordView();
   readonly #table = new PropertyTable();
   readonly #put = trustedRequest();
@@ -79,9 +81,10 @@ export class EndTransactionProcessor {
 
   readonly #acks: TurnAnswers;
 
-  constructor(context: Context) {
+  constructor(context: Context, deduplication?: SendDeduplication) {
     this.#context = context;
-    this.#slow = new SlowEnds(context);
+    this.#deduplication = deduplication;
+    this.#slow = new SlowEnds(context, deduplication);
     this.#topics = new SendTopics(context);
     const pool = new ConnectionAnswersPool((writer, old, status) => {
       const refusal = isStored(status) ? undefined : refusalOf(status, context.store.config.maxMessageSize);
@@ -201,13 +204,23 @@ export class EndTransactionProcessor {
     return value;
   }
 
-  /** Commits the half message in `#record`, by storing it in its real topic. Returns false if the store refuses it. */
+  /**
+   * Commits the half message in `#record`, by storing it in its real topic. Returns false if it is a duplicate, or if
+   * the store refuses it.
+   */
   #commit(request: Request, bytes: Uint8Array, origin: SendTopic, queueId: number): boolean {
     const { store, transactions, stats } = this.#context;
     const record = this.#record;
     const table = this.#table;
     table.remove(table.find(PropertyBytes.REAL_TOPIC));
     table.remove(table.find(PropertyBytes.REAL_QID));
+    const isDuplicate = this.#deduplication?.beginCommit(
+      origin.name,
+      table,
+      bytes.subarray(record.bodyStart, record.bodyEnd),
+      bytes.subarray(record.propertiesStart, record.propertiesEnd),
+    );
+    if (isDuplicate === true) return false;
     const put = this.#put;
     put.topic = origin.name;
     put.topicBytes = origin.bytes;
@@ -228,6 +241,7 @@ export class EndTransactionProcessor {
     store.put(put, result);
     // The slow way will fail in the same way and report it.
     if (result.status !== PutMessageStatus.PUT_OK) return false;
+    this.#deduplication?.keep(result, queueId);
     stats.stored(origin.puts, result);
     stats.events?.committed(origin.name, record.bornTimestamp);
     const end = result.wroteOffset + result.wroteBytes;

@@ -2,16 +2,24 @@
 // disk if needed, decodes it, and reports problems. RocketMQ calls this EndTransactionProcessor.
 
 import type { Caller } from '../../../auth/index.ts';
-import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
+import {
+  decodeMessages,
+  PropertyName,
+  PropertyTable,
+  propertiesTextInJavaOrder,
+  type StoredMessage,
+  SysFlag,
+} from '../../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../../remoting/index.ts';
-import { isLost, isStored, PutMessageStatus, putStatusName } from '../../../store/index.ts';
-import { putInternal } from '../../base/internal-put.ts';
+import { isLost, isStored, PutMessageStatus, type PutResult, putStatusName } from '../../../store/index.ts';
+import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { namesOtherMessage } from '../../base/message-identity.ts';
 import { answerLater, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { messageAt, recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { prepareTopic, readableQueue } from '../../state/topic/destination.ts';
+import type { SendDeduplication } from '../send/send-deduplication.ts';
 import { refusalOf } from './end-outcome.ts';
 import { isListedLater } from './half-listing.ts';
 import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';
@@ -61,9 +69,12 @@ export interface End {
 
 export class SlowEnds {
   readonly #context: Context;
+  readonly #deduplication: SendDeduplication | undefined;
+  readonly #table = new PropertyTable();
 
-  constructor(context: Context) {
+  constructor(context: Context, deduplication: SendDeduplication | undefined) {
     this.#context = context;
+    this.#deduplication = deduplication;
   }
 
   /** The producer doesn't know the outcome yet, or has sent an invalid one. */
@@ -244,20 +255,36 @@ export class SlowEnds {
     const message = committed(half, { ...origin, queueId }, schedule.maxDelayLevel);
     // A producer's commit that is lost is asked for again. An operator's is not, so it waits for the disk as a send does.
     message.waitStoreMsgOK = end.fromOperator && !this.#context.state.hasReplicas();
-    const result = putInternal(store, message, storeHost, (status, put, reason) => {
-      if (isLost(status, put)) {
+    const settled = (status: PutMessageStatus, reason: string, result?: PutResult): void => {
+      if (isLost(status, result)) {
         transactions.outcomes.set(half, first);
         logger.warn(`${nameOf(half)} is not committed: ${putStatusName(status)} ${reason}`);
       }
       this.#answerCommit(responder, half, end, status, reason);
-    });
-    if (result.status !== PutMessageStatus.PUT_OK) return;
-    stats.stored(traffic.puts.of(origin.topic), result);
+    };
+    // The transaction of a duplicate ends when the first message is durable, which lies before the log's end.
+    let logEnd = store.watermarks.wrote;
+    if (this.#isDuplicate(origin.topic, message)) {
+      stats.putDuplicates++;
+      store.whenDurable(logEnd, message.waitStoreMsgOK, settled);
+    } else {
+      const result = putInternal(store, message, storeHost, (status, put, reason) => settled(status, reason, put));
+      if (result.status !== PutMessageStatus.PUT_OK) return;
+      this.#deduplication?.keep(result, queueId);
+      stats.stored(traffic.puts.of(origin.topic), result);
+      logEnd = result.wroteOffset + result.wroteBytes;
+    }
     stats.events?.committed(origin.topic, half.bornTimestamp);
-    const logEnd = result.wroteOffset + result.wroteBytes;
     if (!hasEnded && !this.#endInRows(half, origin)) {
       transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, logEnd);
     }
+  }
+
+  #isDuplicate(topic: string, message: InternalMessage): boolean {
+    if (this.#deduplication === undefined) return false;
+    const properties = Buffer.from(propertiesTextInJavaOrder(message.properties));
+    this.#table.read(properties, 0, properties.length);
+    return this.#deduplication.beginCommit(topic, this.#table, message.body, properties);
   }
 
   #answerCommit(responder: Responder, half: StoredMessage, end: End, status: PutMessageStatus, reason: string): void {
