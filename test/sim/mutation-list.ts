@@ -26,6 +26,8 @@ export interface Mutation {
   episode?: string;
   /** The first of the seeds, where what it takes is rare among the first; default 0. */
   from?: number;
+  /** If no known seed reaches the fault, this test file below `src`, as compiled, must notice it instead. */
+  test?: string;
 }
 
 const LOG_SYNC = 'store/log/commit-log/log-sync.js';
@@ -141,6 +143,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'drop a pin: of a file that is being read',
+    test: 'store/log/segment/read-scheduler.test.js',
     changes: [
       {
         file: 'store/log/segment/read-scheduler.js',
@@ -236,7 +239,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'save the offset of a pop before its check point is synced',
-    histories: '--pop',
+    test: 'broker/consume/pop/pop-offsets.test.js',
     changes: [
       { file: 'broker/consume/unordered/pop-queue.js', find: 'ranges[done].logEnd <= flushed', replace: 'true' },
     ],

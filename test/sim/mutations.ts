@@ -1,9 +1,10 @@
 // Shows that the simulation can fail. `npm run mutations` puts each fault of mutation-list.ts into a copy of the
 // compiled engine, runs up to `--seeds` histories (default 300) on it, and prints which seed noticed first and what it
 // said. The exit code is 1 if a fault is not noticed, or if its place in the code is gone. `--only WORD` chooses the
-// mutations whose name holds a word, and `--markdown` prints the results as a table.
+// mutations whose name holds a word, and `--markdown` prints the results as a table. A fault that no known
+// seed reaches names a test file, which runs instead of the histories.
 
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -19,7 +20,7 @@ const { values } = parseArgs({
     markdown: { type: 'boolean', default: false },
   },
 });
-/** This is far longer than any run of the sound engine, so an engine that never ends is noticed too. */
+/** This is far longer than any run of the intact engine, so an engine that never ends is noticed too. */
 const LIMIT_MS = 120_000;
 /** A history of real brokers takes seconds, so their limit grows with the seeds. */
 const BROKERS_SEED_MS = 30_000;
@@ -28,7 +29,7 @@ const compiled = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** What became of a mutated engine. */
 interface Outcome {
-  /** The first seed that noticed; undefined if none did, -1 if the process ended without a verdict. */
+  /** The first seed that noticed; undefined if none did, -1 if a test noticed or the process ended without a verdict. */
   seed: number | undefined;
   said: string;
 }
@@ -40,7 +41,7 @@ function apply(root: string, { file, find, replace }: Change): void {
   const places = text.split(find).length - 1;
   if (places !== 1) {
     throw new Error(
-      `src/${file} holds ${places} times instead of once:\n${find}\nmend the mutation in test/sim/mutation-list.ts`,
+      `src/${file} holds ${places} times instead of once:\n${find}\nupdate the mutation in test/sim/mutation-list.ts`,
     );
   }
   writeFileSync(
@@ -58,10 +59,16 @@ async function run(mutation: Mutation, seeds: string, first?: string): Promise<O
     const original = compiled.replace(/\/(dist|\.build\/[^/]+)$/, '');
     for (const part of ['node_modules', 'test']) symlinkSync(join(original, part), join(project, part));
     for (const change of mutation.changes) apply(root, change);
+    if (mutation.test !== undefined) return runTest(root, mutation.test);
     return await simulate(root, seeds, mutation, first);
   } finally {
     rmSync(project, { recursive: true, force: true });
   }
+}
+
+function runTest(root: string, file: string): Outcome {
+  const { status } = spawnSync(process.execPath, ['--test', join(root, 'src', file)], { timeout: LIMIT_MS });
+  return status === 0 ? { seed: undefined, said: 'NOT NOTICED' } : { seed: -1, said: `${file} fails` };
 }
 
 function simulate(

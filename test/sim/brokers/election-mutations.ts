@@ -22,7 +22,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
   fault('a slave shows what is not confirmed', FOLLOWER, 'Math.min(header.confirmOffset, wrote)', 'wrote'),
   fault('a start shows what is not confirmed', 'store/recovery/startup/replay.js', '> input.confirmed', '> Infinity'),
   fault('a slave reports before its sync', FOLLOWER, '? flushed : committed', '? committed : committed'),
-  fault('append to a log that differs', FOLLOWER, '!(await comparer.matches(offset, known))', 'false'),
+  fault('append to a log that differs', FOLLOWER, '!(await comparer.matches(offset, known))', 'false', 311),
   fault(
     'cut at the start of the common epoch',
     'store/log/history/epochs.js',

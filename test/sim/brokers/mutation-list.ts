@@ -70,10 +70,9 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   },
   notCopied('drains', 'drain'),
   notCopied("operators' rollbacks", 'rollbacks'),
-  fault(
-    'a new slave links every copy of a long timer',
-    '../../../produce/timer/timer-queue',
-    '(known || this.#isRecovering)',
-    'false',
-  ),
+  {
+    name: 'primary state: a new slave links every copy of a long timer',
+    test: 'broker/produce/timer/timer-recovery.test.js',
+    changes: [{ file: 'broker/produce/timer/timer-queue.js', find: '(known || this.#isRecovering)', replace: 'false' }],
+  },
 ];
