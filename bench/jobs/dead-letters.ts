@@ -36,8 +36,7 @@ async function makeLetters(broker: ProbedBroker, admin: AdminClient, producer: P
   for (const [name, count] of [['poison', Number(values.letters)] as const, ['wanted', WANTED] as const]) {
     const message = { topic: TOPIC, body: name.padEnd(BODY_BYTES) };
     for (const end = sent + count; sent < end; sent += BATCH) await producer.sendBatch(Array(BATCH).fill(message));
-    while ((await admin.listJobs(GROUP, { state: 'dead', count: 0 }).catch(() => undefined))?.dead !== sent)
-      await delay(2000);
+    while ((await admin.listDeadJobs(GROUP, { count: 0 }).catch(() => undefined))?.dead !== sent) await delay(2000);
   }
   await worker.close();
 }
@@ -84,11 +83,11 @@ try {
   for (const topic of [TOPIC, 'orders']) await admin.createTopic(topic);
   await makeLetters(broker, admin, producer);
   await producer.send({ topic: 'orders', body: 'warm-up' });
-  const wanted = { state: 'dead', error: 'ECONNREFUSED' } as const;
+  const wanted = { error: 'ECONNREFUSED' };
   await measure('idle', broker, producer, () => delay(2000, 0));
-  await measure('list', broker, producer, async () => (await admin.listJobs(GROUP, wanted)).dead);
-  await measure('retry', broker, producer, async () => (await admin.retryJobs(GROUP, wanted)).changed);
-  await measure('drop', broker, producer, async () => (await admin.dropJobs(GROUP, { state: 'dead' })).changed);
+  await measure('list', broker, producer, async () => (await admin.listDeadJobs(GROUP, wanted)).dead);
+  await measure('retry', broker, producer, async () => (await admin.retryDeadJobs(GROUP, wanted)).changed);
+  await measure('drop', broker, producer, async () => (await admin.dropDeadJobs(GROUP)).changed);
 } finally {
   await broker.stop('SIGKILL');
   rmSync(folder, { recursive: true, force: true });

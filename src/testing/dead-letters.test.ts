@@ -13,7 +13,8 @@ import { storeLetters } from './dead-letters.test.support.ts';
 import { type JobBroker, start, topic } from './jobs.test.support.ts';
 
 const group = 'mailer';
-const DEAD = { state: 'dead' } as const;
+/** The types of the released methods lack this state. */
+const DEAD = { state: 'dead' } as never;
 const WAYS = ['without order', 'in order', 'in order on a shared topic', 'by pulling'] as const;
 
 /** Lets the group fail each body once. It then succeeds with every body, which it adds to the returned list. */
@@ -33,7 +34,7 @@ async function incident(w: JobBroker, way: (typeof WAYS)[number], bodies: string
   consumer.subscribe(topic);
   await w.started(consumer);
   await w.send(...bodies);
-  await until(async () => (await w.mq.listJobs(group, DEAD).catch(() => undefined))?.dead === bodies.length);
+  await until(async () => (await w.mq.listDeadJobs(group).catch(() => undefined))?.dead === bodies.length);
   return runs;
 }
 
@@ -47,7 +48,7 @@ for (const way of WAYS) {
     const { admin, base, fate, mq } = w;
     const ofOther = way === 'in order on a shared topic' ? await w.work('other', 1) : [];
     const runs = await incident(w, way, ['poison-1', 'ann', 'poison-2', 'bob', 'kept']);
-    const { errors, jobs } = await admin.listJobs(group, DEAD);
+    const { errors, jobs } = await admin.listDeadJobs(group);
     const idOf = (key: string): string => jobs.find((job) => job.key === key)!.msgId!;
     assert.deepEqual(errors, [
       { error: 'Error: away', count: 3 },
@@ -56,18 +57,18 @@ for (const way of WAYS) {
     const { attempt, lastError, state, topic: sentTo } = jobs.find(({ key }) => key === 'ann')!;
     assert.deepEqual([state, sentTo, attempt, lastError], ['dead', topic, 1, 'Error: away']);
 
-    const chosen = { ...DEAD, kind: 'Error: away', keys: ['ann', 'bob', 'poison-1'] };
-    const { changed, dead, unmatched, written } = await admin.retryJobs(group, { ...chosen, dryRun: true });
+    const chosen = { kind: 'Error: away', keys: ['ann', 'bob', 'poison-1'] };
+    const { changed, dead, unmatched, written } = await admin.retryDeadJobs(group, { ...chosen, dryRun: true });
     assert.deepEqual([changed, dead, written, unmatched?.keys, runs], [2, 2, false, ['poison-1'], []]);
-    assert.equal((await admin.retryJobs(group, chosen)).changed, 2);
-    assert.equal((await mq.dropJobs(group, { ...DEAD, error: 'no such user' })).changed, 2);
+    assert.equal((await admin.retryDeadJobs(group, chosen)).changed, 2);
+    assert.equal((await mq.dropDeadJobs(group, { error: 'no such user' })).changed, 2);
     await until(() => runs.length === 2);
     await mq.waitUntilConsumed(group);
 
     await mq.restart();
-    assert.equal((await admin.retryJobs(group, chosen)).changed, 0);
+    assert.equal((await admin.retryDeadJobs(group, chosen)).changed, 0);
     assert.deepEqual(
-      [(await admin.listJobs(group, DEAD)).jobs.map(({ key }) => key), await leftInReport(w)],
+      [(await admin.listDeadJobs(group)).jobs.map(({ key }) => key), await leftInReport(w)],
       [['kept'], 1],
     );
     assert.match((await fate(idOf('poison-1'), group)).text, /^dropped by 127/);
@@ -92,7 +93,9 @@ test('without the state dead, no dead letter is selected, and a dead letter cann
     [dead, jobs, changes.map(({ changed }) => changed), await leftInReport(w)],
     [undefined, [], [0, 0], 1],
   );
-  await assert.rejects(w.admin.deadLetterJobs(group, DEAD as never), /can only be retried or dropped/);
+  await assert.rejects(w.admin.deadLetterJobs(group, DEAD), /can only be retried or dropped/);
+  await assert.rejects(w.admin.dropDeadJobs(group, { state: 'waiting' } as never), /can't have the state waiting/);
+  assert.deepEqual(await w.admin.listJobs(group, DEAD), await w.admin.listDeadJobs(group));
 });
 
 test('letters that no retry topic reaches stay, and the result says why', async (t) => {
@@ -101,14 +104,14 @@ test('letters that no retry topic reaches stay, and the result says why', async 
   groups.findOrCreate(group);
   await storeLetters(w.mq.broker.internals, { group, topic }, ['away']);
   for (const dryRun of [true, false]) {
-    const { changed, left } = await w.admin.retryJobs(group, { ...DEAD, dryRun });
+    const { changed, left } = await w.admin.retryDeadJobs(group, { dryRun });
     assert.deepEqual([changed, left[0]!.msgIds], [0, ['letter-0']]);
     assert.match(left[0]!.reason, /cannot tell whether the group reads a retry topic/);
   }
   await w.admin.createSubscriptionGroup(group, { consumeMessageOrderly: true });
   offsets.commit('test', 'other', topic, 0, 0);
-  assert.match((await w.admin.retryJobs(group, DEAD)).left[0]!.reason, /dead-letters replay mailer --to mails/);
-  assert.equal((await w.admin.dropJobs(group, DEAD)).changed, 1);
+  assert.match((await w.admin.retryDeadJobs(group)).left[0]!.reason, /dead-letters replay mailer --to mails/);
+  assert.equal((await w.admin.dropDeadJobs(group)).changed, 1);
 });
 
 /** A group that pops without order, and has a dead letter for each error. No consumer is running. */
@@ -129,10 +132,10 @@ function copiesOf({ mq }: JobBroker): number {
 
 test('a list has pages, and a limit changes the oldest letters', async (t) => {
   const { admin } = await withLetters(t, Array(7).fill('away'));
-  assert.equal((await admin.dropJobs(group, { ...DEAD, limit: 2, dryRun: true })).changed, 2);
-  assert.equal((await admin.dropJobs(group, { ...DEAD, limit: 2 })).changed, 2);
-  const first = await admin.listJobs(group, { ...DEAD, count: 3 });
-  const second = await admin.listJobs(group, { ...DEAD, count: 3, after: first.next });
+  assert.equal((await admin.dropDeadJobs(group, { limit: 2, dryRun: true })).changed, 2);
+  assert.equal((await admin.dropDeadJobs(group, { limit: 2 })).changed, 2);
+  const first = await admin.listDeadJobs(group, { count: 3 });
+  const second = await admin.listDeadJobs(group, { count: 3, after: first.next });
   const numbers = [...first.jobs, ...second.jobs].map(({ msgId }) => msgId!.at(-1));
   assert.deepEqual([numbers.join(''), second.dead, second.next], ['23456', 5, undefined]);
 });
@@ -140,7 +143,7 @@ test('a list has pages, and a limit changes the oldest letters', async (t) => {
 test('many letters are replayed around a few that stay, and a client of 0.10.0 learns which', async (t) => {
   const errors = Array.from({ length: 60_000 }, (_, at) => (at % 20_000 === 0 ? 'poison' : 'away'));
   const w = await withLetters(t, errors);
-  assert.equal((await w.admin.retryJobs(group, { ...DEAD, kind: 'away' })).changed, 59_997);
+  assert.equal((await w.admin.retryDeadJobs(group, { kind: 'away' })).changed, 59_997);
   const entry = w.mq.broker.internals.replayed.entry(`${group}@0`)!;
   assert.deepEqual([Object.keys(entry), await leftInReport(w)], [['1-19999', '20001-39999', '40001-59999'], 3]);
 
@@ -156,20 +159,23 @@ test('many letters are replayed around a few that stay, and a client of 0.10.0 l
 test('an action that would need too many ranges is refused before it changes anything', async (t) => {
   const errors = Array.from({ length: 3 * MAX_SETTLED_RANGES + 2 }, (_, at) => (at % 3 === 1 ? 'away' : 'poison'));
   const w = await withLetters(t, errors);
-  const away = { ...DEAD, kind: 'away' };
-  await assert.rejects(w.admin.retryJobs(group, away), /more than 20,000 ranges/);
+  const away = { kind: 'away' };
+  await assert.rejects(w.admin.retryDeadJobs(group, away), /more than 20,000 ranges/);
   assert.deepEqual([copiesOf(w), await leftInReport(w)], [0, errors.length]);
   // The way out that the refusal names must work.
-  assert.equal((await w.admin.retryJobs(group, { ...away, limit: MAX_SETTLED_RANGES })).changed, MAX_SETTLED_RANGES);
-  assert.equal((await w.admin.dropJobs(group, { ...DEAD, kind: 'poison', limit: 10 })).changed, 10);
-  assert.equal((await w.admin.retryJobs(group, away)).changed, 1);
+  assert.equal(
+    (await w.admin.retryDeadJobs(group, { ...away, limit: MAX_SETTLED_RANGES })).changed,
+    MAX_SETTLED_RANGES,
+  );
+  assert.equal((await w.admin.dropDeadJobs(group, { kind: 'poison', limit: 10 })).changed, 10);
+  assert.equal((await w.admin.retryDeadJobs(group, away)).changed, 1);
 });
 
 test('an action waits for a running replay, so that a letter which it reports as dropped does not run', async (t) => {
   const w = await withLetters(t, Array(300).fill('away'));
   let drop: Promise<{ changed: number }> | undefined;
   const onSent = (): void => {
-    drop ??= w.admin.dropJobs(group, DEAD);
+    drop ??= w.admin.dropDeadJobs(group);
   };
   assert.equal(await replayDeadLetters({ ...w.base, group, count: 200, onSent }), 200);
   assert.deepEqual([(await drop!).changed, copiesOf(w), await leftInReport(w)], [100, 200, 0]);
@@ -179,28 +185,28 @@ test('a consumer of the dead-letter topic in a group of its own does not hold an
   const w = await withLetters(t, ['away']);
   const reader = await w.started(new PullConsumer({ ...w.base, group: 'archive' }));
   await reader.assign(await reader.fetchMessageQueues(dlqTopic(group)));
-  assert.equal((await w.admin.dropJobs(group, DEAD)).changed, 1);
+  assert.equal((await w.admin.dropDeadJobs(group)).changed, 1);
 });
 
 test('letters that take the queue offsets of truncated letters are not settled', async (t) => {
   const w = await withLetters(t, ['poison', 'away', 'poison', 'away', 'away']);
   const { replayed } = w.mq.broker.internals;
-  await w.admin.dropJobs(group, { ...DEAD, kind: 'away' });
+  await w.admin.dropDeadJobs(group, { kind: 'away' });
   const entry = replayed.entry(`${group}@0`) as Record<string, number>;
   // This is what a slave has that got the table from its master, and its last letters from a later master.
   replayed.set(`${group}@0`, { ...entry, '3-4': entry['3-4']! + 1, '6-9': 2 ** 40 });
-  const listed = async () => (await w.admin.listJobs(group, DEAD)).jobs.map(({ msgId }) => msgId!.at(-1)).join('');
+  const listed = async () => (await w.admin.listDeadJobs(group)).jobs.map(({ msgId }) => msgId!.at(-1)).join('');
   assert.deepEqual([await listed(), await leftInReport(w)], ['0234', 4]);
   // Version 0.10.0 keeps such a single letter below later ones.
   replayed.set(`${group}@0`, { '1': entry['1']! + 1, '3-4': entry['3-4']! });
-  await w.admin.dropJobs(group, { ...DEAD, key: 'letter-2' });
+  await w.admin.dropDeadJobs(group, { key: 'letter-2' });
   assert.deepEqual([await listed(), await leftInReport(w)], ['01', 2]);
 });
 
 test('a range is forgotten only when the offset that has passed it is saved and copied', async (t) => {
   const w = await withLetters(t, ['away', 'poison']);
   const { offsets, replayed } = w.mq.broker.internals;
-  await w.admin.dropJobs(group, { ...DEAD, kind: 'poison' });
+  await w.admin.dropDeadJobs(group, { kind: 'poison' });
   offsets.commit('test', `gantry-replay-${group}`, dlqTopic(group), 0, 2);
   let isCopied = false;
   const forgetting = replayed.forgetPassed(group, 0, () => until(() => isCopied));

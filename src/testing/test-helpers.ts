@@ -4,7 +4,6 @@ import { type Broker, brokerQuotas, traceOnBroker } from '../broker/index.ts';
 import {
   type Accepted,
   type AnyActionOptions,
-  type AnyListOptions,
   type ContentWithBody,
   changeJobs,
   checkJobAction,
@@ -17,6 +16,7 @@ import {
   listJobs,
   type Message,
   type MessageContent,
+  ofDeadJobs,
   type ReceivedMessage,
   type SendResult,
   traceWith,
@@ -40,7 +40,6 @@ import type {
   JobAction,
   JobChange,
   JobList,
-  ListedJobs,
   MessageTrace,
   QuotaChange,
 } from '../protocol/index.ts';
@@ -199,37 +198,44 @@ export abstract class TestHelpers {
 
   // --- Jobs
 
-  /** Returns one page of a group's dead letters that nobody has replayed or dropped, as `AdminClient.listJobs` does. */
-  listJobs(group: string, options: DeadJobListOptions): Promise<DeadJobList>;
   /**
    * Returns one page of the jobs of a group that pops, as `AdminClient.listJobs` does.
    * @example const { waiting, jobs } = await broker.listJobs('mailer');
    */
-  listJobs(group: string, options?: JobListOptions): Promise<JobList>;
-  async listJobs(group: string, options: AnyListOptions = {}): Promise<ListedJobs> {
+  async listJobs(group: string, options: JobListOptions = {}): Promise<JobList> {
     const checked = checkJobList(group, options);
-    return listJobs(await this.#jobScope(group), checked);
+    return (await listJobs(await this.#jobScope(group), checked)) as JobList;
   }
 
-  /** Replays selected dead letters to their group. */
-  retryJobs(group: string, options: DeadJobActionOptions): Promise<JobChange>;
   /** Runs waiting jobs now, as `AdminClient.retryJobs` does. Unlike `advance`, it makes nothing else due. */
-  retryJobs(group: string, options?: JobActionOptions): Promise<JobChange>;
-  retryJobs(group: string, options: AnyActionOptions = {}): Promise<JobChange> {
+  retryJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'retry', options);
   }
 
-  /** Marks selected dead letters as done, so that no replay sends them. */
-  dropJobs(group: string, options: DeadJobActionOptions): Promise<JobChange>;
   /** Gives waiting jobs up, as `AdminClient.dropJobs` does. */
-  dropJobs(group: string, options?: JobActionOptions): Promise<JobChange>;
-  dropJobs(group: string, options: AnyActionOptions = {}): Promise<JobChange> {
+  dropJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'drop', options);
   }
 
   /** Moves waiting jobs to the dead letters, as `AdminClient.deadLetterJobs` does. */
   deadLetterJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'dead-letter', options);
+  }
+
+  /** Returns one page of the dead letters that nobody has replayed or dropped, as `AdminClient.listDeadJobs` does. */
+  async listDeadJobs(group: string, options: DeadJobListOptions = {}): Promise<DeadJobList> {
+    const checked = ofDeadJobs(checkJobList(group, options));
+    return (await listJobs(await this.#jobScope(group), checked)) as DeadJobList;
+  }
+
+  /** Replays selected dead letters to their group, as `AdminClient.retryDeadJobs` does. */
+  async retryDeadJobs(group: string, options: DeadJobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'retry', ofDeadJobs(checkJobAction(group, options)));
+  }
+
+  /** Marks selected dead letters as done, as `AdminClient.dropDeadJobs` does. */
+  async dropDeadJobs(group: string, options: DeadJobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'drop', ofDeadJobs(checkJobAction(group, options)));
   }
 
   async #changeJobs(group: string, action: JobAction, options: AnyActionOptions): Promise<JobChange> {

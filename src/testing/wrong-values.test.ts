@@ -151,6 +151,9 @@ const ofJobs = {
   retryJobs: jobAction,
   dropJobs: jobAction,
   deadLetterJobs: jobAction,
+  listDeadJobs: ['G', { topic: 'T', count: 1 }],
+  retryDeadJobs: ['G', { topic: 'T', dryRun: false }],
+  dropDeadJobs: ['G', { topic: 'T', dryRun: false }],
 };
 const schema = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
 

@@ -132,6 +132,21 @@ export const TYPED_PROGRAMS: readonly TypedProgram[] = [
       export const answer = (producer: Producer, request: ReceivedMessage, reply: Reply) => producer.reply(request, reply);`,
   },
   {
+    name: 'fake-and-subclass-of-the-calls-on-jobs',
+    releases: ['a51c6e2c', '8293a9ea'],
+    text: `import { AdminClient, type JobActionOptions, type JobList, type JobListOptions } from 'gantry/client';
+      import type { TestBroker } from 'gantry/testing';
+      declare const canned: JobList, admin: AdminClient;
+      export const fake: Pick<AdminClient, 'listJobs'> & Pick<TestBroker, 'listJobs'> = { listJobs: async () => canned };
+      export const dry: Pick<AdminClient, 'retryJobs'> = {
+        retryJobs: (group, options) => admin.retryJobs(group, { ...options, dryRun: true }),
+      };
+      export class Audited extends AdminClient {
+        override listJobs(group: string, options?: JobListOptions) { return super.listJobs(group, options); }
+        override dropJobs(group: string, options?: JobActionOptions) { return super.dropJobs(group, options); }
+      }`,
+  },
+  {
     name: 'user-of-the-context',
     releases: ALL,
     text: `import { type Broker, type BrokerContext, createBrokerContext, registerProcessors } from 'gantry/broker';

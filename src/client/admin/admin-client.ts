@@ -18,7 +18,6 @@ import {
   type JobAction,
   type JobChange,
   type JobList,
-  type ListedJobs,
   type MessageTrace,
   type QueueReset,
   type QuotaChange,
@@ -49,7 +48,6 @@ import { onEvery, viewOf } from '../operations/cluster-access.ts';
 import { applyGroup, deleteGroup, planGroup } from '../operations/group.ts';
 import {
   type AnyActionOptions,
-  type AnyListOptions,
   changeJobs,
   type DeadJobActionOptions,
   type DeadJobListOptions,
@@ -83,7 +81,7 @@ import {
   type QueueStats,
 } from './admin-types.ts';
 import { BrokerFinder } from './broker-finder.ts';
-import { checkJobAction, checkJobList } from './job-options.ts';
+import { checkJobAction, checkJobList, ofDeadJobs } from './job-options.ts';
 import { traceInCluster } from './message-trace.ts';
 
 /** Java's Long.MAX_VALUE, which mqadmin sends too. */
@@ -312,50 +310,61 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Returns one page of a group's dead letters that nobody has replayed or dropped. The group may pop or pull.
-   * @example const { dead, errors } = await admin.listJobs('mailer', { state: 'dead' });
-   * @throws as for the other states
-   */
-  listJobs(group: string, options: DeadJobListOptions): Promise<DeadJobList>;
-  /**
    * Returns one page of the jobs of a group that pops: the messages that run or wait for a retry. Only Gantry's brokers
    * can tell. A broker that is not running may have been retired, so it is left out, and `notes` names it.
    * @example const { waiting, errors, jobs } = await admin.listJobs('mailer', { error: 'ECONNREFUSED' });
    * @throws GantryError CONFIG_VALUE (an unknown or empty field), RESPONSE (no such group, or it only pulls), NO_ROUTE
    * (a broker has only slaves); BrokerError (it is still counting its jobs, or another action runs); as `clusterInfo`
    */
-  listJobs(group: string, options?: JobListOptions): Promise<JobList>;
-  async listJobs(group: string, options: AnyListOptions = {}): Promise<ListedJobs> {
+  async listJobs(group: string, options: JobListOptions = {}): Promise<JobList> {
     const checked = checkJobList(group, options);
-    return listJobs(await this.#jobScope(group), checked);
+    return (await listJobs(await this.#jobScope(group), checked)) as JobList;
   }
 
-  /** Replays selected dead letters to their group. @throws as `listJobs` */
-  retryJobs(group: string, options: DeadJobActionOptions): Promise<JobChange>;
   /**
    * Makes waiting jobs run now. Each keeps its attempts, and does not come again at its old time. Running jobs are left
    * alone, and `left` in the result names any others that stay.
    * @example await admin.retryJobs('mailer', { error: 'ECONNREFUSED' });
    * @throws as `listJobs`
    */
-  retryJobs(group: string, options?: JobActionOptions): Promise<JobChange>;
-  retryJobs(group: string, options: AnyActionOptions = {}): Promise<JobChange> {
+  retryJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'retry', options);
   }
 
-  /** Marks selected dead letters as done, so that no replay sends them. @throws as `listJobs` */
-  dropJobs(group: string, options: DeadJobActionOptions): Promise<JobChange>;
   /**
    * Gives waiting jobs up, without a dead letter. Otherwise it works like `retryJobs`. @throws as `listJobs`
    */
-  dropJobs(group: string, options?: JobActionOptions): Promise<JobChange>;
-  dropJobs(group: string, options: AnyActionOptions = {}): Promise<JobChange> {
+  dropJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'drop', options);
   }
 
   /** Moves waiting jobs to the group's dead letters. Otherwise it works like `retryJobs`. @throws as `listJobs` */
   deadLetterJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
     return this.#changeJobs(group, 'dead-letter', options);
+  }
+
+  /**
+   * Returns one page of a group's dead letters that nobody has replayed or dropped. The group may pop or pull.
+   * @example const { dead, errors } = await admin.listDeadJobs('mailer');
+   * @throws as `listJobs`
+   */
+  async listDeadJobs(group: string, options: DeadJobListOptions = {}): Promise<DeadJobList> {
+    const checked = ofDeadJobs(checkJobList(group, options));
+    return (await listJobs(await this.#jobScope(group), checked)) as DeadJobList;
+  }
+
+  /**
+   * Replays selected dead letters to their group.
+   * @example await admin.retryDeadJobs('mailer', { error: 'ECONNREFUSED' });
+   * @throws as `listJobs`
+   */
+  async retryDeadJobs(group: string, options: DeadJobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'retry', ofDeadJobs(checkJobAction(group, options)));
+  }
+
+  /** Marks selected dead letters as done, so that no replay sends them. @throws as `listJobs` */
+  async dropDeadJobs(group: string, options: DeadJobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'drop', ofDeadJobs(checkJobAction(group, options)));
   }
 
   async #changeJobs(group: string, action: JobAction, options: AnyActionOptions): Promise<JobChange> {

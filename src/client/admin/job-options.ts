@@ -33,6 +33,14 @@ export function checkJobAction(group: string, given: AnyActionOptions): AnyActio
   return checked(group, given, ACTION_RULES);
 }
 
+/** Returns the checked options with the state `dead`. Another state is refused, because it would be ignored. */
+export function ofDeadJobs<Options extends WithAnyState<JobSelection>>(checked: Options): Options {
+  if (checked.state !== undefined && checked.state !== 'dead') {
+    throw new GantryError('CONFIG_VALUE', `a dead letter can't have the state ${checked.state}; leave the state out`);
+  }
+  return { ...checked, state: 'dead' };
+}
+
 /** Elsewhere an unknown field gives a warning. Here it is refused, because ignoring it would select more jobs. */
 function checked<T extends object>(group: string, given: T, rules: Rules<T>): T {
   checkArgument('group', group, is.text);

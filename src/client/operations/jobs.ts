@@ -76,16 +76,10 @@ export interface JobActionOptions extends JobSelection {
 }
 
 /** The options of a list of dead letters. */
-export interface DeadJobListOptions extends Omit<JobListOptions, 'state'> {
-  /** Only this state selects dead letters. */
-  state: 'dead';
-}
+export interface DeadJobListOptions extends Omit<JobListOptions, 'state'> {}
 
 /** The options of an action on dead letters. */
-export interface DeadJobActionOptions extends Omit<JobActionOptions, 'state'> {
-  /** Only this state selects dead letters. */
-  state: 'dead';
-}
+export interface DeadJobActionOptions extends Omit<JobActionOptions, 'state' | 'withHeld'> {}
 
 export type AnyListOptions = WithAnyState<JobListOptions>;
 export type AnyActionOptions = WithAnyState<JobActionOptions>;
@@ -411,12 +405,12 @@ function countsOf({ group, leftOut = [] }: JobScope, { names }: Query, parts: re
 
 function errorsOf(parts: readonly BrokerJobs[]): JobErrorCount[] {
   const all = parts.flatMap((part) => part.errors);
-  if (parts.every((part) => versionOf(part) >= 3)) {
+  if (parts.every((part) => versionOf(part) >= 2)) {
     const kinds = new ErrorCounts();
     for (const { count, error } of all) kinds.add(error, count);
     return kinds.list();
   }
-  // An earlier version selects jobs only by the texts that it has listed itself, so no text is changed.
+  // Version 0.9.0 selects jobs only by the texts that it has listed itself, so no text is changed.
   const byText = groupBy(all, ({ error }) => error);
   const sums = Array.from(byText.values(), (same) => ({ ...same[0], count: sumBy(same, ({ count }) => count) }));
   return sums.sort((a, b) => b.count - a.count);

@@ -183,9 +183,9 @@ export class ModelledGroup {
   /** Previews a replay or a drop of dead letters, and then runs it. Returns how many letters have changed. */
   async actOnLetters(action: 'retry' | 'drop', selection: JobActionOptions): Promise<number> {
     const { model } = this;
-    const options = { ...selection, state: 'dead' } as const;
+    const { state: _, ...options } = selection;
     const what = `${action} of the dead letters of ${this.name} with ${JSON.stringify(options)}`;
-    const run = (dryRun: boolean) => this.#s.operator.admin[`${action}Jobs`](this.name, { ...options, dryRun });
+    const run = (dryRun: boolean) => this.#s.operator.admin[`${action}DeadJobs`](this.name, { ...options, dryRun });
     this.#s.trace(what);
     const selected = model.selectLetters(selection);
     if (model.isAmbiguous(selection, selected)) {
@@ -221,7 +221,7 @@ export class ModelledGroup {
     const onSent = (letter: ReceivedMessage): void => void sent.add(letter.properties.get(PropertyName.LAST_ERROR));
     const act = async (): Promise<JobChange> => {
       await this.#s.time.sleep(this.#s.random.int(30));
-      return await this.#s.operator.admin[`${action}Jobs`](this.name, { state: 'dead', error: cause });
+      return await this.#s.operator.admin[`${action}DeadJobs`](this.name, { error: cause });
     };
     // These brokers create no group by themselves. Until now, the actions have had to do without this group.
     await createGroup(this.#s, REPLAY_GROUP_PREFIX + this.name);
@@ -316,7 +316,7 @@ export class ModelledGroup {
   }
 
   async #listLetters(): Promise<DeadJobInfo[]> {
-    const list = () => attempt(this.#s.operator.admin.listJobs(this.name, { state: 'dead', count: MAX_JOB_PAGE }));
+    const list = () => attempt(this.#s.operator.admin.listDeadJobs(this.name, { count: MAX_JOB_PAGE }));
     return (await this.#s.until(list)).jobs;
   }
 

@@ -107,7 +107,7 @@ export class DeadLetters implements Feature {
 
   async #listed(): Promise<Set<string | undefined>> {
     const { operator } = this.#world;
-    const list = () => operator.admin.listJobs(this.#name, { state: 'dead', count: MAX_JOB_PAGE });
+    const list = () => operator.admin.listDeadJobs(this.#name, { count: MAX_JOB_PAGE });
     const { jobs, next } = await operator.insist('listing dead letters', list);
     assert.equal(next, undefined, 'the dead letters fit on one page');
     return new Set(jobs.map(({ key }) => key));
@@ -152,8 +152,7 @@ export class DeadLetters implements Feature {
     const action = pick(random, ['retry', 'drop'] as const);
     if (action === 'retry') letter.mayRun = true;
     else letter.mayBeDropped = true;
-    const selection = { state: 'dead', shardingKey: name } as const;
-    const result = await attempt(operator.admin[`${action}Jobs`](this.#name, selection));
+    const result = await attempt(operator.admin[`${action}DeadJobs`](this.#name, { shardingKey: name }));
     trace?.(`${action} of the dead letter ${name} in ${this.#name}: ${JSON.stringify(result) ?? 'failed'}`);
     if (!result?.changed || isAtRisk(this.#world)) return;
     letter.told = action;
