@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../common/index.ts';
-import { ErrorCounts, matcherOfKind } from './error-kinds.ts';
+import { ErrorCounts, matcherOfKind, widestKindOf } from './error-kinds.ts';
 import type { JobErrorCount } from './jobs.ts';
 
 function countsOf(errors: readonly string[]): JobErrorCount[] {
@@ -25,6 +25,16 @@ test('a status code keeps errors apart, whatever word it follows and whatever el
     '3 450 4.1.1 <#@example.org>: rejected',
     '6 550 5.1.1 <#@example.org>: rejected',
   ]);
+});
+
+test('a number that is marked as a status code is never masked', () => {
+  const errors = numbered(14, (n) => `HTTP ${500 + (n % 7)} for order ${n}`);
+  const kinds = numbered(7, (n) => `HTTP ${500 + n} for order #`);
+  assert.deepEqual(
+    linesOf(countsOf(errors)),
+    kinds.map((kind) => `2 ${kind}`),
+  );
+  assert.deepEqual(errors.slice(0, 7).map(widestKindOf), kinds);
 });
 
 test('a kind matches the whole error, and its mask matches only a number', () => {

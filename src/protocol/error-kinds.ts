@@ -2,7 +2,8 @@
 //
 // Here a number is any word with a digit, so it may also be an id. Errors that differ only in their numbers have the
 // same shape. A kind is an error in which "#" stands for some of the numbers: for those that have many different values
-// among the errors of that shape. A status code has few values, so it keeps errors apart.
+// among the errors of that shape. A status code usually has few values, so it keeps errors apart. Where a word such as
+// "HTTP" marks it, it is never masked, because scripts choose between a retry and a drop by that code.
 
 import type { JobErrorCount } from './jobs.ts';
 
@@ -11,6 +12,9 @@ const MAX_KINDS = 10_000;
 /** A number is masked if it has more different values than this. */
 const MAX_VALUES = 5;
 const MASK = '#';
+const BEFORE_STATUS = /\b(http|smtp|status|code)\W{1,2}$/i;
+/** This many characters hold the longest match of BEFORE_STATUS, and the character before it. */
+const STATUS_CHARS = 9;
 
 interface Parts {
   /** The text with "#" for every number. */
@@ -27,6 +31,20 @@ function partsOf(text: string): Parts {
     return MASK;
   });
   return { shape, numbers };
+}
+
+/** Tells for each number of a shape whether it is a status code. */
+function statusCodesOf(shape: string): boolean[] {
+  const before = shape.split(MASK).slice(0, -1);
+  return before.map((text) => BEFORE_STATUS.test(text.slice(-STATUS_CHARS)));
+}
+
+/** Returns the error with every number masked but its status codes, which is its kind in version 0.10.0. */
+export function widestKindOf(error: string): string {
+  const { numbers, shape } = partsOf(error);
+  const isStatus = statusCodesOf(shape);
+  let at = -1;
+  return shape.replaceAll(MASK, () => (isStatus[++at] ? numbers[at]! : MASK));
 }
 
 /** Returns a function that tells whether a whole error equals `kind`, in which each "#" stands for any number. */
@@ -50,8 +68,10 @@ class Shape {
   kinds = new Map<string, Kind>();
   /** The different values that each number has had, or undefined once the number is masked. */
   readonly #values: Array<Set<string> | undefined>;
+  readonly #isStatus: readonly boolean[];
 
-  constructor({ numbers }: Parts) {
+  constructor({ numbers, shape }: Parts) {
+    this.#isStatus = statusCodesOf(shape);
     this.#values = numbers.map(() => new Set());
   }
 
@@ -60,7 +80,8 @@ class Shape {
     let hasMasked = false;
     for (const [at, number] of numbers.entries()) {
       const values = this.#values[at];
-      if (values === undefined || (number !== MASK && values.add(number).size <= MAX_VALUES)) continue;
+      if (values === undefined || this.#isStatus[at]) continue;
+      if (number !== MASK && values.add(number).size <= MAX_VALUES) continue;
       this.#values[at] = undefined;
       hasMasked = true;
     }

@@ -89,13 +89,13 @@ test('version 0.9.0 gets no action that it would take for one on more jobs', asy
   assert.deepEqual({ changed, unmatched }, { changed: 1, unmatched: undefined });
 });
 
-test('the errors of an earlier version keep their texts, because it selects jobs only by those', async () => {
-  const errors = [1, 2, 3, 4, 5, 6].map((status) => ({ error: `HTTP 50${status}`, count: 1 }));
+test('the errors of version 0.9.0 keep their texts, because it selects jobs only by those', async () => {
+  const errors = ['request #', 'request 7'].map((error) => ({ error, count: 3 }));
   const listed = async (more: object) =>
     (await listJobs(scopeOf(() => answerOf(ResponseCode.SUCCESS, { waiting: 6, errors, ...more })))).errors;
   assert.deepEqual(await listed({}), errors);
-  assert.deepEqual(await listed(OF_0_10), errors);
-  assert.deepEqual(await listed(OF_TODAY), [{ error: 'HTTP #', count: 6 }]);
+  for (const version of [OF_0_10, OF_TODAY])
+    assert.deepEqual(await listed(version), [{ error: 'request #', count: 6 }]);
 });
 
 /** Two brokers that answer with these fields. Returns the actions that they have carried out. */
