@@ -8,6 +8,7 @@ import { PropertyBytes } from '../../../message/index.ts';
 import { TimerMagic } from '../../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
 import type { RecordFetch } from './record-fetch.ts';
+import { deleteKey } from './timer-put.ts';
 import { NO_TOPIC, TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -99,7 +100,8 @@ export class Cancellations {
         if (missing?.isCold && isRoll) hasUnreadRoll = true;
         if (missing !== undefined) continue;
         const key = message.properties.get(TIMER_DEL_UNIQKEY);
-        if (key !== undefined) keys.add(key);
+        // The key lacks its topic if it was stored before appendTopicForTimerDeleteKey was turned on.
+        if (key !== undefined) keys.add(key).add(deleteKey(this.#state.config, message.realTopic.name, key));
         if (message.realTopic !== NO_TOPIC) topics.push(message.realTopic.name);
       }
       from += batch.length;

@@ -21,8 +21,8 @@ export function encodeProgress(state: TimerState): Uint8Array {
   const bytes = state.checkpoint.encode();
   const view = viewOf(bytes);
   // A master reports only the timer progress that is on its disk. A slave delivers nothing, so it reports its position
-  // in memory. A slave that has acted as master may still hold unreadable messages that it has moved to a later slot,
-  // which its returning master must not skip.
+  // in memory. A slave that has acted as master may still hold messages that it has moved to a later slot, which its
+  // returning master must not skip.
   writeI64(view, READ_TIME_AT, state.follows ? state.appendedMs() : state.deliveredMs());
   writeI64(view, MASTER_OFFSET_AT, state.follows ? state.queueOffset : state.checkpoint.lastTimerQueueOffset);
   return bytes;

@@ -17,7 +17,12 @@ import type { TimerState } from './timer-state.ts';
 
 /** A shutdown waits at most this long for the slot of the timer wheel that is being delivered. */
 const STOP_MS = 1500;
-const { UNIQ_KEY, REAL_QID, TIMER_ROLL_TIMES } = PropertyBytes;
+/**
+ * A slave that acts as master moves a long-delayed message at most this far at a time, so that the message is soon
+ * stored again if the slave is promoted.
+ */
+const ACTING_POSTPONE_MS = 300_000;
+const { UNIQ_KEY, REAL_QID, TIMER_OUT_MS, TIMER_ROLL_TIMES } = PropertyBytes;
 const MAY_BE_RECALLED: Missing = {
   isLater: true,
   reason: 'the timer may have a cancellation for it that cannot be read',
@@ -202,11 +207,15 @@ export class SlotDelivery {
     }
     const message = this.#record;
     const topic = message.realTopic.name;
+    if (this.#wasDeliveredBySlave()) return DROPPED;
     const roll = rollsOn(state, due.magics[i]!, message);
+    if (roll && state.isOnSlave) return this.#keepUntilDue(due, i);
     if (!roll && message.isCancellation) return DROPPED;
     if (!roll && (deletes !== undefined || cancelled !== undefined)) {
       const keys = deleteKeys(topic, message.properties.get(UNIQ_KEY) ?? '');
-      if (keys.some((key) => deletes?.has(key) || cancelled?.has(key))) {
+      // With appendTopicForTimerDeleteKey, a bare id counts only for the topic of its cancellation (`keysOf`).
+      const counted = state.config.appendTopicForTimerDeleteKey ? keys.slice(1) : keys;
+      if (counted.some((key) => deletes?.has(key) || cancelled?.has(key))) {
         statistics.deleted++;
         metrics.add(topic, -1);
         return DROPPED;
@@ -221,6 +230,27 @@ export class SlotDelivery {
     if (roll) queue.noted();
     else statistics.lateness.add(Math.max(0, state.clock.now() - lateFrom));
     return end;
+  }
+
+  /**
+   * A message that is due beyond the timer wheel's range is normally stored again in the log. A slave that acts as
+   * master cannot do that. It must not hand the message to another broker group either, because its cancellation may
+   * be in this group, or come here later. So the slave moves the message, and likewise a cancellation, to later slots
+   * until the due time. Meanwhile its progress stays at the original slot, so that a returning master goes through the
+   * same slots and stores the message again itself.
+   */
+  #keepUntilDue(due: DueUnits, i: number): number {
+    const { state } = this.#deps;
+    const slotMs = state.tick(Math.min(this.#record.number(TIMER_OUT_MS), state.writeMs + ACTING_POSTPONE_MS));
+    state.slots.postpone(due, i, slotMs, countOf(this.#record), 'not due');
+    return DROPPED;
+  }
+
+  /** Returns whether the slave that acted as master has delivered the current message, beyond its reported progress. */
+  #wasDeliveredBySlave(): boolean {
+    const { deliveredBySlave: done, slotMs } = this.#deps.state;
+    if (done === undefined || slotMs >= done.readMs) return false;
+    return this.#record.queueOffset < done.queueOffset && this.#record.number(TIMER_OUT_MS) < done.readMs;
   }
 
   /**

@@ -133,7 +133,10 @@ export class TimerMessageService implements RetentionFloor {
   get position(): TimerPosition | undefined {
     if (this.#work === undefined) return undefined;
     const { state } = this.#work;
-    const readMs = state.appendedMs();
+    const appendedMs = state.appendedMs();
+    // A slave that acts as master moves long-delayed messages to later slots, which holds `appendedMs` back. Those
+    // messages are not due yet, so they must not make its timer look late.
+    const readMs = state.isOnSlave ? state.readMs : appendedMs;
     const { queueOffset, slotMs } = state;
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
@@ -207,6 +210,30 @@ export class TimerMessageService implements RetentionFloor {
    */
   liveProgress(): Uint8Array | undefined {
     return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isRecovering);
+  }
+
+  /**
+   * A slave that keeps long-delayed messages reports a progress that stays before them. This returns the time before
+   * which it has delivered all due messages, if that is later.
+   * @internal
+   */
+  get deliveredPastKeptMs(): number | undefined {
+    const state = this.#work?.state;
+    if (state?.isOnSlave !== true) return undefined;
+    const readMs = state.dueDeliveredMs();
+    return readMs > state.beforeMoves(readMs) ? readMs : undefined;
+  }
+
+  /**
+   * Keeps a returning master from repeating what its slave has delivered beyond the progress in `checkpoint`.
+   * @internal
+   * @throws GantryError RESPONSE.
+   */
+  skipDeliveredBySlave(checkpoint: Uint8Array, deliveredMs: number): void {
+    if (this.#work === undefined) return;
+    const { state } = this.#work;
+    const readMs = state.tick(Math.min(deliveredMs, state.clock.now()));
+    state.deliveredBySlave = { queueOffset: decodeProgress(checkpoint).queueOffset, readMs };
   }
 
   get dataVersion(): { stateVersion: number } | undefined {

@@ -303,7 +303,7 @@ export class TimerQueue {
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
       // The message's own slot of the timer wheel is currently being delivered, so the message goes into the next slot.
       state.slots.link(message, slotMs + state.precisionMs);
-      state.noteMove(slotMs + state.precisionMs, true);
+      state.noteMove(slotMs + state.precisionMs, 'just arrived');
       return true;
     }
     if (message.queueOffset >= this.linked.from && message.queueOffset < this.linked.to) return true;

@@ -27,13 +27,13 @@ function ask(w: TimerBroker, code: number, fields: Record<string, string | numbe
   return w.settle(answer);
 }
 
-const send = (w: TimerBroker, properties: Record<string, string>, body: string): Promise<Answer> =>
+const send = (w: TimerBroker, properties: Record<string, string>, body: string, topic = 'T'): Promise<Answer> =>
   ask(
     w,
     RequestCode.SEND_MESSAGE,
     {
       producerGroup: 'P',
-      topic: 'T',
+      topic,
       defaultTopic: 'TBW102',
       defaultTopicQueueNums: 1,
       queueId: 0,
@@ -106,6 +106,17 @@ test('a send is answered with a handle, and the handle cancels: cancelled, alrea
   assert.deepEqual([late.code, /already delivered/.test(late.remark!)], [604, true]);
   w.broker.context.config.recallMessageEnable = false;
   assert.equal((await recall(w, handles[3]!)).code, ResponseCode.NO_PERMISSION);
+  await w.stop();
+});
+
+test('with appendTopicForTimerDeleteKey, a cancellation with a bare id takes no message of another topic', async () => {
+  const w = await world({ appendTopicForTimerDeleteKey: true });
+  const TIMER_DELIVER_MS = String(w.clock.now() + 5500);
+  for (const id of ['named here', 'named elsewhere']) await send(w, { TIMER_DELIVER_MS }, id);
+  await send(w, { TIMER_DELIVER_MS, TIMER_DEL_UNIQKEY: 'named here' }, 'own');
+  await send(w, { TIMER_DELIVER_MS, TIMER_DEL_UNIQKEY: 'named elsewhere' }, 'foreign', 'U');
+  await w.pass(8000);
+  assert.deepEqual(await w.bodies(), ['named elsewhere']);
   await w.stop();
 });
 

@@ -4,7 +4,7 @@
 import { rollSlot, rollWindow, TimerMagic, TimerSlot, TimerUnit } from '../../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
 import type { TimerRecord } from './timer-record.ts';
-import type { TimerState } from './timer-state.ts';
+import type { Move, TimerState } from './timer-state.ts';
 
 /**
  * A message that is overdue by more than this (seven days) is put into the timer wheel as if it were overdue by exactly
@@ -119,8 +119,8 @@ export class TimerSlots {
    * Moves entry number `i` of `due` to a later slot of the timer wheel. `count` is added to that slot's number of
    * messages: it is 1 for a message, and -1 for a cancellation.
    */
-  postpone(due: DueUnits, i: number, slotMs: number, count: number): void {
-    this.#state.noteMove(slotMs, false);
+  postpone(due: DueUnits, i: number, slotMs: number, count: number, why: Move = 'unreadable'): void {
+    this.#state.noteMove(slotMs, why);
     this.#append(slotMs, due.magics[i]!, due.offsets[i]!, due.sizes[i]!, 0, count);
   }
 

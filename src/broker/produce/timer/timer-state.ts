@@ -34,6 +34,12 @@ export interface TimerDependencies extends PutDependencies {
   readonly topics: TopicConfigManager;
 }
 
+/**
+ * Why a message is moved to a later slot of the timer wheel: it can't be read now, it has arrived while its own slot is
+ * being delivered, or it is not due and a slave can't store it again.
+ */
+export type Move = 'unreadable' | 'just arrived' | 'not due';
+
 export class TimerState {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
@@ -65,11 +71,17 @@ export class TimerState {
    */
   hasForeignMaster = false;
   /**
-   * A message is moved to a later slot of the timer wheel if it can't be read now, or if it arrives while its own slot
-   * is being delivered. The keys are the slots that have received such messages. Each value is the earliest slot that
-   * one of them came from.
+   * The keys are the slots of the timer wheel to which messages were moved. Each value is the earliest slot that one of
+   * those messages came from.
    */
   readonly #moves: Map<number, number>;
+  /** The last slot to which a message was moved that may have been due. A start does not know why messages were moved. */
+  #dueMovedToMs: number;
+  /**
+   * The slave that acted as master has delivered the messages before `queueOffset` that were due before `readMs`. This
+   * master goes through their slots only to store the other messages again.
+   */
+  deliveredBySlave: { readonly queueOffset: number; readonly readMs: number } | undefined;
   readonly #startMs: number;
   /** The log offset at which the record of the last delivered message ends. */
   deliveredEnd = 0;
@@ -120,6 +132,7 @@ export class TimerState {
     this.catchUpTo = queueMax;
     this.readMs = recovered.readMs;
     this.#moves = new Map(recovered.moves);
+    this.#dueMovedToMs = [...this.#moves.keys()].reduce((last, slotMs) => Math.max(last, slotMs), -1);
     this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());
     // `slots` and `timeline` are created last, because they use the other fields of this object. Opening `timeline`
@@ -179,8 +192,9 @@ export class TimerState {
   }
 
   /** Notes that a message is moved from the timer wheel's slot that is being delivered to the later slot `toMs`. */
-  noteMove(toMs: number, isFirstMove: boolean): void {
-    const fromMs = isFirstMove ? this.slotMs : this.beforeMoves(this.slotMs);
+  noteMove(toMs: number, why: Move): void {
+    if (why !== 'not due') this.#dueMovedToMs = Math.max(this.#dueMovedToMs, toMs);
+    const fromMs = why === 'just arrived' ? this.slotMs : this.beforeMoves(this.slotMs);
     this.#moves.set(toMs, Math.min(fromMs, this.#moves.get(toMs) ?? fromMs));
     for (const slotMs of this.#moves.keys()) if (slotMs < this.checkpoint.lastReadTimeMs) this.#moves.delete(slotMs);
   }
@@ -198,11 +212,24 @@ export class TimerState {
 
   /** Returns a time such that all messages that were due before it are delivered, and the deliveries are on disk. */
   deliveredMs(): number {
+    return this.beforeMoves(this.#savedReadMs());
+  }
+
+  /**
+   * Works like `deliveredMs`, or like `appendedMs` on a slave that follows its master. But the result may pass the
+   * original slots of messages that were moved because they are not due.
+   */
+  dueDeliveredMs(): number {
+    const readMs = this.follows ? this.readMs : this.#savedReadMs();
+    return this.#dueMovedToMs < readMs ? readMs : this.beforeMoves(readMs);
+  }
+
+  #savedReadMs(): number {
     // An idle timer saves nothing, so the saved time may be old, or 0. The reported time is advanced past the empty
     // slots, because a Java slave would otherwise step through every tick since the saved time.
     this.advance();
     const next = this.next(this.checkpoint.lastReadTimeMs || this.#startMs, this.readMs);
-    return this.beforeMoves(next < 0 ? this.readMs : next);
+    return next < 0 ? this.readMs : next;
   }
 
   /**

@@ -20,6 +20,7 @@ import {
   type FeatureContext,
   hasActedSince,
   isKept,
+  isNearFault,
   nameIn,
   pick,
   queueOf,
@@ -42,8 +43,6 @@ const LEVELS = [
 const EARLY_MS = 1000 + 2 * MAX_SKEW_MS;
 /** The wheel's range. A message that is due later is stored again after this time. */
 const ROLL_MS = 48 * HOUR_MS;
-/** A fault may repeat what was stored this long before it, since each calm phase ends with a skip of 10 s. */
-const REPEAT_MS = 15_000;
 /** It includes a refresh of the routes, and a rebalance that fails. */
 const MAX_REBALANCE_MS = 75_000;
 
@@ -59,7 +58,6 @@ interface Waiting {
   /** The request with which its producer commits it after an operator's rollback. */
   lateCommit?: ExtFields | undefined;
   recallHandle?: string | undefined;
-  recalledAt?: number;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
   /** When a timed or delayed message is stored again: for another round of the wheel, and when it is due. */
@@ -176,36 +174,20 @@ export class Deliveries implements Feature {
     }
     const waiting = this.state.waiting.get(name);
     assert.ok(waiting !== undefined, `${name} arrives, although it was sent after the time of the restore`);
-    const isHandedOver = queue.brokerName === ADDED_NAME;
-    if (isHandedOver) this.#world.count(`from the second master: ${name.replace(/\d+$/, '')}`);
-    const hasMissedRecall = waiting.fate === 'unwanted' && this.#mayMissRecall(waiting, isHandedOver);
-    if (hasMissedRecall) this.#world.count('recalls that an acting master has parted from their timers');
-    assert.ok(
-      waiting.fate !== 'unwanted' || hasMissedRecall,
-      `${name} arrives, although it was rolled back or recalled`,
-    );
+    if (queue.brokerName === ADDED_NAME) this.#world.count(`from the second master: ${name.replace(/\d+$/, '')}`);
+    assert.ok(waiting.fate !== 'unwanted', `${name} arrives, although it was rolled back or recalled`);
     assert.ok(time.now > waiting.dueAt - EARLY_MS, `${name} arrives ${waiting.dueAt - time.now} ms early`);
     waiting.arrivedAt ??= time.elapsed;
     // A repeat that a fault has caused may reach a consumer late, so the time of its record counts.
     assert.ok(storeTimestamp < (waiting.settledAt ?? Infinity), `${name} is delivered again much later`);
     const place = `${queue.brokerName}@${queueOffset}`;
     waiting.place ??= place;
-    const isNearFault = (at: number) => this.#world.faultTimes.some(({ from, to }) => at > from - REPEAT_MS && at < to);
     if (place !== waiting.place && waiting.storedAt !== undefined) {
-      assert.ok(waiting.storedAt.some(isNearFault), `${name} is stored twice, although no fault came near it`);
+      assert.ok(
+        waiting.storedAt.some((at) => isNearFault(this.#world, at)),
+        `${name} is stored twice, although no fault came near it`,
+      );
     }
-  }
-
-  /** An acting master hands a long timer or a long recall to the second master, while the other may stay behind. */
-  #mayMissRecall({ dueAt, recalledAt, storedAt = [] }: Waiting, isHandedOver: boolean): boolean {
-    const [rolledAt = dueAt] = storedAt;
-    if (recalledAt === undefined || rolledAt >= dueAt) return false;
-    const { appendTopicForTimerDeleteKey, timerRocksDBEnable } = this.#world.setUp.settings;
-    if (timerRocksDBEnable === 'true' && appendTopicForTimerDeleteKey === 'true') {
-      return dueAt - recalledAt > ROLL_MS && hasActedSince(this.#world, recalledAt + ROLL_MS / 2);
-    }
-    // Hours pass at once, so a recall from the hour of the send is stored again together with its message.
-    return isHandedOver && recalledAt > rolledAt - ROLL_MS + HOUR_MS;
   }
 
   #note(kind: string, delayMs: number): [string, Waiting] {
@@ -244,7 +226,6 @@ export class Deliveries implements Feature {
     const handle = waiting.recallHandle!;
     Object.assign(waiting, { fate: 'unsure', recallHandle: undefined });
     if ((await attempt(application.producer.recall(TOPIC, handle))) !== undefined) waiting.fate = 'unwanted';
-    waiting.recalledAt = time.now;
     trace?.(`recall ${name}: ${waiting.fate}`);
   }
 

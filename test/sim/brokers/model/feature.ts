@@ -68,6 +68,14 @@ export function pick<T>(random: Random, choices: readonly T[]): T {
   return choices[random.int(choices.length)]!;
 }
 
+/** A fault may repeat what was stored this long before it, since each calm phase ends with a skip of 10 s. */
+const REPEAT_MS = 15_000;
+
+/** Returns whether a fault may have made the timer store a message twice that was due at this wall time. */
+export function isNearFault({ faultTimes }: FeatureContext, at: number): boolean {
+  return faultTimes.some(({ from, to }) => at > from - REPEAT_MS && at < to);
+}
+
 export function queueOf(topic: string, queueId = 0): MessageQueue {
   return { topic, brokerName: BROKER_NAME, queueId };
 }

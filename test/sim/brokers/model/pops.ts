@@ -16,6 +16,7 @@ import {
   type Feature,
   type FeatureContext,
   isKept,
+  isNearFault,
   mayHaveExpired,
   nameIn,
   pick,
@@ -52,6 +53,8 @@ interface Job extends Treated {
   hiddenUntil: number;
   /** When its pops would have ended without an acknowledgement. */
   readonly deadlines: number[];
+  /** When the timer delivers its last reported failure. A crash at that moment can store the retry twice. */
+  retryAt?: number;
 }
 
 export class Pops implements Feature {
@@ -134,7 +137,7 @@ export class Pops implements Feature {
       const changed = await pops.change(popped, waitMs, { gantryFailed: true, gantryLastError: 'declined' });
       const isWaiting = typeof changed === 'object';
       trace?.(`popped ${popped.body} from ${popped.topic}, and failed it for ${waitMs} ms: ${isWaiting}`);
-      if (isWaiting) job.hiddenUntil = poppedAt + waitMs - MARGIN_MS;
+      if (isWaiting) Object.assign(job, { hiddenUntil: poppedAt + waitMs - MARGIN_MS, retryAt: poppedAt + waitMs });
       else job.mayRepeat = true;
     }
   }
@@ -149,6 +152,8 @@ export class Pops implements Feature {
     const job = this.state.get(name);
     assert.ok(job !== undefined, `${name} is popped, although it was sent after the time of the restore`);
     job.mayRepeat ||= job.deadlines.some((deadline) => this.#isNearChangeOfRole(deadline));
+    job.mayRepeat ||=
+      job.retryAt !== undefined && job.retryAt <= this.#world.time.now && isNearFault(this.#world, job.retryAt);
     const fault =
       job.hiddenUntil === Infinity ? 'after its acknowledgement or its end by an action' : 'while it is invisible';
     assert.ok(job.mayRepeat || this.#world.time.now >= job.hiddenUntil, `${name} is popped again ${fault}`);

@@ -51,14 +51,10 @@ export class EscapeSender {
     const { config } = this.#deps;
     const message = this.#asSent(stored);
     const targets = await this.targetsOf(message.topic, message.properties.get(PropertyName.ORIGIN_GROUP));
-    // A check point and its acknowledgements must end up in the same queue. A message that is not due yet must end up
-    // on the same master as the cancellation that recalls it, which has its id. Other messages rotate among the
-    // masters.
+    // A check point and its acknowledgements must end up in the same queue. Other messages rotate among the masters.
     const isPopRecord = message.topic === reviveTopic(config.brokerClusterName);
-    const timerId = stored.topic === TIMER_TOPIC ? stored.properties.get(PropertyName.UNIQ_KEY) : undefined;
-    const key = isPopRecord ? config.brokerName : timerId;
-    const turn = key === undefined ? this.#turn++ : javaStringHash(key) >>> 0;
-    const tries = key === undefined ? targets.length : 1;
+    const turn = isPopRecord ? javaStringHash(config.brokerName) >>> 0 : this.#turn++;
+    const tries = isPopRecord ? 1 : targets.length;
     for (let i = 0; ; i++) {
       const target = targets[(turn + i) % targets.length]!;
       try {
@@ -123,8 +119,6 @@ export class EscapeSender {
       properties.delete(PropertyName.TIMER_OUT_MS);
       properties.delete(PropertyName.TIMER_DELAY_MS);
       properties.delete(PropertyName.TIMER_DELAY_SEC);
-      // Send de-duplication would take a cancellation for a repeat of its message.
-      if (properties.has(PropertyName.TIMER_DEL_UNIQKEY)) properties.delete(PropertyName.UNIQ_KEY);
     }
     if (topic === TRANS_HALF_TOPIC) {
       sysFlag |= SysFlag.TRANSACTION_PREPARED;

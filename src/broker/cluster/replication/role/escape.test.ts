@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { loggedFinding } from '../../../../common/findings.test.support.ts';
-import { sumBy } from '../../../../common/index.ts';
 import { recallHandleOf } from '../../../../message/index.ts';
 import { TIMER_TOPIC, TRANS_GROUP, TRANS_HALF_TOPIC } from '../../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
@@ -141,33 +140,77 @@ test('a master that copies back from an acting slave delivers the timed message 
   assert.equal(stored(back), 1);
 });
 
-for (const names of [['other'], ['other', 'third']]) {
-  test(`a recall follows its long timer to one of ${names.length} masters that de-duplicate sends`, async (t) => {
+for (const [masterReturns, restarts] of [
+  [false, false],
+  [false, true],
+  [true, false],
+  [true, true],
+]) {
+  const title = masterReturns
+    ? 'the returning master can recall it'
+    : 'delivers it when it is due, unless it was recalled';
+  test(`an acting master keeps a long timer${restarts ? ' across a restart' : ''}, and ${title}`, async (t) => {
     const config = { ...ACTING, recallMessageEnable: true, timerRollWindowSlot: 600 };
     const { cluster, readers, master, slave, fail } = await pair(t, config);
-    const others = await Promise.all(
-      names.map((brokerName) => cluster.start({ ...OTHER, brokerName, gantrySendDeduplicationEnable: true })),
-    );
-    for (const other of others) await readers.makeTopic(other, TOPIC);
-    await readers.send(master, TOPIC, ['m'], 0, { TIMER_DELAY_SEC: '7200' });
+    const other = await cluster.start(OTHER);
+    await readers.makeTopic(other, TOPIC);
+    for (const UNIQ_KEY of ['recalled', 'kept']) {
+      await readers.send(master, TOPIC, [UNIQ_KEY], 0, { TIMER_DELAY_SEC: '7200', UNIQ_KEY });
+    }
     await cluster.copied(master, slave);
     const { store, timer } = slave.internals;
     const [timed] = await messagesOf(store, await selectLater(store, TIMER_TOPIC, 0, 0, 1, 1));
-    const recallHandle = recallHandleOf(timed!.properties, master.internals.config.brokerName);
-    await readers.ok(master, RequestCode.RECALL_MESSAGE, { topic: TOPIC, recallHandle });
-    await cluster.until(() => timer.position!.queueOffset === 2);
+    const recall = {
+      topic: TOPIC,
+      recallHandle: recallHandleOf(timed!.properties, master.internals.config.brokerName),
+    };
+    if (!masterReturns) await readers.ok(master, RequestCode.RECALL_MESSAGE, recall);
+    await cluster.until(() => timer.position!.queueOffset === (masterReturns ? 2 : 3));
     await fail();
-    cluster.aheadMs += HOUR_MS;
-    await cluster.until(() => timer.statistics.rolled === 2 && timer.log.isSafe);
-    // If the clock jumped between the two, the message would be due before its recall is read.
-    await cluster.until(() => sumBy(others, (other) => other.internals.timer.position?.queueOffset ?? 0) === 2);
-    cluster.aheadMs += 2 * HOUR_MS;
-    const total = (figure: 'deleted' | 'delivered'): number =>
-      others.reduce((sum, other) => sum + other.internals.timer.statistics[figure], 0);
-    await cluster.until(() => total('deleted') + total('delivered') > 0);
-    assert.deepEqual([total('deleted'), total('delivered')], [1, 0]);
+    const pass = async (ms: number, { internals }: typeof master): Promise<void> => {
+      cluster.aheadMs += ms;
+      const now = internals.clock.now();
+      await readers.hurry(() => internals.timer.position!.readMs > now && internals.timer.log.isSafe);
+    };
+    for (let i = 0; i < 2; i++) await pass(HOUR_MS / 2, slave);
+    assert.deepEqual([stored(other, TIMER_TOPIC), stored(other)], [0, 0]);
+
+    if (restarts) await slave.stop();
+    const acting = restarts ? await cluster.start({ ...config, brokerId: 1 }, { brokerRole: 'SLAVE' }, slave) : slave;
+    await cluster.until(() => acting.internals.role.isActing);
+    const back = masterReturns ? await cluster.start(config, {}, master) : undefined;
+    if (back !== undefined) {
+      await cluster.until(() => back.internals.role.isOnline);
+      await readers.ok(back, RequestCode.RECALL_MESSAGE, recall);
+    }
+    for (let i = 0; i < 3; i++) await pass(HOUR_MS / 2, back ?? acting);
+    assert.deepEqual(await readers.popBodies(back ?? other, GROUP, TOPIC, { initMode: 0 }), ['kept']);
+    assert.equal(stored(other), masterReturns ? 0 : 1);
+    // The postponed messages must not keep the slave from following its master's progress.
+    await pass(0, acting);
   });
 }
+
+test('a returning master stores a kept long timer again, and repeats nothing that its slave has delivered', async (t) => {
+  const config = { ...ACTING, timerRollWindowSlot: 600 };
+  const { cluster, readers, master, slave, fail } = await pair(t, config);
+  const other = await cluster.start(OTHER);
+  await readers.makeTopic(other, TOPIC);
+  for (const [body, seconds] of Object.entries({ long: 7200, kept: 2400, short: 500 })) {
+    await readers.send(master, TOPIC, [body], 0, { TIMER_DELAY_SEC: String(seconds) });
+  }
+  await fail();
+  cluster.aheadMs += HOUR_MS;
+  const now = slave.internals.clock.now();
+  await readers.hurry(() => stored(other) === 2 && (slave.internals.timer.deliveredPastKeptMs ?? 0) > now);
+  const back = await cluster.start(config, {}, master);
+  await cluster.until(() => back.internals.role.isOnline);
+  cluster.aheadMs += 2 * HOUR_MS;
+  const end = back.internals.clock.now();
+  await readers.hurry(() => back.internals.timer.position!.readMs > end && stored(back) > 0);
+  assert.deepEqual(await readers.popBodies(back, GROUP, TOPIC, { initMode: 0 }), ['long']);
+  assert.equal(stored(other), 2);
+});
 
 test('a message that the other master could not replicate still waits for the master', async (t) => {
   const { cluster, readers, master, slave, fail } = await pair(t);

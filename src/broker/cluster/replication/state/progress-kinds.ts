@@ -168,6 +168,8 @@ function timerKind({ config, store, timer }: ProgressDependencies): StateKind {
     const checkpoint = Buffer.from(text, 'base64');
     if (what === 'all' && !(await timer.checkRolls(checkpoint))) return;
     timer.adopt(checkpoint, readObject(fields, 'timerMetrics'), what, 'isForeign' in fields);
+    const deliveredMs = readInteger(fields, 'timerDeliveredMs');
+    if (what === 'further' && deliveredMs !== undefined) timer.skipDeliveredBySlave(checkpoint, deliveredMs);
   };
   let lastEnd = -1;
   return {
@@ -182,6 +184,7 @@ function timerKind({ config, store, timer }: ProgressDependencies): StateKind {
       return {
         timerMissingTo: isIncomplete ? String(store.minOffsetInQueue(TIMER_TOPIC, 0)) : undefined,
         timer: progress && `"${base64(progress)}"`,
+        timerDeliveredMs: timer.deliveredPastKeptMs?.toString(),
         timerMetrics: withStatistics && timer.enabled ? timer.metrics.text() : undefined,
       };
     },
