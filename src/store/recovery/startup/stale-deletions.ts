@@ -20,9 +20,15 @@ export async function checkDeletionsFitLog(store: FoundStore, survey: Survey, sc
   const { bounds, clean, deleted, durable, root } = store;
   // A Java broker truncates its log in a failover, and does not know the file.
   if (!clean || (durable === undefined && survey.replicaFile !== undefined)) return;
-  const end = await logEndBelowDeletions(store, durable?.flushed ?? scanFrom);
-  const unknownToBounds = new Set(durable === undefined ? [] : bounds.deletedSince);
-  const stale = [...deleted.topics()].filter((topic) => deleted.endOf(topic) > end || unknownToBounds.has(topic));
+  let stale: string[];
+  if (durable !== undefined && bounds.deletedSince !== undefined) {
+    // These bounds name every topic with messages, so any other deletion hides nothing. Version 0.10.0 could finish a
+    // deletion beside its shutdown, and the log then went on past it.
+    stale = bounds.deletedSince.filter((topic) => deleted.endOf(topic) >= durable.flushed);
+  } else {
+    const end = await logEndBelowDeletions(store, durable?.flushed ?? scanFrom);
+    stale = [...deleted.topics()].filter((topic) => deleted.endOf(topic) > end);
+  }
   if (stale.length === 0) return;
   throw new GantryError(
     'STORE_DAMAGED',
