@@ -36,6 +36,7 @@ test('a change is written in place into a writable file that is mounted by itsel
     tables: [],
     blackList: '',
   });
+  assert.equal(config.mayFileBeReset, true);
   for (const hours of [168, 9]) {
     config.change(Buffer.from(`fileReservedTime=${hours}`), 'a test', 1);
     assert.equal(fs.readFileSync(path, 'utf8'), `fileReservedTime=${hours}\n`);

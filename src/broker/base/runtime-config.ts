@@ -129,6 +129,11 @@ export class RuntimeConfig {
     return this.#options.settings.file?.isTemporary === true;
   }
 
+  /** Whether a deployment may undo the changes that are saved in the file. @internal */
+  get mayFileBeReset(): boolean {
+    return this.#options.settings.file?.mayBeReset === true;
+  }
+
   /** Does the same as `change`, and returns the names of the settings. */
   update(body: Uint8Array, from: string, nowMs: number): string[] {
     return this.change(body, from, nowMs).changes.map(({ key }) => key);

@@ -12,7 +12,7 @@ function start(saved: Map<string, JsonObject>, copyId: string | undefined, inFil
 /** Starts a broker whose file has `inFile`, makes the given changes, and returns the value in force. */
 function startWith(
   saved: Map<string, JsonObject>,
-  given: Partial<SettingDependencies>,
+  { mayFileBeReset = false, ...given }: Partial<SettingDependencies> & { mayFileBeReset?: boolean },
   inFile: string,
   ...changes: string[]
 ) {
@@ -24,6 +24,7 @@ function startWith(
   };
   const settings = {
     hasOwnFile: true,
+    mayFileBeReset,
     knows: () => true,
     value: () => value,
     isGiven: () => true,
@@ -66,6 +67,17 @@ test('an edit of the file is not undone, neither in the original nor after a res
   assert.equal(start(saved, 'copy', '7'), '7');
   assert.equal(start(saved, 'copy', '1'), '2');
   assert.equal(start(saved, 'copy', '1'), '1');
+});
+
+test('a change outlasts a deployment that writes a mounted file again, until that file names another value', () => {
+  const saved = new Map<string, JsonObject>();
+  const mounted = (inFile: string, ...changes: string[]) =>
+    startWith(saved, { mayFileBeReset: true }, inFile, ...changes);
+  mounted('1', '2');
+  assert.equal(mounted('2'), '2');
+  assert.equal(mounted('1'), '2');
+  mounted('2', '3');
+  assert.deepEqual([mounted('1'), mounted('7'), mounted('1')], ['3', '7', '1']);
 });
 
 test('a former master saves an adopted value that a failed request has already put in force', () => {

@@ -7,6 +7,9 @@
 // value before the first change. It then notes its store's identity in `restoredIn`, so that a later edit of its file
 // is not undone. While a change is in force on a broker that is no slave and takes part in no elections, `savedFor`
 // identifies the store's folder. A member that starts in another folder counts as restored, once.
+//
+// A writable file that is mounted into the image receives each change, but a deployment may write its original text
+// again. So the change is `isKept` too, and `atStart` stays the value that the file had before the broker wrote to it.
 
 import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/index.ts';
 import { type BaseDependencies, errorText, type Findings, GantryError } from '../../../../common/index.ts';
@@ -77,7 +80,7 @@ export class SettingKind implements StateKind {
       this.#note(key, String(value), clock.now());
       // A restore needs the original value, which the configuration file is about to lose. And without a lasting
       // file, only the table has the change.
-      if (isFirst || settings.hasTemporaryFile || !settings.hasOwnFile) table.persistIfChanged();
+      if (isFirst || this.#mayLoseChanges) table.persistIfChanged();
     });
   }
 
@@ -103,6 +106,7 @@ export class SettingKind implements StateKind {
       const saved = readText(entry, 'value') ?? '';
       const { isGiven, value: configured } = this.#configured(key);
       const isNewlyGiven = isGiven && entry['wasGiven'] === false && !isRestored;
+      if (settings.mayFileBeReset && saved === configured && !isRestored) continue;
       if (isNewlyGiven || !bases.includes(configured)) {
         if (saved !== configured) {
           logger.info(`${key}=${configured} is configured, so the saved value ${saved} is not used`);
@@ -119,7 +123,7 @@ export class SettingKind implements StateKind {
       table.adoptEntry(key, {
         ...entry,
         wasGiven: isGiven,
-        ...(settings.hasTemporaryFile && { isKept: true }),
+        ...((settings.hasTemporaryFile || settings.mayFileBeReset) && { isKept: true }),
         ...(isNewCopy && { restoredIn: copyId }),
         ...(isMember() && { inGroup: true }),
       });
@@ -183,10 +187,26 @@ export class SettingKind implements StateKind {
     return { value: this.#valueOf(key), isGiven: this.#deps.settings.isGiven(key) };
   }
 
+  /** Whether the next start may find a change only in the store. */
+  get #mayLoseChanges(): boolean {
+    const { settings } = this.#deps;
+    return !settings.hasOwnFile || settings.hasTemporaryFile || settings.mayFileBeReset;
+  }
+
+  /** Returns what a start will read for a setting if its file has lost the changes. */
+  #asDeployed(key: string): Configured {
+    const { settings, table } = this.#deps;
+    const entry = table.entry(key);
+    if (settings.mayFileBeReset && entry?.['isKept'] === true) {
+      return { value: readText(entry, 'atStart') ?? '', isGiven: entry['wasGiven'] !== false };
+    }
+    return this.#atStart.get(key) ?? this.#configured(key);
+  }
+
   /** A member takes the master's `original`, because its own file may have kept a change that its table has lost. */
   #note(key: string, value: string, atMs: number, theirs?: string): void {
-    const { hasReplicas, isMaster, settings, table } = this.#deps;
-    const { isGiven: wasGiven, value: atStart } = this.#atStart.get(key) ?? this.#configured(key);
+    const { hasReplicas, isMaster, table } = this.#deps;
+    const { isGiven: wasGiven, value: atStart } = this.#asDeployed(key);
     const original = theirs ?? readText(table.entry(key) ?? {}, 'original') ?? atStart;
     // The change of a single broker is noted too, for its backup and for replicas that may join it.
     table.adoptEntry(key, {
@@ -197,7 +217,7 @@ export class SettingKind implements StateKind {
       original,
       inGroup: !isMaster() || hasReplicas(),
       // A single broker of 0.6.0 dropped its changes at the next start, and an upgrade must not bring those back.
-      ...((!settings.hasOwnFile || settings.hasTemporaryFile) && { isKept: true }),
+      ...(this.#mayLoseChanges && { isKept: true }),
       ...this.#markOfSingle,
     });
   }
