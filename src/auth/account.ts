@@ -46,9 +46,10 @@ export class Account {
     return this.isSuper && this.user.userStatus === 'enable';
   }
 
-  /** Returns undefined if no entry matches. */
+  /** Returns undefined if no entry matches, and the need is not implied. */
   decide(need: Need, sourceIp: string): PolicyEntry['decision'] | undefined {
-    return this.isSuper ? 'Allow' : this.decidingEntry(need, sourceIp)?.decision;
+    if (this.isSuper) return 'Allow';
+    return this.decidingEntry(need, sourceIp)?.decision ?? (need.isImplied ? 'Allow' : undefined);
   }
 
   /** Returns the matching entry that outranks the others, if any matches. */

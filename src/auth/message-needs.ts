@@ -25,5 +25,8 @@ export function messageNeeds(
   // The retry topic of a pull belongs to its group, and each message there names its topic.
   const ofGroup = topicNeed(home, actions);
   const sentTo = properties.get(PropertyName.RETRY_TOPIC);
-  return sentTo ? [ofGroup, topicNeed(sentTo, actions, ofGroup.name)] : [ofGroup];
+  if (!sentTo) return [ofGroup];
+  // The right on the group is enough to pull such a message, so only a denied topic keeps a user from looking it up.
+  const isImplied = actions.every((action) => action === 'Sub' || action === 'Get');
+  return [ofGroup, { ...topicNeed(sentTo, actions, ofGroup.name), isImplied }];
 }

@@ -45,6 +45,8 @@ export interface Need {
   readonly isRoutine?: boolean;
   /** True for a read of one of the broker's own topics, which holds messages or errors of all other topics. @internal */
   readonly showsOtherTopics?: boolean;
+  /** True if it is granted unless an entry denies it. @internal */
+  readonly isImplied?: boolean;
 }
 
 /** Finds a name whatever its case. */

@@ -273,11 +273,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     isGiven: (setting: string): boolean => settings.isGiven(setting),
   };
   const schedule = new ScheduleMessageService(deps, { ...shared, traffic });
-  const rights = new Rights(options.access, store, {
-    hasGroup: (group) => groups.has(group),
-    hasTopic: (topic) => topics.has(topic),
-    parentOfLiteQueue: (name) => liteParts(name)?.parent,
-  });
+  const secret = innerCredentials(options.settings)?.secretKey;
+  const names = {
+    hasGroup: (group: string) => groups.has(group),
+    hasTopic: (topic: string) => topics.has(topic),
+    parentOfLiteQueue: (name: string) => liteParts(name)?.parent,
+  };
+  const rights = new Rights(options.access, store, names, secret);
   const producers = new ProducerManager(config, peerClock, logger, rights);
   const brokerAddress = isIP(config.brokerIP1) === 0 ? `${config.brokerIP1}:${config.listenPort}` : hostText(storeHost);
   const transactions = new TransactionService(deps, { ...shared, producers, brokerAddress });
@@ -418,7 +420,6 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   };
   const { access } = options;
   const accounts = access?.accounts instanceof AccountStore ? access.accounts : undefined;
-  const secret = innerCredentials(options.settings)?.secretKey;
   const state: PrimaryState = createState(
     { ...context, coldLimits, access, accounts, secret, backup: () => backup },
     deps,

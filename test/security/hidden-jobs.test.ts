@@ -85,7 +85,8 @@ test('a user who may read a topic, but is denied Update on it, changes none of i
   await api.logIn(SUPPORT.secretKey, SUPPORT.accessKey);
   const drop = { group: 'long', action: 'drop', apply: true };
   await assert.rejects(api.post('changeJobs', { ...drop, topic: DENIED }), /403 .*Topic:payroll/);
-  assert.equal((await api.post('changeJobs', drop)).changed, 1);
+  await assert.rejects(api.post('changeJobs', drop), /403 .* Choose one/);
+  assert.equal((await api.post('changeJobs', { ...drop, topic: ALLOWED })).changed, 1);
   await assert.rejects(
     api.post('move', { group: 'ordered', topic: DENIED, queue: 0, offset: 0 }),
     /403 .*Topic:payroll/,
@@ -107,6 +108,31 @@ test('the report has the same counts and findings for a user who may not read a 
   const whole = await reportFor(w.admin);
   assert.deepEqual([whole.hidden, whole.hasMark, whole.ids.includes('keys-blocked')], [[], true, true]);
   assert.deepEqual(await reportFor(w.support), { ...whole, hidden: [DENIED], hasMark: false });
+});
+
+test('the sampled keys of a hidden topic have pseudonyms, so that doctor can still compare two brokers', async (t) => {
+  const sampleOf = async (who: 'admin' | 'support') => {
+    const ask = (await deniedTopicBroker(t))[who];
+    const { body } = await ok(ask('GET_BROKER_RUNTIME_INFO', { gantryReport: true, consumerGroup: 'ordered' }));
+    const { groups }: BrokerReport = JSON.parse(`${Buffer.from(body)}`);
+    return groups[0]!.topics.find(({ topic }) => topic === DENIED)!.sampledKeys?.map(({ key }) => key);
+  };
+  const [plain, first, second] = [await sampleOf('admin'), await sampleOf('support'), await sampleOf('support')];
+  assert.deepEqual(plain, [`${MARK}-shard`]);
+  assert.match(String(first), /^\(hidden\) [0-9a-f]{12}$/);
+  assert.deepEqual(second, first);
+});
+
+test('a right on a group that pulls finds the messages that it has sent back, unless their topic is denied', async (t) => {
+  const w = await deniedTopicBroker(t);
+  const { physicalOffset } = w.records.find(({ properties }) => properties.get('REAL_TOPIC') === '%RETRY%pulling')!;
+  const view = async () =>
+    (await w.support('VIEW_MESSAGE_BY_ID', { topic: '%RETRY%pulling', offset: physicalOffset })).code;
+  const ofGroup = rule('Group:pulling', 'Allow', 'Get,Sub');
+  await w.setRights([ofGroup]);
+  assert.equal(await view(), ResponseCode.SUCCESS);
+  await w.setRights([ofGroup, rule(`Topic:${DENIED}`, 'Deny', 'All')]);
+  assert.equal(await view(), ResponseCode.NO_PERMISSION);
 });
 
 test("the broker's own topics are open to a user who is denied no topic, or is allowed them by name", async (t) => {
@@ -142,18 +168,18 @@ test('dead letters are selected with the rights of jobs, and on the page with th
   const w = await deniedTopicBroker(t);
   await ok(w.admin('GANTRY_CHANGE_JOBS', { group: 'long', action: 'dead-letter' }));
   const client = await w.clientOf(SUPPORT);
-  const list = await client.listJobs('long', { state: 'dead' });
+  const list = await client.listDeadJobs('long');
   assert.deepEqual([list.dead, JSON.stringify(list).includes(MARK), list.notes.length], [1, false, 1]);
-  await assert.rejects(client.dropJobs('long', { state: 'dead', topic: DENIED }), /Topic:payroll/);
+  await assert.rejects(client.dropDeadJobs('long', { topic: DENIED }), /Topic:payroll/);
   const asReader = { group: 'long', state: 'dead', asReader: true };
   assert.equal(
     (await w.support('GANTRY_CHANGE_JOBS', { ...asReader, action: 'drop' })).code,
     ResponseCode.INVALID_PARAMETER,
   );
-  assert.equal((await client.dropJobs('long', { state: 'dead' })).changed, 1);
+  assert.equal((await client.dropDeadJobs('long')).changed, 1);
 
   await w.setRights([rule('Group:long', 'Allow', 'Get,Update')]);
-  await assert.rejects(client.listJobs('long', { state: 'dead' }), /Topic:mails/);
+  await assert.rejects(client.listDeadJobs('long'), /Topic:mails/);
   assert.match((await w.support('GANTRY_LIST_JOBS', asReader)).remark!, /Topic:%DLQ%long/);
   await w.setRights([rule('Group:long', 'Allow', 'Sub'), rule('Topic:%DLQ%long', 'Allow', 'Get')]);
   const api = await serve(t, { broker: w.broker });

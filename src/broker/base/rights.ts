@@ -9,6 +9,7 @@
 // gRPC clients share a quota equally. `gantryEscaped` marks the send of a slave that acts as master, for which no quota
 // holds.
 
+import { createHmac, scryptSync } from 'node:crypto';
 import {
   type AccessControl,
   AccountStore,
@@ -40,8 +41,11 @@ export class Rights {
   readonly #access: AccessControl | undefined;
   readonly #store: MessageStore;
   readonly #names: Names;
+  readonly #innerSecret: string | undefined;
+  #pseudonymKey: Buffer | undefined;
 
-  constructor(access: AccessControl | undefined, store: MessageStore, names: Names) {
+  constructor(access: AccessControl | undefined, store: MessageStore, names: Names, innerSecret?: string) {
+    this.#innerSecret = innerSecret;
     this.knowsUsers = access !== undefined && (access.enabled || access.accounts instanceof AccountStore);
     this.#access = access;
     this.#store = store;
@@ -63,6 +67,16 @@ export class Rights {
 
   isSuper(username: string): boolean {
     return this.#access?.accounts.get(username)?.isSuper === true;
+  }
+
+  /**
+   * Returns a name for a hidden text that is the same on all brokers, and from which a user can't guess the text.
+   * Returns undefined without innerClientAuthenticationCredentials, whose password is the only secret that they share.
+   */
+  pseudonymOf(text: string): string | undefined {
+    if (this.#innerSecret === undefined) return undefined;
+    this.#pseudonymKey ??= scryptSync(this.#innerSecret, 'gantry pseudonyms', 32);
+    return createHmac('sha256', this.#pseudonymKey).update(text).digest('hex').slice(0, 12);
   }
 
   /** Returns whether another broker hands over one of its own messages, such as a timer that has fallen due. */

@@ -86,7 +86,8 @@ async function readableBy(
   const readable: GroupSnapshot[] = [];
   for (const group of groups) {
     if (slice.step()) await slice.next();
-    readable.push(withoutHiddenContents(group, (topic) => rights.permits(caller, topic, ['Sub', 'Get'], group.group)));
+    const mayRead = (topic: string): boolean => rights.permits(caller, topic, ['Sub', 'Get'], group.group);
+    readable.push(withoutHiddenContents(group, mayRead, (key) => rights.pseudonymOf(key)));
   }
   return readable;
 }
