@@ -80,6 +80,17 @@ test('the page finds and replays dead letters behind thousands of others, and dr
   assert.equal((await mq.messages('orders')).length, 401);
 });
 
+test('a replay says so if the broker refuses one letter, and replays the others', async (t) => {
+  const { mq, api } = await world(t);
+  position(mq.broker, name, 'orders', 0);
+  await storeLetters(mq.broker.internals, { group: name, topic: 'orders' }, ['away']);
+  await storeLetters(mq.broker.internals, { group: name, topic: '' }, ['away']);
+  await api.logIn();
+  const { brokers } = await api.get('deadLetters', { name });
+  await assert.rejects(api.post('replay', { ...brokers[0], name, to: 'topic' }), /409 Some .* 1 other was replayed/);
+  assert.equal((await mq.messages('orders')).length, 1);
+});
+
 test('a blocking message is moved to the dead letters, and delayed ones are cancelled', async (t) => {
   const { mq, api } = await world(t, { topics: { orders: { readQueueNums: 1, writeQueueNums: 1 } } });
   await mq.publish('orders', 'poison');

@@ -148,6 +148,7 @@ test('a parameter that bypasses caches is accepted, and so is null beside a fiel
   const { api } = await outage(t, 3);
   await api.logIn();
   assert.equal((await api.get('jobs', { name, _: '17', t: '123' })).list!.waiting, 3);
+  await assert.rejects(api.get('jobs', { name, id: '17' }), /400 id is unknown/);
   const drop = (fields: object) => api.post('changeJobs', { group, action: 'drop', apply: true, ...fields });
   await assert.rejects(drop({ topic, key: null }), /400 /);
   assert.equal((await drop({ key: 'k1', topic: null, state: null, msgId: null, error: null })).changed, 1);
@@ -260,7 +261,7 @@ test('under ACL a user needs the rights on group and topics, and the event names
   await assert.rejects(api.post('changeJobs', { group, topic, action: 'drop' }), /403 .* Update on Group/);
   const entries = [{ resource: `Group:${group}`, actions: ['Get', 'Update'], decision: 'Allow' }];
   await admin(RequestCode.AUTH_UPDATE_ACL, { policies: [{ entries }] });
-  assert.match((await api.post('changeJobs', { group, action: 'drop' })).notes.join(), /lacks the permission/);
+  await assert.rejects(api.post('changeJobs', { group, action: 'drop', apply: true }), /403 .* Choose one/);
   assert.equal((await api.post('changeJobs', { group, topic, action: 'drop', apply: true })).written, true);
 });
 

@@ -12,7 +12,8 @@ const MAX_KINDS = 20;
 
 export async function deadLetters(call: SiteCall): Promise<DeadLetterList> {
   const { input } = call;
-  const { answers, missing } = await call.brokers.all(call, 'deadLetters');
+  const inputFor = (): Input => input.with({ withCounts: 'true' });
+  const { answers, missing } = await call.brokers.all(call, 'deadLetters', { inputFor });
   const parts = answers.map(({ label, value }) => ({ broker: label, ...withCounts(input, value) }));
   const ofBrokers = parts.flatMap(({ counts }) => counts.errors);
   const errors = new ErrorCounts();

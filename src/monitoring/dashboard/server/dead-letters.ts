@@ -2,9 +2,9 @@
 // original topic. The broker selects and replays them, as for `gantry jobs --state dead`.
 
 import { deadLetterTopic, replaySomeLetters } from '../../../client/index.ts';
-import { parseJson, sumBy } from '../../../common/index.ts';
+import { countOf, parseJson, sumBy } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
-import { type BrokerJobs, MAX_JOB_PAGE } from '../../../protocol/index.ts';
+import { type BrokerJobs, MAX_JOB_PAGE, widestKindOf } from '../../../protocol/index.ts';
 import { type ExtFields, RequestCode } from '../../../remoting/index.ts';
 import type { DeadLetterRow, MessageDetail, Replayed, Sent } from '../api.ts';
 import type { Call } from './call.ts';
@@ -16,6 +16,8 @@ import { messageRow, requested } from './records.ts';
 export const NO_ERROR = '–';
 /** A broker sends the rows of all pages up to the requested one, since the pages are cut from the rows of all brokers. */
 export const MAX_PAGES = 100;
+/** A dashboard of version 0.10.0 or earlier expects this many of the oldest letters, which it filters and counts itself. */
+const UNCOUNTED_ROWS = 2000;
 /** After this time, a list stops counting, and a replay that has replayed something answers. */
 const MAX_WORK_MS = 3000;
 
@@ -47,15 +49,16 @@ export async function deadLetters(call: Call): Promise<DeadLetterPart> {
   user.requireMessages(topic);
   const now = context.clock.now();
   if (!context.topics.has(topic)) return { now, waiting: 0, rows: [] };
+  if (!input.flag('withCounts')) {
+    const rows = await rowsOf(call, topic, (await oldestOf(call, group, {}, UNCOUNTED_ROWS)).jobs);
+    const masked = rows.map((row) => ({ ...row, kind: widestKindOf(row.kind) }));
+    return { now, waiting: waitingOf(call, group), rows: masked };
+  }
   const chosen = chosenIn(input);
   const wanted = PAGE_ROWS * Math.min(MAX_PAGES, input.whole('page') || 1);
   const { jobs, parts } = await oldestOf(call, group, chosen, wanted);
   const ofAll = Object.keys(chosen).length === 0 ? parts : await listed(call, group, {});
-  const rows: DeadLetterRow[] = [];
-  for (const { record } of jobs) {
-    const found = await call.messageSource.readFrom({ topic, queue: record!.queueId, offset: record!.queueOffset });
-    if (found?.message.queueOffset === record!.queueOffset) rows.push(rowOf(found.message));
-  }
+  const rows = await rowsOf(call, topic, jobs);
   const selectedIn = (all: readonly BrokerJobs[]): number => sumBy(all, ({ letters }) => letters!.selected);
   const counts = {
     read: selectedIn(ofAll),
@@ -63,6 +66,15 @@ export async function deadLetters(call: Call): Promise<DeadLetterPart> {
     matching: selectedIn(parts),
   };
   return { now, waiting: waitingOf(call, group), rows, counts };
+}
+
+async function rowsOf({ messageSource }: Call, topic: string, jobs: BrokerJobs['jobs']): Promise<DeadLetterRow[]> {
+  const rows: DeadLetterRow[] = [];
+  for (const { record } of jobs) {
+    const found = await messageSource.readFrom({ topic, queue: record!.queueId, offset: record!.queueOffset });
+    if (found?.message.queueOffset === record!.queueOffset) rows.push(rowOf(found.message));
+  }
+  return rows;
 }
 
 function waitingOf({ context: { store, topics, unconsumed } }: Call, group: string): number {
@@ -160,7 +172,11 @@ async function replayChosen(
     count += part.changed;
     whyLeft ??= part.left[0]?.reason;
   } while (part.resume !== undefined && (count === 0 || context.peerClock.monotonic() < endMs));
-  if (count === 0 && whyLeft !== undefined) throw new Refusal(409, `Some dead letters stay, because ${whyLeft}.`);
   if (count > 0) logChange(context.logger, user, `replayed dead letters of ${group}`);
+  // While letters remain that were not tried, the caller asks again, and meets the refused ones again.
+  if (part.resume === undefined && whyLeft !== undefined) {
+    const others = count > 0 ? ` ${countOf(count, 'other')} ${count === 1 ? 'was' : 'were'} replayed.` : '';
+    throw new Refusal(409, `Some dead letters stay, because ${whyLeft}.${others}`);
+  }
   return { count, lastCopyId: part.letters!.lastCopyId };
 }

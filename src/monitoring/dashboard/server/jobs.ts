@@ -21,6 +21,8 @@ import { STOPPED, type Topology } from './roster.ts';
 /** The list is short, because the group's queues follow below it. */
 const PAGE_JOBS = 20;
 const SELECTION_FIELDS = ['topic', 'state', 'msgId', 'key', 'shardingKey', 'error', 'kind'];
+/** A list that ignored such a name would show more jobs than were asked for. */
+const LIKE_SELECTION = /^(topic|state|(msg|message)?[-_]?id|(sharding)?[-_]?key|error|kind)s?$/i;
 /** Only a JSON body can hold the lists. */
 const ACTION_FIELDS = [
   'group',
@@ -38,7 +40,11 @@ export async function jobs(call: SiteCall): Promise<JobPage> {
   const { brokers, input, topology, user } = call;
   const group = input.required('name');
   user.requireVisible('Group', group);
-  // A list ignores an unknown field, since HTTP clients add such fields to bypass caches.
+  // A list ignores other unknown fields, since HTTP clients add such fields to bypass caches.
+  const mistaken = Object.keys(input.toJSON()).find(
+    (name) => LIKE_SELECTION.test(name) && !SELECTION_FIELDS.includes(name),
+  );
+  if (mistaken !== undefined) refuseValue(`${mistaken} is unknown. The fields are ${SELECTION_FIELDS.join(', ')}.`);
   input.expectOnce(['name', 'after', ...SELECTION_FIELDS]);
   const selection = selectionIn(input);
   const { masters, missing } = mastersOf(topology);
@@ -77,6 +83,10 @@ export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
   const scope: JobScope = { requests: brokers.requestsOf(user, () => report({})), masters, group };
   // The preview also shows that every master can answer, before the first of them changes anything.
   const preview = await changeJobs(scope, action, { ...options, dryRun: true }).catch(refuse);
+  // A script would take a success to mean that all jobs of the group are changed.
+  if (options.topic === undefined && options.state !== 'dead' && preview.notes.includes(HIDDEN_TOPICS_NOTE)) {
+    throw new Refusal(403, 'You may not see all topics of this group. Choose one.');
+  }
   if (!isApplied) return preview;
   // The log comes first, because an action that fails may still have changed some jobs.
   logChange(deployment.logger, user, `asked to ${action} jobs of ${group}`);
