@@ -1,7 +1,5 @@
 // Runs `gantry backup check`.
 
-import { accessSync, constants } from 'node:fs';
-import { dirname } from 'node:path';
 import {
   type Bucket,
   type BucketCheck,
@@ -20,22 +18,24 @@ import { type BucketOptions, withBucket } from './backup.ts';
 import { warn } from './client-side.ts';
 import { secretsKeyOf, settingsOf } from './store/restore.ts';
 
-export function checkBackup(options: BucketOptions): Promise<void> {
+interface CheckOptions extends BucketOptions {
+  create?: boolean;
+}
+
+export function checkBackup(options: CheckOptions): Promise<void> {
   return withBucket(options, (bucket) => printChecks(bucket, options));
 }
 
-async function printChecks(bucket: Bucket, options: BucketOptions): Promise<void> {
+async function printChecks(bucket: Bucket, options: CheckOptions): Promise<void> {
   const checks: BucketCheck[] = [];
   const note = (check: BucketCheck): void => {
     checks.push(check);
     if (!options.json) print(safeText(`${check.result.padEnd(9)}${check.name.padEnd(13)}${check.text}`));
   };
-  const directory = directoryOfBucket(bucket);
-  // The probes would create a missing directory, and a broker would then take its objects for lost.
-  const isMissing = directory !== undefined && nodeFileSystem.stat(directory) === undefined;
-  if (isMissing) note(checkMissingDirectory(directory, bucket.url, options));
+  const missing = checkDirectory(bucket, options);
+  if (missing !== undefined) note(missing);
   else for await (const check of checkBucket(bucket, systemRandom)) note(check);
-  const canRead = isMissing || checks.some(({ name, result }) => name === 'list' && result === 'passed');
+  const canRead = checks.some(({ name, result }) => name === 'list' && result === 'passed');
   const ofKey = canRead ? await checkSecretsKey(bucket, options) : undefined;
   if (ofKey !== undefined) note(ofKey);
   const found = { bucket: bucket.url, ...bucket.describe?.() };
@@ -45,27 +45,21 @@ async function printChecks(bucket: Bucket, options: BucketOptions): Promise<void
   if (failed.length > 0) throw new CommandFailure(`${countOf(failed.length, 'check')} failed: ${failed.join(', ')}`);
 }
 
-/** A directory may be missing because no broker has run yet. That is no fault, if a broker can create it. */
-function checkMissingDirectory(directory: string, url: string, options: BucketOptions): BucketCheck {
-  const name = 'directory';
+/**
+ * The probes create a missing directory. If its disk is only not mounted, a broker would then take its objects for lost.
+ * Returns the failed check if the probes must not run.
+ */
+function checkDirectory(bucket: Bucket, options: CheckOptions): BucketCheck | undefined {
+  const directory = directoryOfBucket(bucket);
+  if (directory === undefined || nodeFileSystem.stat(directory) !== undefined) return undefined;
   const root = settingsOf(options)('storePathRootDir');
-  if (root !== undefined && readStoreNote(nodeFileSystem, root)?.url === url) {
-    return {
-      name,
-      result: 'failed',
-      text: `${directory} is missing, though ${root} has its backup there; mount its disk`,
-    };
+  const isInUse = root !== undefined && readStoreNote(nodeFileSystem, root)?.url === bucket.url;
+  if (isInUse || options.create === false) {
+    const use = isInUse ? `, though ${root} has its backup there` : '';
+    return { name: 'directory', result: 'failed', text: `${directory} is missing${use}; mount its disk` };
   }
-  let parent = dirname(directory);
-  while (nodeFileSystem.stat(parent) === undefined && dirname(parent) !== parent) parent = dirname(parent);
-  try {
-    // With the separator, a file in place of the folder is refused too.
-    accessSync(`${parent}/`, constants.W_OK | constants.X_OK);
-  } catch (error) {
-    return { name, result: 'failed', text: `${directory} is missing, and cannot be created: ${errorText(error)}` };
-  }
-  warn(`${directory} is missing. If a backup was there, mount its disk; otherwise create it, and run the check again`);
-  return { name, result: 'skipped', text: `${directory} is missing, so the bucket was not tested` };
+  warn(`${directory} is missing, and is created now; if a backup was there, remove it again and mount its disk`);
+  return undefined;
 }
 
 /** Returns undefined if there is neither a key nor anything sealed. */

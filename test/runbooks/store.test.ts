@@ -125,8 +125,8 @@ follow('Backup failing', 'a bucket whose disk is not mounted', async (book) => {
   await book.run('gantry backup check -c broker.conf');
   await book.resolved('backup-failing');
   await book.run('gantry backup verify -c broker.conf');
-  assert.match(await book.gantry(`backup check --from file://${bucket}-other`), /skipped +directory .* not tested/);
-  assert.equal(fs.existsSync(`${bucket}-other`), false);
+  assert.match(await book.gantry(`backup check --from file://${bucket}-other`), /passed +list.*is created now/s);
+  assert.equal(fs.existsSync(`${bucket}-other`), true);
   assert.equal(await server.stop(), 0);
 });
 
@@ -147,8 +147,8 @@ follow('Cold tier failing', 'a bucket that is away, and then has lost an object'
   await world.restart();
   assert.equal(await pulls(), false);
   await book.sees('cold-read-failed');
-  const unmounted = { more: `--from file://${base}/unmounted` };
-  assert.match(await book.run('gantry backup check', unmounted), /is missing. If a backup was there, mount its disk/);
+  const unmounted = { more: `--from file://${base}/unmounted`, exitCode: 1 };
+  assert.match(await book.run('gantry backup check --no-create', unmounted), /is missing; mount its disk/);
   assert.equal(fs.existsSync(`${base}/unmounted`), false);
   world.bucket.outage = undefined;
   await world.group.until(pulls);

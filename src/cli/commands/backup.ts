@@ -17,12 +17,13 @@ export function addBackup(program: Command): void {
     .action(async (options) => (await import('../backup.ts')).backupStatus(options));
   command(backup, 'check', 'Try what a broker needs of a bucket: rights, paging, conditions and a round trip.', {
     notes: `It stores about 1 MiB under probes/ and removes it again, so a broker may be running.
-Run it where the broker runs, with the same environment. A directory that is missing is reported, and not created.`,
+Run it where the broker runs, with the same environment. A directory that is missing is created, unless the store of -c already has its backup there.`,
     failsIf: 'a check fails',
     examples: ['gantry backup check -c broker.conf', 'gantry backup check --from s3://backups/broker-a'],
   })
     .option(...FROM)
     .option(...CONFIG)
+    .option('--no-create', 'fail if the bucket is a directory that is missing')
     .action(async (options) => (await import('../backup-check.ts')).checkBackup(options));
   command(backup, 'verify', 'Read a whole backup, and check that it can be restored.', {
     notes: 'The bucket is only read, and its broker may be running. Without --quick, all of the log is downloaded.',
