@@ -1,6 +1,5 @@
 // Formats messages for the output of commands.
 
-import { once } from 'node:events';
 import type { ReceivedMessage } from '../client/index.ts';
 import { timeText } from '../common/index.ts';
 import type { MessageFate } from '../protocol/index.ts';
@@ -47,7 +46,11 @@ export async function printEachMessage(
   let isFirst = true;
   for await (const message of messages) {
     const text = json ? safeText(JSON.stringify(messageJson(message))) : messageText(message, undefined);
-    if (!process.stdout.write(`${isFirst ? start : separator}${text}`)) await once(process.stdout, 'drain');
+    // The command line reports a failed write, unless the reader has only gone away, as `head` does.
+    const error = await new Promise((resolve) =>
+      process.stdout.write(`${isFirst ? start : separator}${text}`, resolve),
+    );
+    if (error) return;
     isFirst = false;
   }
   if (isFirst) printMessages([], json);

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Run } from '../../src/cli/run.test.support.ts';
 import { silentLogger } from '../../src/common/index.ts';
 import { PullConsumer, UnrecoverableError, Worker } from '../../src/entry/client.ts';
 import { startCluster } from '../../src/testing/index.ts';
@@ -44,4 +45,9 @@ test('the newest dead letters of two brokers are printed in the order of their t
   const letters: Array<{ body: string }> = await gantry.json('dead-letters read G --count 9');
   assert.equal(letters.map(({ body }) => body).join(), 'm3,m4,m5,m6,m7,m8,m9,m10,m11');
   assert.match(await gantry.run('dead-letters read G --count 2'), /^id .*body +m10\n\nid .*body +m11\n$/s);
+
+  // A reader such as `head` goes away.
+  const unread = new Run(['dead-letters', 'read', 'G', '--count', '12', '-n', cluster.namesrvAddress]);
+  unread.child.stdout.destroy();
+  assert.deepEqual([await unread.end(), unread.stderr], [0, '']);
 });
