@@ -349,6 +349,13 @@ test("a message without baggage does not get the baggage of its consumer's start
   await producer.send({ topic: 'T', body: 'without' });
   await broker.waitUntilConsumed('G', WAIT);
   assert.deepEqual(tenants, { with: 'sender', without: undefined });
+
+  // The caller of `runInTrace` has chosen its baggage itself.
+  const without = (await broker.messages('T')).find((message) => message.text() === 'without')!;
+  const baggage = context.with(withTenant(ROOT_CONTEXT, 'loop'), () =>
+    without.runInTrace(propagation.getActiveBaggage),
+  );
+  assert.equal(baggage?.getEntry('tenant')?.value, 'loop');
 });
 
 test('a broker whose clock is ahead hides no message from a pop', async (t) => {

@@ -8,7 +8,7 @@ import { keysText } from './message-encoder.ts';
 import type { Message, ReceivedMessage, SendResult } from './message-types.ts';
 import { activeContext, type Registry, registry, runIn, spanIn, withSpan } from './open-telemetry.ts';
 import type { MessageQueue } from './queues.ts';
-import { contextIn, propertiesOf } from './trace-context.ts';
+import { contextIn, contextOfHandler, propertiesOf, runAsHandler } from './trace-context.ts';
 
 /** The values of OpenTelemetry's SpanKind and SpanStatusCode. */
 const KINDS = { send: 3, process: 4, receive: 2, settle: 2 } as const;
@@ -118,8 +118,8 @@ export class Telemetry {
     failureOf: (result: T) => string | undefined,
   ): Promise<T> {
     const otel = this.#registry();
-    if (otel === undefined) return messages.length === 1 ? messages[0]!.runInTrace(call) : call();
-    const parent = contextIn(otel, messages.length === 1 ? messages[0]!.properties : new Map());
+    if (otel === undefined) return messages.length === 1 ? runAsHandler(messages[0]!, call) : call();
+    const parent = contextOfHandler(otel, messages.length === 1 ? messages[0]!.properties : new Map());
     const operation = this.#begin(otel, { type: 'process', parent, ...describe(otel, messages) });
     return finish(operation, runIn(otel, operation.context, call), failureOf);
   }

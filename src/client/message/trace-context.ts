@@ -33,6 +33,20 @@ export function runInTraceContext<T>(properties: ReadonlyMap<string, string>, wo
   return otel === undefined ? work() : runIn(otel, contextIn(otel, properties), work);
 }
 
+/** Runs the handler of a message in its context. @internal */
+export function runAsHandler<T>(message: { readonly properties: ReadonlyMap<string, string> }, work: () => T): T {
+  const otel = registry();
+  return otel === undefined ? work() : runIn(otel, contextOfHandler(otel, message.properties), work);
+}
+
+/**
+ * Returns the context for a handler. The active baggage is that of whoever started the consumer, and is left out.
+ * @internal
+ */
+export function contextOfHandler(otel: Registry, properties: ReadonlyMap<string, string>): Context {
+  return contextIn(otel, properties, withoutBaggage(activeContext(otel)));
+}
+
 /** @internal */
 export function propertiesOf({ propagation }: Registry, context: Context): Record<string, string> | undefined {
   const properties: Record<string, string> = {};
@@ -47,10 +61,14 @@ export function propertiesOf({ propagation }: Registry, context: Context): Recor
   return filled.length === 0 ? undefined : Object.fromEntries(filled);
 }
 
-/** Returns the active context, with the span and the baggage that the properties name in place of its own. @internal */
-export function contextIn(otel: Registry, properties: ReadonlyMap<string, string>): Context {
+/** Returns `around`, with the span that the properties name in place of its own. @internal */
+export function contextIn(
+  otel: Registry,
+  properties: ReadonlyMap<string, string>,
+  around: Context = activeContext(otel),
+): Context {
   const carrier = { traceparent: properties.get(GRPC_TRACE_CONTEXT), ...Object.fromEntries(properties) };
-  const without = withoutBaggage(withSpan(activeContext(otel), undefined));
+  const without = withSpan(around, undefined);
   const context = otel.propagation?.extract(without, carrier, GETTER) ?? without;
   const parent = otel.propagation?.fields().length ? null : TRACEPARENT.exec(carrier.traceparent ?? '');
   if (parent === null) return context;
