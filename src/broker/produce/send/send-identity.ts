@@ -19,9 +19,9 @@ const OF_CONTENT: readonly string[] = [
   PropertyName.TIMER_DELIVER_MS,
 ];
 /** A tracer gives each attempt a span of its own, and a proxy may note the address of its connection. */
-const OF_ATTEMPT = ['traceparent', 'tracestate', 'b3', 'TRACE_CONTEXT', '__BORNHOST'];
+const OF_ATTEMPT = ['traceparent', 'tracestate', 'b3', 'sw8', 'TRACE_CONTEXT', '__BORNHOST'];
 /** The properties of B3, Jaeger, X-Ray and SkyWalking begin like this. They come from HTTP, so their case varies. */
-const TRACER_PREFIXES = ['x-b3-', 'uber-trace-id', 'uberctx-', 'x-amzn-trace-id', 'sw8'].map((one) => Buffer.from(one));
+const TRACER_PREFIXES = ['x-b3-', 'uber-trace-id', 'x-amzn-trace-id', 'sw8-'].map((one) => Buffer.from(one));
 /** A broker adds or removes the other system properties. */
 const IGNORED = new Set(
   [...Object.values(PropertyName).filter((name) => !OF_CONTENT.includes(name)), ...OF_ATTEMPT].map((name) =>
