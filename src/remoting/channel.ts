@@ -318,7 +318,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     return new KeptBody(bytes, this.#reader.takeSlab(buffer), this.#hub.frameSlabs);
   }
 
-  takeReservation(): Reservation | undefined {
+  takeClaim(): Reservation | undefined {
     return this.#reader.takeReservation();
   }
 

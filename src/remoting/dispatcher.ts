@@ -56,7 +56,7 @@ export interface ServedChannel extends Channel, HubMember {
   /** Keeps the current request's body, `buffer[start, end)`, beyond the handler's call. */
   keepBody(buffer: Buffer, start: number, end: number): KeptBody;
   /** Hands over the current request's reservation in the memory budget, if it has one. */
-  takeReservation?(): Reservation | undefined;
+  takeClaim?(): Reservation | undefined;
   /** Called when a request is held for later, and when it is released. */
   holdRequest(): void;
   releaseRequest(): void;
@@ -193,7 +193,7 @@ class DeferredResponder implements Responder {
     this.code = code;
     this.opaque = opaque;
     this.#open = !oneway;
-    this.#reservation = oneway ? undefined : channel.takeReservation?.();
+    this.#reservation = oneway ? undefined : channel.takeClaim?.();
     if (this.#open) channel.inFlight++;
   }
 
