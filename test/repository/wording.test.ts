@@ -65,7 +65,7 @@ const PRIVATE_WORDS: ReadonlyArray<[folder: string, word: RegExp, term: string]>
 /** Released members and JSON fields keep their names, in the folders that have or use them. */
 const RELEASED_MEMBERS: ReadonlyArray<[folder: RegExp, names: string[]]> = [
   [/^src/, ['figures']],
-  [/^src\/(remoting|proxy)/, ['Claim', 'Claimant', 'claim', 'claims', 'claimant']],
+  [/^src\/(remoting|proxy)/, ['Claim', 'Claimant', 'claim', 'claims', 'claimant', 'takeClaim']],
   [/^src\/(store|monitoring\/metrics)/, ['mended', 'unmended', 'mendUnit', 'isSound']],
   [/^src\/bucket\/verify/, ['pieces']],
   [/^src\/deprecated/, ['onDeposed']],
