@@ -6,6 +6,7 @@ import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { PutMessageStatus } from '../../src/store/index.ts';
 import { ROOT } from './engine.ts';
+import { runHistory } from './power-cut.ts';
 import { SmallStore } from './small-store.ts';
 
 const RECORD = `${ROOT}/gantry/deleted-topics.json`;
@@ -311,3 +312,7 @@ for (const clean of [true, false]) {
     for (const topic of ['A', 'B']) await small.expectQueue(0, 3, topic);
   });
 }
+
+it('a store starts after a shutdown that began while a deletion waited for the log', async () => {
+  await runHistory(905, { selfRepair: false });
+});

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate } from 'node:timers/promises';
 import { SeededRandom } from '../../../common/index.ts';
 import { type FileSystem, readWhole, writeWhole } from '../../../io/index.ts';
 import { Bench, ROOT } from '../../derived/consume-queue/queue-stores.test.support.ts';
@@ -68,25 +67,6 @@ test('a backup starts if it has no message of the topic that was deleted later, 
   await bench.put('T');
   await bench.store.close();
   assert.equal(await messagesAtStart(bench), 1);
-});
-
-test('a store starts after a shutdown that began at any step of a deletion', async () => {
-  const outcomes = new Set<string>();
-  for (let turns = 0; turns < 12; turns++) {
-    const bench = new Bench(1_700_000_000_000);
-    await bench.open();
-    bench.tryPut('T', {});
-    const deletion = bench.store.deleteTopics(['T']).then(
-      () => 'deleted',
-      ({ code }) => code,
-    );
-    for (let turn = 0; turn < turns; turn++) await setImmediate();
-    await bench.store.close();
-    const outcome = await deletion;
-    outcomes.add(outcome);
-    assert.equal(await messagesAtStart(bench), outcome === 'deleted' ? 0 : 1, `after ${turns} turns`);
-  }
-  assert.deepEqual([...outcomes], ['STORE_CLOSED', 'deleted']);
 });
 
 const ENDS: Record<string, (bench: Bench) => Promise<unknown>> = {
