@@ -2,6 +2,7 @@
 // for the real event loop, so a seed replays exactly.
 
 import type { Clock, Timer } from '../../../src/common/index.ts';
+import { compressWithoutThreads } from './inline-zlib.ts';
 
 /** 2026-01-05T00:00Z. */
 const START_MS = 1_767_571_200_000;
@@ -93,7 +94,8 @@ export class Timeline {
       },
       (error) => this.fail(error),
     );
-    return new Promise((resolve, reject) => {
+    const restoreZlib = compressWithoutThreads();
+    return new Promise<void>((resolve, reject) => {
       // A callback of `nextTick` that a microtask has queued runs after all other microtasks.
       const settled = Promise.resolve();
       const drain = (): void => process.nextTick(step);
@@ -108,7 +110,7 @@ export class Timeline {
         void settled.then(drain);
       };
       void settled.then(drain);
-    });
+    }).finally(restoreZlib);
   }
 
   #runNext(): boolean {

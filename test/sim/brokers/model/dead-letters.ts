@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { replayDeadLetters } from '../../../../src/client/index.ts';
+import { silentLogger } from '../../../../src/common/index.ts';
 import { PropertyName } from '../../../../src/message/index.ts';
 import { MAX_JOB_PAGE, REPLAY_GROUP_PREFIX } from '../../../../src/protocol/index.ts';
 import { attempt } from '../operator.ts';
@@ -164,7 +165,12 @@ export class DeadLetters implements Feature {
     const before = this.#unexpired().filter(([, letter]) => !letter.mayRun && !this.#isSettled(letter));
     const sent: string[] = [];
     const onSent = (message: { text(): string }): void => void sent.push(message.text());
-    const count = await attempt(replayDeadLetters({ ...application.options, group: this.#name, count: 2, onSent }));
+    let isWarned = false;
+    const warn = (text: string): void => {
+      isWarned ||= text.includes('cannot tell whether');
+    };
+    const options = { ...application.options, logger: { ...silentLogger, warn }, group: this.#name };
+    const count = await attempt(replayDeadLetters({ ...options, count: 2, onSent }));
     trace?.(`replay of ${this.#name} has sent ${sent}: ${count ?? 'failed'}`);
     // A replay that has failed may have stored one more copy, and the model can't know of which letter.
     if (count === undefined) for (const [, letter] of before) letter.mayRun = true;
@@ -176,6 +182,8 @@ export class DeadLetters implements Feature {
         `the dead letter ${name} is replayed, and dropped`,
       );
       letter.mayRun = true;
+      // A new master that has not met the group uses its retry topic for pulls, and the operator is told to check that.
+      if (isWarned) letter.mayBeDropped = true;
     }
   }
 }

@@ -86,6 +86,8 @@ export class KeyedPops implements Feature {
       const isReplaying = this.#world.time.elapsed - this.#replayedExpiredAt < RETENTION_LOOK_MS;
       return isReplaying && text.includes('needed by popped messages');
     });
+    // After a rewind to expired messages, those behind a failed one are indeed about to be removed.
+    this.#world.operator.confirmations.set('successors-expire', () => Number.isFinite(this.#replayedExpiredAt));
     this.#actions.expectWarnings();
     await createTopic(this.#world, TOPIC, this.#queues);
     await createGroup(this.#world, GROUP, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
