@@ -38,7 +38,25 @@ function wasPoppedBefore(steps: readonly Step[], isChange: (step: Step) => boole
   return ofTopic.slice(0, Math.max(0, ofTopic.findLastIndex(isChange))).some(isPop);
 }
 
+/** Returns whether the last step ends a transaction whose queue a step has tried to remove since its half message. */
+export function endsInRemovedQueue(steps: readonly Step[]): boolean {
+  const { follows, name, storesIn } = steps.at(-1)!;
+  if (name !== 'END_TRANSACTION') return false;
+  const since = steps
+    .slice(steps.indexOf(follows!.step))
+    .filter(({ fields }) => fields['topic'] === storesIn!['topic']);
+  return since.some(
+    (step) =>
+      step.name === 'DELETE_TOPIC_IN_BROKER' || Number(step.fields['readQueueNums']) <= Number(storesIn!['queueId']),
+  );
+}
+
 export const INTENDED: readonly Intended[] = [
+  {
+    row: 'A delayed or committed message whose queue has been removed',
+    diverges: true,
+    applies: (steps, gantry, java) => endsInRemovedQueue(steps) && gantry.code === 0 && gantry.end === java.end - 1,
+  },
   {
     row: 'A transaction that is committed twice is stored once',
     diverges: true,

@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { SeededRandom } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import { RequestCode } from '../../../src/remoting/index.ts';
-import { INTENDED, type Outcome } from '../differential/intended.ts';
+import { endsInRemovedQueue, INTENDED, type Outcome } from '../differential/intended.ts';
 import { Requests, type Step } from '../differential/requests.ts';
 import { type Answer, RawConnection } from '../probe.ts';
 import type { Env, Suite } from '../runner.ts';
@@ -30,7 +30,8 @@ function texts(fields: object): Record<string, string> {
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]));
 }
 
-async function outcomeOf({ answers, connection, isJava }: Side, step: Step): Promise<Outcome> {
+async function outcomeOf({ answers, connection, isJava }: Side, steps: readonly Step[]): Promise<Outcome> {
+  const step = steps.at(-1)!;
   const { follows, isRepeat, stores = 0, storesIn } = step;
   const fields = texts({ ...step.fields, ...follows?.fields(answers.get(follows.step)!) });
   const queueEnd = async (): Promise<number> =>
@@ -39,7 +40,7 @@ async function outcomeOf({ answers, connection, isJava }: Side, step: Step): Pro
   const answer = await connection.request(RequestCode[step.name], fields, step.body);
   answers.set(step, answer);
   // Java builds its queues after it has answered.
-  if (answer.code === 0 && stores > 0 && (isJava || !isRepeat)) {
+  if (answer.code === 0 && stores > 0 && (isJava || !(isRepeat || endsInRemovedQueue(steps)))) {
     await until(async () => (await queueEnd()) >= before + stores, {
       what: `the dispatch of ${step.name}`,
       everyMs: 2,
@@ -60,7 +61,7 @@ async function compare(
   for (let steps = 1; steps <= STEPS; steps++) {
     const step = steps === 1 ? requests.first() : requests.next();
     sequence.push(step);
-    const [java, gantry] = (await Promise.all(sides.map((side) => outcomeOf(side, step)))) as [Outcome, Outcome];
+    const [java, gantry] = (await Promise.all(sides.map((side) => outcomeOf(side, sequence)))) as [Outcome, Outcome];
     successes.set(step.name, (successes.get(step.name) ?? 0) + Number(java.code === 0));
     if (java.code === 0 && gantry.code === 0) requests.succeeded(step, sides[0]!.answers.get(step)!);
     if (isDeepStrictEqual([java.code, java.facts, java.end], [gantry.code, gantry.facts, gantry.end])) continue;

@@ -109,16 +109,19 @@ async function pairByTheManual(env: Env): Promise<void> {
   const consumer = env.java.start('consume', { namesrv, topic: TOPIC, group: 'G-moving' });
   const producer = env.java.start('produce', { namesrv, topic: TOPIC, count: 1e9, size: 300, 'pause-ms': 10 });
   const permit = (permission: string) => gantry('config', 'set', 'brokerPermission', permission, '-b', master.addr);
+  const untilCaughtUp = () =>
+    until('the slave is 0 bytes behind', async () =>
+      /"behindBytes": ?0\b/.test(await gantry('replicas', 'progress', '-b', master.addr, '--json')),
+    );
   try {
     await untilServing(pair, producer, consumer);
     await permit('4');
     await slave.stop();
     await slave.start(env.sutKind);
-    await until('the slave is 0 bytes behind', async () =>
-      /"behindBytes": ?0\b/.test(await gantry('replicas', 'progress', '-b', master.addr, '--json')),
-    );
+    await untilCaughtUp();
     await master.stop();
     await master.start(env.sutKind);
+    await untilCaughtUp();
     await permit('6');
     await untilServing(pair, producer, consumer);
     await producer.kill();

@@ -277,6 +277,8 @@ async function besideOldMaster(env: Env): Promise<void> {
   for (const words of ['topics create orders --queues 2', 'groups create billing', 'produce orders hello']) {
     await gantry.run(words);
   }
+  // RocketMQ 4 answers with an exception until it has sampled its statistics for the first time.
+  await until('the master reports', () => gantry.run('replicas progress').then(Boolean, () => false));
   await until('the slave has the log', async () => (await gantry.json('replicas progress'))[0]?.behindBytes === 0);
   await until(
     'the slave has the topic',
