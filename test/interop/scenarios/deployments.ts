@@ -254,7 +254,10 @@ async function lintAndRefusals(env: Env): Promise<void> {
     [{ external: { type: 'LoadBalancer' } }, /needs external.host/],
     [{ external: { type: 'NodePort', host: 'mq.example' } }, /from 30000 to 32767/],
   ];
-  for (const [values, reason] of refused) await assert.rejects(render(env, values), { stderr: reason });
+  for (const [values, reason] of refused) {
+    // The message begins with the command, whose paths must not count.
+    await assert.rejects(render(env, values), new RegExp(`has ended with 1: .*${reason.source}`, 's'));
+  }
 }
 
 const fromCompose = withMachines(async (env, next, closing) => {

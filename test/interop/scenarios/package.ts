@@ -137,7 +137,7 @@ async function plainInstall(env: Env): Promise<void> {
   collector.close();
   const scraped = await start('PROM', 'metricsPromExporterPort=0\n');
   // The log is written in the background, and may lag behind the line that says that the server is ready.
-  await until('the address of the metrics', () => scraped.tail().includes('metrics are at'));
+  await until('the address of the metrics', () => scraped.hasLogged('metrics are at'));
   const page = await (await fetch(/metrics are at (\S+)/.exec(scraped.tail())![1]!)).text();
   assert.match(page, /^gantry_build_info\{.*version="\d+\.\d+\.\d+",commit="[0-9a-f]{8}.*store_format="\d+".* 1$/m);
   await scraped.kill();
