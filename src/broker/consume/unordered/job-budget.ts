@@ -4,6 +4,8 @@
 const MIB = 1024 * 1024;
 /** The rest of the broker needs this much of a small heap. */
 const RESERVED_BYTES = 64 * MIB;
+/** Even the smallest heap must count the pops of one busy second, which a rebuild reads before their acknowledgements. */
+const MIN_HEAP_SHARE = 1 / 3;
 const MIN_LIMIT_BYTES = 4 * MIB;
 const MAX_HEAP_SHARE = 5 / 8;
 /** In a small container the heap's limit is beyond reach, and garbage takes as much memory again as the tables do. */
@@ -17,7 +19,8 @@ const MINUTE_MS = 60_000;
 
 /** Returns how many bytes the jobs may take in a heap of `heapBytes`, in a process that may use `memoryBytes`. */
 export function jobBytesFor(heapBytes: number, memoryBytes: number): number {
-  const inHeap = Math.min(heapBytes - RESERVED_BYTES, heapBytes * MAX_HEAP_SHARE);
+  const spare = Math.max(heapBytes - RESERVED_BYTES, heapBytes * MIN_HEAP_SHARE);
+  const inHeap = Math.min(spare, heapBytes * MAX_HEAP_SHARE);
   return Math.max(MIN_LIMIT_BYTES, Math.min(inHeap, memoryBytes * MAX_MEMORY_SHARE));
 }
 

@@ -103,6 +103,7 @@ test('the budget follows the limit for long-lived objects, and holds a million j
   assert.equal(heapBytes, 256 * MIB);
   assert.ok(jobBytesFor(heapBytes, 1024 * MIB) > 1_000_000 * Math.max(JOB_BYTES, RETRY_BYTES));
   assert.equal(jobBytesFor(128 * MIB, 1024 * MIB), 64 * MIB);
+  assert.ok(jobBytesFor(64 * MIB, 1024 * MIB) > 120_000 * JOB_BYTES);
   assert.equal(jobBytesFor(heapBytes, 256 * MIB), 64 * MIB);
   assert.ok(oldSpaceLimit(4144 * MIB, '') < 4096 * MIB);
 });
