@@ -40,12 +40,15 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   notCopied('quotas', 'quotas'),
   notCopied('the rows of kvStore', 'popRows'),
   notCopied('the files of a Java tier', 'javaTier'),
-  fault(
-    "a backup lacks the list of a Java tier's files",
-    'java-tier-kind',
-    "'config/tieredStoreMetadata.json'",
-    "'none'",
-  ),
+  {
+    ...fault(
+      "a backup lacks the list of a Java tier's files",
+      'java-tier-kind',
+      "'config/tieredStoreMetadata.json'",
+      "'none'",
+    ),
+    episode: 'restored from the bucket',
+  },
   erasedByCopyBack('request modes', 'requestModes'),
   erasedByCopyBack('ordered pops', 'orderedPops'),
   fault('a new master does not replay the journal', 'journal', 'if (from >= end)', 'if (true)'),
