@@ -5,6 +5,7 @@ import type { Broker } from '../../../src/broker/index.ts';
 import { Producer } from '../../../src/client/index.ts';
 import { HOUR_MS } from '../../../src/common/index.ts';
 import { popRetryTopicV1 } from '../../../src/protocol/index.ts';
+import { REVIVED_MS } from './master-faults.ts';
 import { createGroup, readQueue } from './model/feature.ts';
 import { type Popped, RawPops } from './raw-pops.ts';
 import { type Scenario, scenario, TOPIC } from './scenario.ts';
@@ -129,3 +130,25 @@ scenario(
     assert.deepEqual(await retriesOf(s, pops), ['m0', 'm1']);
   },
 );
+
+for (const mode of ['controller', 'dledger', 'single'] as const) {
+  for (const popConsumerKVServiceEnable of ['false', 'true']) {
+    const title = `${mode}: a group's first due retry is counted after a crash, kvStore ${popConsumerKVServiceEnable}`;
+    scenario(title, { mode, settings: { popConsumerKVServiceEnable } }, async (s) => {
+      const { admin } = s.operator;
+      const { pops, popped } = await popAll(s, 1);
+      await s.until(() => pops.change(popped[0]!, HOUR_MS / 2, FAILED));
+      await s.time.sleep(6000);
+      await admin.deadLetterJobs(GROUP);
+      await s.time.sleep(6000);
+      await admin.retryDeadJobs(GROUP);
+      const master = await s.master();
+      master.end('kill');
+      if (mode === 'single') master.start();
+      await s.send();
+      await s.time.sleep(REVIVED_MS);
+      // A pop would give the group an offset in its retry topic, and so hide the loss of that offset.
+      assert.equal((await admin.listJobs(GROUP)).ready, 1);
+    });
+  }
+}

@@ -61,14 +61,19 @@ export function missingRetryQueues(deps: RetryTopicDependencies, topic: string, 
 }
 
 /**
- * Creates a retry topic or corrects its number of queues, and gives the group offsets in it.
- * @throws if the topic cannot be saved
+ * Creates a retry topic or corrects its number of queues, and gives the group offsets in it. Lists of jobs and reports
+ * of the lag find a group's retries through these offsets, so the offsets are saved and replicated with the topic.
+ * @throws if the topic or the offsets cannot be saved
  */
 export async function makeRetryTopic(deps: RetryTopicDependencies, topic: string, group: string): Promise<void> {
   const { offsets, topics } = deps;
   const wanted = missingRetryQueues(deps, topic, group);
+  if (wanted === 0) return await topics.durable(topic);
+  // Offsets that pops have advanced must not reach a slave before the state of those pops.
+  const hasNoProgress = offsets.find(group, topic) === undefined;
   for (let queueId = 0; queueId < wanted; queueId++) {
     if (offsets.query(group, topic, queueId) < 0) offsets.commit('revive', group, topic, queueId, 0);
   }
-  await (wanted === 0 ? topics.durable(topic) : topics.createImplicitly(topic, wanted));
+  if (hasNoProgress) offsets.reportAsChange(group, topic);
+  await Promise.all([topics.createImplicitly(topic, wanted), offsets.saved()]);
 }
