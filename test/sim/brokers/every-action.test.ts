@@ -3,14 +3,16 @@
 // jobs and dead letters of its model (job-model.ts). The seed decides everything.
 
 import assert from 'node:assert/strict';
+import { batchesFrom } from '../../../src/broker/base/queue-batches.ts';
 import { type JobActionOptions, Producer } from '../../../src/client/index.ts';
 import { changeJobs } from '../../../src/client/operations/jobs.ts';
 import { HOUR_MS, SeededRandom } from '../../../src/common/index.ts';
 import { seedCount } from '../../../src/common/seeds.test.support.ts';
+import type { StoredMessage } from '../../../src/message/index.ts';
 import { JOB_ACTIONS } from '../../../src/protocol/index.ts';
 import { addressOf } from './cluster.ts';
 import type { Job, Letter, Order, Sent } from './job-model.ts';
-import { loseMaster, REVIVED_MS, truncateMaster } from './master-faults.ts';
+import { internalsOf, loseMaster, REVIVED_MS, truncateMaster } from './master-faults.ts';
 import { createTopic, pick, queueOf } from './model/feature.ts';
 import { ModelledGroup } from './modelled-group.ts';
 import { attempt } from './operator.ts';
@@ -37,6 +39,8 @@ const CAUSES = ['timeout', 'no such user', 'user is locked'];
 const WAITS_MS = [0.75 * HOUR_MS, 2 * HOUR_MS, 2 * HOUR_MS, 3 * HOUR_MS];
 /** A consumer's progress is saved and copied after this time. An earlier crash may repeat it. */
 const SAVED_MS = 6000;
+
+type SentIds = Readonly<Record<'msgIds' | 'offsetMsgIds', readonly string[]>>;
 
 class OperatedJobs {
   changedJobs = 0;
@@ -105,7 +109,10 @@ class OperatedJobs {
       return { topic, body: `m${this.#sent.length + at}`, ...sharding, keys: KEYS.filter(() => this.#oneIn(3)) };
     });
     const options = { queue: queueOf(topic, queueId) };
-    const { msgIds, offsetMsgIds } = await this.#s.until(() => attempt(this.#producer.sendBatch(messages, options)));
+    const { msgIds, offsetMsgIds } = await this.#s.until(async () => {
+      const end = internalsOf(await this.#s.master()).store.maxOffsetInQueue(topic, queueId);
+      return (await attempt(this.#producer.sendBatch(messages, options))) ?? (await this.#idsFrom(topic, queueId, end));
+    });
     for (const [at, message] of messages.entries()) {
       // The members of a batch record have no offset message ids of their own.
       const offsetIds = new Set(topic === PLAIN ? [offsetMsgIds[at]!] : []);
@@ -114,6 +121,19 @@ class OperatedJobs {
       this.#sent.push(sent);
       for (const { model } of this.#groups) model.send(sent);
     }
+  }
+
+  /**
+   * A send can fail although it is stored, such as when its producer closes the connection to a former master. This returns
+   * the ids of the messages that a queue has from `offset` on, or undefined if it has none.
+   */
+  async #idsFrom(topic: string, queueId: number, offset: number): Promise<SentIds | undefined> {
+    await this.#s.time.sleep(1000);
+    const { store } = internalsOf(await this.#s.master());
+    const stored: StoredMessage[] = [];
+    for await (const batch of batchesFrom(store, topic, queueId, offset)) stored.push(...batch);
+    if (stored.length === 0) return undefined;
+    return { msgIds: stored.map((one) => one.messageId), offsetMsgIds: stored.map((one) => one.offsetMessageId) };
   }
 
   /** Pops a few jobs. Each running job then succeeds, fails or goes on. */

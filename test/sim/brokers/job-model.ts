@@ -22,7 +22,7 @@ export interface Job {
   readonly message: Sent;
   /** A `ready` job lies in the retry topic. An ordered job never does: it stays `waiting`, with `isDue`. */
   state: 'unread' | 'running' | 'waiting' | 'ready';
-  /** Whether it is a replayed dead letter. That is `ready` in an ordered group too, and waits for no other job. */
+  /** Whether it is a replayed dead letter. That is `ready` in an ordered group too, and precedes the unfinished jobs. */
   isReplay?: boolean;
   isDue: boolean;
   failures: number;
@@ -58,9 +58,16 @@ export class JobModel {
     const jobs = this.jobs.filter(({ message }) => message.topic === topic);
     const isFirstInLine = (job: Job): boolean =>
       this.order === 'none' ||
-      job.isReplay ||
-      jobs.find((one) => !one.isReplay && this.#lineOf(one) === this.#lineOf(job)) === job;
+      (job.isReplay
+        ? this.runningWithKeyOf(job) === undefined
+        : jobs.find((one) => !one.isReplay && this.#lineOf(one) === this.#lineOf(job)) === job);
     return jobs.filter((job) => (job.state === 'unread' || job.state === 'ready' || job.isDue) && isFirstInLine(job));
+  }
+
+  /** In order by key, a replayed letter waits for the running job of its key, so that the two never run at once. */
+  runningWithKeyOf({ message: { shardingKey, topic } }: Job): Job | undefined {
+    if (this.order !== 'key' || shardingKey === undefined) return undefined;
+    return this.in('running', topic).find(({ message }) => message.shardingKey === shardingKey);
   }
 
   #lineOf({ message }: Job): string | number {

@@ -241,7 +241,9 @@ export class ModelledGroup {
       assert.ok(idle < 20, `${this.name} does not get the replay of ${open().map(({ message }) => message.body)}`);
       const replays = (await this.popOnce(open()[0]!.message.topic)).filter(({ isReplay }) => isReplay);
       for (const job of replays) await this.acknowledge(job);
-      if (replays.length === 0) await this.#s.time.sleep(100 * ++idle);
+      if (replays.length > 0) continue;
+      const blocking = this.model.runningWithKeyOf(open()[0]!);
+      await (blocking === undefined ? this.#s.time.sleep(100 * ++idle) : this.acknowledge(blocking));
     }
   }
 
