@@ -4,14 +4,12 @@
 //
 //   timer-queue    timer's topic ─► message ─► unit in the timer log, linked to a slot of the wheel
 //                                   └ a message that is already late is delivered immediately
+//   slot-schedule  sleeps until a slot with messages is over
 //   slot-delivery  slot is over ─► its units, oldest first ─► real topic
 //                                                             └ or another round, if due beyond the wheel's range
 //   timer-saving   once a second, after changes: sync log ─► sync wheel ─► checkpoint, never ahead of what is synced
 //
 // With RocksDB, a message can wait in a row instead of the wheel (timeline.ts).
-//
-// A slot covers one tick (`timerPrecisionMs`, by default a second) and is delivered when its tick is over. So messages
-// are never early, and at most one tick late. The service sleeps until the next slot that has messages.
 //
 // RocketMQ's TimerMessageStore uses six polling threads. It drops a message after three failed puts, whereas here the
 // message waits. In RocketMQ a corrupt message stops all others; here it is skipped, logged and counted.
@@ -40,7 +38,8 @@ import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progr
 import { RecordFetch } from './record-fetch.ts';
 import { RollCheck } from './roll-check.ts';
 import { RowRolling } from './row-rolling.ts';
-import { SlotDelivery, type SlotDependencies } from './slot-delivery.ts';
+import { SlotDelivery } from './slot-delivery.ts';
+import { type ScheduledWork, SlotSchedule } from './slot-schedule.ts';
 import { TimerDelivery } from './timer-delivery.ts';
 import { TimerMetrics } from './timer-metrics.ts';
 import { slotOf, timerPrecision } from './timer-put.ts';
@@ -52,14 +51,11 @@ import { TimerStatistics } from './timer-statistics.ts';
 import { type TopicChoice, undeliveredMessages } from './undelivered-messages.ts';
 import { type WaitingCount, waitingCounts } from './waiting-counts.ts';
 
-/** How many ticks ahead the timer wheel is searched for the next slot with messages, before the timer sleeps. */
-const HORIZON_TICKS = 4096;
 /** A new replica waits at most this many ms for its timer wheel to be filled, before it counts as in sync. */
 const ADOPTION_MS = 2000;
 
 /** The parts of a running timer. */
-interface Work extends SlotDependencies {
-  readonly slotDelivery: SlotDelivery;
+interface Work extends ScheduledWork {
   readonly saving: TimerSaving;
   readonly revision: MetricsRevision;
   readonly rolling: RowRolling;
@@ -94,23 +90,13 @@ export class TimerMessageService implements RetentionFloor {
   readonly #configDeps: ConfigDependencies;
   readonly #deps: TimerDependencies;
   readonly #finished = new FinishedPops();
+  readonly #schedule: SlotSchedule;
   #work: Work | undefined;
   #retention: TimerRetention | undefined;
   #rollCheck: RollCheck | undefined;
-  #slotDone: Promise<void> = Promise.resolve();
-  /**
-   * Before the timer wheel's slot at the time `#drainFor` is delivered, the timer's queue must be read up to the offset
-   * `#drainTo`, because it may still contain messages and cancellations for that slot.
-   */
-  #drainFor = -1;
-  #drainTo = 0;
-  /** Nothing is delivered before this monotonic time. */
-  #startAt = 0;
   /** Is set while the timer is loaded again because the clock was set back. */
   #reloading: Promise<void> | undefined;
   #isStopWanted = false;
-  #wakeTimer: Timer | undefined;
-  #wakeMs = Number.POSITIVE_INFINITY;
   #beatTimer: Timer | undefined;
   /** The time of the last progress line in the log. */
   #loggedMs = 0;
@@ -121,6 +107,7 @@ export class TimerMessageService implements RetentionFloor {
     this.log = new OwnLog(deps.store);
     this.precisionMs = timerPrecision(deps.config);
     this.metrics = new TimerMetrics(configDeps);
+    this.#schedule = new SlotSchedule(this.precisionMs, () => this.#currentWork());
     deps.store.watchLog({ cut: (end) => this.#finished.forget(end) });
   }
 
@@ -292,15 +279,13 @@ export class TimerMessageService implements RetentionFloor {
     const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
     const state: TimerState = new TimerState(this.#configDeps, this.#deps, this, recovered, queueMax, {
       isCut: cut !== undefined,
-      wakeBy: (timeMs) => {
-        if (timeMs < this.#wakeMs) this.#sleepUntil(state, timeMs);
-      },
+      wakeBy: (timeMs) => this.#schedule.wakeBy(state, timeMs),
     });
     const { timeline } = state;
     // A full disk does not prevent the start. The failure is logged, and the next save tries again.
     await timeline?.save(timeline.doneMs, state.queueOffset).catch(() => {});
     const delivery = new TimerDelivery(state);
-    const queue = new TimerQueue(state, delivery, recovered, () => this.#wake());
+    const queue = new TimerQueue(state, delivery, recovered, () => this.#schedule.wake());
     const fetch = new RecordFetch(store, clock);
     const deps = {
       state,
@@ -448,7 +433,7 @@ export class TimerMessageService implements RetentionFloor {
     const { state, queue, saving } = this.#work;
     queue.adopt(Math.min(state.queueOffset, queueMax), state.readMs);
     state.catchUpTo = Math.min(state.catchUpTo, queueMax);
-    this.#drainFor = -1;
+    this.#schedule.forgetQueueEnd();
     this.#rollCheck = new RollCheck(state);
     saving.forgetPending();
     if (Math.max(state.queueOffset, queue.linked.to) <= queueMax) return false;
@@ -468,6 +453,10 @@ export class TimerMessageService implements RetentionFloor {
   #resume({ follows }: TimerState): void {
     if (follows) this.follow();
     else this.start();
+  }
+
+  #currentWork(): Work | undefined {
+    return this.#work === undefined || this.#followsClockBack(this.#work) ? undefined : this.#work;
   }
 
   /** Begins to load the timer again if the clock has been set far back, and returns whether it does so. */
@@ -530,10 +519,9 @@ export class TimerMessageService implements RetentionFloor {
   #run({ state, queue, slotDelivery }: Work): void {
     slotDelivery.forgetRest();
     this.#finished.forget(state.store.watermarks.wrote);
-    this.#drainFor = -1;
     this.#rollCheck = new RollCheck(state);
     state.running = true;
-    this.#startAt = state.clock.monotonic() + state.config.disappearTimeAfterStart;
+    this.#schedule.start(state);
     this.#beatTimer = everyLive(
       state.clock,
       () => state.config.timerFlushIntervalMs,
@@ -557,10 +545,7 @@ export class TimerMessageService implements RetentionFloor {
     this.#work.state.running = false;
     this.#work.queue.stop();
     this.#beatTimer?.cancel();
-    this.#wakeTimer?.cancel();
-    this.#wakeTimer = undefined;
-    this.#wakeMs = Number.POSITIVE_INFINITY;
-    await this.#slotDone;
+    await this.#schedule.stop();
   }
 
   /** Saves the timer's exact progress. It is called after the store has closed, when all deliveries are on disk. */
@@ -653,87 +638,13 @@ export class TimerMessageService implements RetentionFloor {
     await this.#work?.revision.revise();
   }
 
-  // --- When slots are delivered
-
-  #sleepUntil(state: TimerState, wakeMs: number): void {
-    if (!state.running) return;
-    this.#wakeTimer?.cancel();
-    this.#wakeMs = wakeMs;
-    this.#wakeTimer = state.clock.after(Math.max(0, wakeMs - state.clock.now()), () => {
-      this.#wakeTimer = undefined;
-      this.#wakeMs = Number.POSITIVE_INFINITY;
-      this.#wake();
-    });
-  }
-
-  /** Delivers the timer wheel's next slot whose time is over, or sleeps until a slot with messages is due. */
-  #wake(): void {
-    const work = this.#work;
-    if (work === undefined || this.#followsClockBack(work)) return;
-    const { state } = work;
-    if (!state.running || state.follows || state.slotMs >= 0 || state.config.timerStopDequeue || state.catchingUp) {
-      return;
-    }
-    const hiddenMs = this.#startAt - state.clock.monotonic();
-    if (hiddenMs > 0) {
-      this.#sleepUntil(state, state.clock.now() + hiddenMs);
-      return;
-    }
-    state.advance();
-    if (state.readMs < state.writeMs) {
-      if (this.#drained(work)) this.#slotDone = this.#deliverSlot(work);
-      return;
-    }
-    const horizonMs = state.readMs + HORIZON_TICKS * this.precisionMs;
-    const next = state.next(state.readMs, horizonMs);
-    this.#sleepUntil(state, next >= 0 ? next + this.precisionMs : horizonMs);
-  }
-
-  /**
-   * Returns whether the next slot of the timer wheel may be delivered. First the timer's queue must be read up to where
-   * it ended when the slot's time was over, because it may still contain messages and cancellations for this slot.
-   */
-  #drained({ state, queue }: Work): boolean {
-    if (this.#drainFor !== state.readMs) {
-      this.#drainFor = state.readMs;
-      this.#drainTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
-    }
-    if (state.queueOffset >= this.#drainTo || queue.blocked || state.takesNothing) return true;
-    queue.noted(0);
-    return false;
-  }
-
-  async #deliverSlot({ state, slotDelivery, cancellations }: Work): Promise<void> {
-    const slotMs = state.readMs;
-    state.slotMs = slotMs;
-    let done = false;
-    try {
-      done = await slotDelivery.deliver(slotMs);
-    } catch (error) {
-      state.warnings.warn(
-        'slot',
-        `timer: messages due at ${slotMs} cannot be delivered now (${errorText(error)}); they wait`,
-      );
-    }
-    state.slotMs = -1;
-    state.changed = true;
-    if (done) {
-      state.readMs = slotMs + this.precisionMs;
-      state.timeline?.pass(state.readMs);
-      cancellations.forget(slotMs);
-      this.#wake();
-    } else if (state.running) {
-      state.clock.after(RETRY_MS, () => this.#wake());
-    }
-  }
-
   /** The timer's periodic work, such as saving its progress. It runs every `timerFlushIntervalMs`. */
   #beat(): void {
-    if (this.#work === undefined || this.#followsClockBack(this.#work)) return;
-    const { state, queue, saving, rolling } = this.#work;
+    const work = this.#currentWork();
+    if (work === undefined) return;
+    const { state, queue, saving, rolling } = work;
     if (state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset) queue.noted();
-    // The wake-up timer measures a duration, so it doesn't notice if the wall clock is set ahead.
-    if (state.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.#wake();
+    this.#schedule.wakeIfLate(state);
     if (!state.running) return;
     saving.begin();
     this.metrics.persistInSlices();
