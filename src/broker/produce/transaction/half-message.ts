@@ -52,6 +52,13 @@ export function renewed(half: StoredMessage, properties: Record<string, string>)
   return message;
 }
 
+/** Returns whether a half message has one of the properties that a check adds when it stores the message again. */
+export function isCopy({ properties }: StoredMessage): boolean {
+  return (
+    properties.has(PropertyName.TRANSACTION_CHECK_TIMES) || properties.has(PropertyName.TRAN_PREPARED_QUEUE_OFFSET)
+  );
+}
+
 /** Returns the form in which a half message is kept after the last check. */
 export function parked(half: StoredMessage): InternalMessage {
   const message = renewed(half, {});

@@ -144,3 +144,15 @@ test('a commit stands, and is not repeated, after a round of checks has passed i
   const { remark } = await w.settle(w.end(contradicted, ROLLBACK, OPERATOR));
   assert.deepEqual([await w.delivered(), remark], [['r', 'c'], 'the transaction is already committed']);
 });
+
+for (const [name, store] of Object.entries(STORES)) {
+  test(`a rollback does not end a later send with the same id and born timestamp, ${name}`, async () => {
+    const w = await new TransactionBroker({}, store).start();
+    await w.end(await w.half('a'), ROLLBACK);
+    await w.half('a');
+    await w.pass(7000);
+    await w.round();
+    assert.deepEqual(w.asked, ['a']);
+    assert.deepEqual([(await w.answer(0, COMMIT)).code, await w.delivered()], [0, ['a']]);
+  });
+}

@@ -10,7 +10,7 @@ import { type Clock, countOf, type Findings, type Logger } from '../../../common
 import type { StoredMessage } from '../../../message/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { EntryTable } from '../../base/entry-table.ts';
-import { nameOf } from './half-message.ts';
+import { isCopy, nameOf } from './half-message.ts';
 
 /** At most this many outcomes are kept in memory, and this many rollbacks by operators on disk. */
 const MAX_OUTCOMES = 20_000;
@@ -39,8 +39,8 @@ export class Outcomes {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #findings: Findings;
-  /** The outcomes by `identityOf`, the oldest first. */
-  readonly #recent = new Map<string, Outcome>();
+  /** The outcomes by `identityOf`, the oldest first. Each has the physical offset of the half message that ended. */
+  readonly #recent = new Map<string, Outcome & { readonly physicalOffset: number }>();
 
   constructor(deps: ConfigDependencies) {
     this.#clock = deps.clock;
@@ -49,9 +49,18 @@ export class Outcomes {
     this.rollbacks = new EntryTable(deps, 'gantryRollbacks.json');
   }
 
+  /**
+   * A message that is sent again with the same born timestamp has the identity of the first, but begins a transaction
+   * of its own. The rollback of the first is then forgotten, so that it does not end the copies of the second either.
+   */
   of(half: StoredMessage): Outcome | undefined {
     const identity = identityOf(half);
-    return this.rollbacks.entry(identity) ? { commit: false, by: 'operator' } : this.#recent.get(identity);
+    if (this.rollbacks.entry(identity)) return { commit: false, by: 'operator' };
+    const outcome = this.#recent.get(identity);
+    const isSentAgain = outcome?.commit === false && half.physicalOffset > outcome.physicalOffset && !isCopy(half);
+    if (!isSentAgain) return outcome;
+    this.#recent.delete(identity);
+    return undefined;
   }
 
   /** Records an outcome; undefined forgets it. */
@@ -64,7 +73,7 @@ export class Outcomes {
       if (keys.length > MAX_ROLLBACKS) this.rollbacks.set(keys[0]!, undefined);
     } else {
       if (this.#recent.size >= MAX_OUTCOMES) this.#recent.delete(this.#recent.keys().next().value!);
-      this.#recent.set(identity, outcome);
+      this.#recent.set(identity, { ...outcome, physicalOffset: half.physicalOffset });
     }
   }
 

@@ -22,12 +22,9 @@ import { prepareTopic, readableQueue } from '../../state/topic/destination.ts';
 import type { SendDeduplication } from '../send/send-deduplication.ts';
 import { refusalOf } from './end-outcome.ts';
 import { isListedLater } from './half-listing.ts';
-import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';
+import { committed, type HalfOrigin, immunityOf, isCopy, nameOf, originOf } from './half-message.ts';
 import { type Decider, identityOf, type Outcome } from './outcomes.ts';
 import type { RowTransactions } from './row-transactions.ts';
-
-/** A half message has one of these properties once a check has stored it again. */
-const RENEWED = [PropertyName.TRANSACTION_CHECK_TIMES, PropertyName.TRAN_PREPARED_QUEUE_OFFSET];
 
 type Context = Pick<
   BrokerContext,
@@ -116,8 +113,7 @@ export class SlowEnds {
   #prepareTopic(half: StoredMessage): string | undefined {
     const origin = originOf(half);
     if (origin === undefined) return undefined;
-    const isRenewed = RENEWED.some((name) => half.properties.has(name));
-    const isReady = prepareTopic(this.#context, origin.topic, origin.queueId, isRenewed ? 0 : half.physicalOffset);
+    const isReady = prepareTopic(this.#context, origin.topic, origin.queueId, isCopy(half) ? 0 : half.physicalOffset);
     return isReady ? undefined : origin.topic;
   }
 
