@@ -55,8 +55,8 @@ export class RowTransactions {
     });
   }
 
-  start(): void {
-    this.#since = this.#deps.store.watermarks.wrote;
+  start(logEnd: number): void {
+    this.#since = logEnd;
     this.position = 0;
     this.hasPosition = false;
   }

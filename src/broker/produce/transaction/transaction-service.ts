@@ -134,7 +134,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.#queues.clear();
     this.ops.start();
     this.metrics.start();
-    this.rows?.start();
+    this.rows?.start(this.masterSince);
     const { store } = this.#deps;
     if (
       !this.rows &&
@@ -197,7 +197,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     const queueIds = [...this.#queues.keys()];
     this.forget();
     this.masterSince = logEnd;
-    this.rows?.start();
+    this.rows?.start(this.masterSince);
     for (const queueId of queueIds) this.queue(queueId);
     this.#resume();
   }
