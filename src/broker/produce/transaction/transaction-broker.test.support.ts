@@ -13,6 +13,7 @@ import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, FakeChannel } from '../../broker-fixture.test.support.ts';
 import { BrokerRig } from '../../broker-rig.test.support.ts';
+import { SendDeduplication } from '../send/send-deduplication.ts';
 import { SendMessageProcessor } from '../send/send-message.ts';
 import { EndTransactionProcessor } from './end-transaction.ts';
 
@@ -58,8 +59,9 @@ export class TransactionBroker extends BrokerRig {
     const { context } = this;
     this.broker.registerRest();
     const ids = new UniqueIds({ ip: context.storeHost.subarray(0, 4), pid: 1, salt: 1 }, 1);
-    const send = new SendMessageProcessor(context, ids);
-    const ends = new EndTransactionProcessor(context);
+    const deduplication = await SendDeduplication.open(context);
+    const send = new SendMessageProcessor(context, ids, undefined, deduplication);
+    const ends = new EndTransactionProcessor(context, deduplication);
     send.register(this.broker);
     ends.register(this.broker);
     this.#endTurn = () => {

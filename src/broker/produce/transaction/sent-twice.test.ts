@@ -1,0 +1,71 @@
+// Send de-duplication of a transactional message, when its two commits arrive together or the disk fails.
+
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { type MessageStoreConfig, PutMessageStatus, type PutResult } from '../../../store/index.ts';
+import { COMMIT, type Half, TransactionBroker } from './transaction-broker.test.support.ts';
+
+const STORES: Record<string, Partial<MessageStoreConfig>> = {
+  'the half queue': {},
+  RocksDB: { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false, mappedFileSizeCommitLog: 65_536 },
+};
+
+async function sendTwice(store: Partial<MessageStoreConfig>): Promise<{ w: TransactionBroker; halves: [Half, Half] }> {
+  const w = await new TransactionBroker({ gantrySendDeduplicationEnable: true }, store).start();
+  const first = await w.half('a');
+  // With equal born timestamps, the outcome of one half message could end the other without de-duplication.
+  await w.pass(10);
+  return { w, halves: [first, await w.half('a')] };
+}
+
+/** Answers each check of the next round with a commit, and returns their number. */
+async function commitChecked(w: TransactionBroker): Promise<number> {
+  w.connect();
+  await w.pass(7000);
+  await w.round();
+  for (const index of w.checks.keys()) {
+    const { code, remark } = await w.answer(index, COMMIT);
+    assert.equal(code, 0, remark ?? undefined);
+  }
+  return w.checks.length;
+}
+
+for (const [name, store] of Object.entries(STORES)) {
+  describe(`with transactions in ${name}`, () => {
+    test('two commits in one turn deliver once, and end both transactions', async () => {
+      const { w, halves } = await sendTwice(store);
+      const answers = await Promise.all(halves.map((half) => w.end(half, COMMIT)));
+      assert.deepEqual([answers.map(({ code }) => code), await commitChecked(w)], [[0, 0], 0]);
+      assert.deepEqual(await w.delivered(), ['a']);
+    });
+
+    test('a failed write of the first commit also reopens the transaction of its duplicate', async () => {
+      const { w, halves } = await sendTwice(store);
+      w.fs.fail({ operation: 'write', path: 'commitlog' });
+      const answers = await Promise.all(halves.map((half) => w.end(half, COMMIT)));
+      assert.equal(w.context.stats.putDuplicates, 1);
+      assert.deepEqual([answers.filter(({ code }) => code === 0), await w.delivered()], [[], []]);
+      assert.deepEqual([await commitChecked(w), await commitChecked(w), await w.delivered()], [2, 0, ['a']]);
+    });
+
+    test('a commit that the store refuses does not make the next one a duplicate', async (t) => {
+      const { w, halves } = await sendTwice(store);
+      const put = t.mock.method(w.context.store, 'put', (_: unknown, result: PutResult) => {
+        result.status = PutMessageStatus.SERVICE_NOT_AVAILABLE;
+      });
+      assert.notEqual((await w.end(halves[0], COMMIT)).code, 0);
+      put.mock.restore();
+      assert.deepEqual([(await w.end(halves[1], COMMIT)).code, await w.delivered()], [0, ['a']]);
+      assert.deepEqual([await commitChecked(w), await commitChecked(w), await w.delivered()], [1, 0, ['a']]);
+    });
+
+    test("an operator's commit of a duplicate fails if the first message cannot be synced", async () => {
+      const { w, halves } = await sendTwice({ ...store, flushDiskType: 'SYNC_FLUSH' });
+      w.fs.fail({ operation: 'sync', path: 'commitlog', times: Number.POSITIVE_INFINITY });
+      const byOperator = { fromTransactionCheck: true, gantryOperator: true };
+      const [, second] = await w.settle(Promise.all([w.end(halves[0], COMMIT), w.end(halves[1], COMMIT, byOperator)]));
+      assert.equal(w.context.stats.putDuplicates, 1);
+      assert.match(second.remark ?? '', /not durable/);
+    });
+  });
+}
