@@ -133,7 +133,7 @@ export interface JobList extends JobCounts {
 export interface DeadJobInfo extends Omit<JobInfo, 'attempt' | 'consumer' | 'dueMs' | 'state'> {
   /** This tells it from a job that runs or waits. */
   state: 'dead';
-  /** The number of the attempt that has failed last, as far as the dead letter tells. */
+  /** The number of the attempt that has failed last. It is often unknown for a group that pops in order. */
   attempt?: number | undefined;
   /** When it became a dead letter. */
   dueMs: number;

@@ -55,7 +55,8 @@ for (const way of WAYS) {
       { error: 'Error: no such user', count: 2 },
     ]);
     const { attempt, lastError, state, topic: sentTo } = jobs.find(({ key }) => key === 'ann')!;
-    assert.deepEqual([state, sentTo, attempt, lastError], ['dead', topic, 1, 'Error: away']);
+    const knownAttempt = way.startsWith('in order') ? undefined : 1;
+    assert.deepEqual([state, sentTo, attempt, lastError], ['dead', topic, knownAttempt, 'Error: away']);
 
     const chosen = { kind: 'Error: away', keys: ['ann', 'bob', 'poison-1'] };
     const { changed, dead, unmatched, written } = await admin.retryDeadJobs(group, { ...chosen, dryRun: true });
@@ -112,6 +113,16 @@ test('letters that no retry topic reaches stay, and the result says why', async 
   offsets.commit('test', 'other', topic, 0, 0);
   assert.match((await w.admin.retryDeadJobs(group)).left[0]!.reason, /dead-letters replay mailer --to mails/);
   assert.equal((await w.admin.dropDeadJobs(group)).changed, 1);
+});
+
+test('a replay does not create the deleted topic of a letter again', async (t) => {
+  const w = await start(t);
+  await w.admin.createSubscriptionGroup(group, { consumeMessageOrderly: true });
+  await storeLetters(w.mq.broker.internals, { group, topic }, ['away']);
+  await w.admin.deleteTopic(topic);
+  const { changed, left } = await w.admin.retryDeadJobs(group);
+  assert.deepEqual([changed, w.mq.broker.internals.topics.has(topic), await leftInReport(w)], [0, false, 1]);
+  assert.match(left[0]!.reason, /has no topic mails/);
 });
 
 /** A group that pops without order, and has a dead letter for each error. No consumer is running. */

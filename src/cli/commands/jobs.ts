@@ -134,9 +134,9 @@ function selectionOf({ error, id, key, kind, shardingKey, state, topic }: Select
   return { topic, state, msgIds: id, keys: key, shardingKeys: shardingKey, error, kind };
 }
 
-async function scopeOf(cluster: Cluster, group: string, topic: string | undefined): Promise<JobScope> {
+async function scopeOf(cluster: Cluster, group: string, { state, topic }: Selecting): Promise<JobScope> {
   const { withoutMaster } = await loadOperations();
-  if (topic) await cluster.queues(topic);
+  if (topic && state !== 'dead') await cluster.queues(topic);
   const [missing] = cluster.onlyAddress === undefined ? withoutMaster(await cluster.routes()) : [];
   if (missing !== undefined) {
     throw new CommandFailure(
@@ -147,18 +147,24 @@ async function scopeOf(cluster: Cluster, group: string, topic: string | undefine
   return { requests: cluster, masters: await cluster.mastersOf(group), group };
 }
 
+/** Dead letters outlive their topic, so a missing topic is taken for a typing error only if no letter has it. */
+async function expectTopicOfLetters(cluster: Cluster, { topic }: Selecting, { dead }: JobCounts): Promise<void> {
+  if (topic && dead === 0) await cluster.queues(topic);
+}
+
 async function listJobs(
   cluster: Cluster,
   group: string,
   options: Selecting & { count: number; after?: string },
 ): Promise<void> {
   const operations = await loadOperations();
-  const scope = await scopeOf(cluster, group, options.topic);
+  const scope = await scopeOf(cluster, group, options);
   const list = await operations.listJobs(scope, {
     ...selectionOf(options),
     count: options.count,
     after: options.after,
   });
+  await expectTopicOfLetters(cluster, options, list);
   for (const note of list.notes) warn(note);
   if (cluster.options.json) return printJson(list);
   const isDead = list.dead !== undefined;
@@ -198,10 +204,11 @@ type ChangeOptions = Selecting & { withHeld?: boolean; limit?: number; yes?: boo
 
 async function changeJobs(cluster: Cluster, action: JobAction, group: string, options: ChangeOptions): Promise<void> {
   const operations = await loadOperations();
-  const scope = await scopeOf(cluster, group, options.topic);
+  const scope = await scopeOf(cluster, group, options);
   const selection = { ...selectionOf(options), withHeld: options.withHeld, limit: options.limit };
   // The preview also shows that every master can answer, before the first of them changes anything.
   let change = await operations.changeJobs(scope, action, { ...selection, dryRun: true });
+  await expectTopicOfLetters(cluster, options, change);
   if (options.yes) {
     const { changed: total } = change;
     const progress = new Progress(`jobs ${action}`);
@@ -225,6 +232,10 @@ async function changeJobs(cluster: Cluster, action: JobAction, group: string, op
     print(change.written ? `${isDone ? 'Done: ' : ''}${count} ${done}.` : `${count} ${would}.`);
     for (const remark of operations.jobRemarks(change, options.withHeld ? undefined : '--with-held'))
       print(safeText(remark));
+    const beyondLimit = (change.dead ?? 0) - change.changed - sumBy(change.left, (one) => one.count);
+    if (change.changed === options.limit && beyondLimit > 0) {
+      print(`Unchanged: ${countOf(beyondLimit, 'dead letter')}, because of --limit.`);
+    }
     printErrors(change);
     if (!change.written) print('\nNothing was changed. Add --yes to do it.');
   }

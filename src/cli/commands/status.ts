@@ -49,7 +49,7 @@ function reportText({ broker, groups, findings }: BrokerReport): string {
     'message',
   );
   const dead = countOf(
-    sumBy(ofUsers, (group) => group.deadLetters),
+    sumBy(ofUsers, (group) => group.deadLettersWaiting ?? group.deadLetters),
     'dead letter',
   );
   const delayed = countText(sumBy(broker.delayLevels, (level) => level.waiting));

@@ -475,7 +475,11 @@ export function unmatchedRemark(
     ...shardingKeys.map((key) => `the sharding key ${JSON.stringify(key)}`),
   ];
   if (dead !== undefined) {
-    return `No selected dead letter has ${listText(names, MAX_NAMED_JOBS)}. It may have been replayed or dropped, which "gantry trace" shows.`;
+    const ofOffsetIds = msgIds.length > 0 ? ' If an offset id finds nothing, try the message id.' : '';
+    return (
+      `No selected dead letter has ${listText(names, MAX_NAMED_JOBS)}. ` +
+      `It may have been replayed or dropped, which "gantry trace" shows.${ofOffsetIds}`
+    );
   }
   const mayBeDue =
     ready > 0 && names.length > msgIds.length

@@ -52,8 +52,8 @@ export class LetterPage {
     this.#after = after;
   }
 
-  /** `topic` is the topic to which the letter was sent. */
-  offer(letter: StoredMessage, topic: string): void {
+  /** `topic` is the topic to which the letter was sent, and `isOrdered` says whether the group pops it in order. */
+  offer(letter: StoredMessage, topic: string, isOrdered: boolean): void {
     if (this.#size === 0) return;
     const { properties, queueId, queueOffset, storeTimestamp } = letter;
     const padded = (value: number): string => String(value).padStart(TIME_DIGITS, '0');
@@ -70,7 +70,8 @@ export class LetterPage {
       dueMs: storeTimestamp,
       msgId: own(letter.messageId),
       key: own(shownKeyOf(properties, MAX_LISTED_KEY_CHARS)),
-      attempt: letter.reconsumeTimes,
+      // An ordered job is retried in its place, so the letter that its consumer sends back always says 1.
+      attempt: isOrdered && letter.reconsumeTimes === 1 ? undefined : letter.reconsumeTimes,
       lastError: own(properties.get(PropertyName.LAST_ERROR)),
     });
     if (this.#first.length >= 2 * this.#size) this.#lastRank = this.#shorten().at(-1)!.rank;

@@ -75,8 +75,11 @@ export class LetterReplay {
     const facts = { targetOf: () => target, isOnlyReader: () => target.isOnlyReader === true };
     const way = await planReplay(group, letter.properties, facts);
     if ('refusal' in way) return { left: `${way.refusal} (${SENDS_ALL})` };
-    if ('isPopped' in way) return { topic: origin, isPopped: true };
-    return way.topic === '' ? { left: NO_TOPIC } : way;
+    const topic = 'isPopped' in way ? origin : way.topic;
+    if (topic === '') return { left: NO_TOPIC };
+    // A send would create the topic again, and no pop reads the retries of a topic that is missing.
+    if (!isRetryTopic(topic) && !this.#context.topics.has(topic)) return { left: `their broker has no topic ${topic}` };
+    return 'isPopped' in way ? { topic, isPopped: true } : { topic };
   }
 
   /**

@@ -83,7 +83,8 @@ export class LetterRequests implements LetterHandler {
       for await (const batch of scan.batches()) {
         for (const letter of batch.letters) {
           counts.add(letter);
-          page.offer(letter, selector.topicOf(letter));
+          const topic = selector.topicOf(letter);
+          page.offer(letter, topic, context.subscriptions.find(group, topic)?.mode === 'ordered-pop');
         }
         await run?.change(batch);
       }
