@@ -1,7 +1,7 @@
 // One broker with a group for each kind of RocketMQ's own consumers. Each group reads a topic of its name, with one queue.
 
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import type { BrokerReport, Finding } from '../../src/broker/index.ts';
 import { AdminClient, Producer } from '../../src/client/index.ts';
@@ -154,6 +154,14 @@ export class StockGroups {
   /** Whether one of the broker's saved tables has an entry for a group in its topic. */
   isIn(table: string, group: string): boolean {
     const file = join(this.#broker.storeDir, 'config', table);
-    return existsSync(file) && readFileSync(file, 'utf8').includes(`"${group}@${group}"`);
+    // Between the two renames of a save, only the backup exists.
+    for (const path of [file, `${file}.bak`]) {
+      try {
+        return readFileSync(path, 'utf8').includes(`"${group}@${group}"`);
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+      }
+    }
+    return false;
   }
 }
