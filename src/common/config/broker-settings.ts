@@ -38,7 +38,7 @@ const OTHERS = {
   gantrySendDeduplicationEnable: {
     type: 'bool',
     default: false,
-    text: 'Make sends idempotent: store a message only once if a producer sends it twice, as after a timeout. The second send is answered with the position of the first. The members of one batch are not compared with each other. A transactional message is compared when it is committed, so both commits must come within the window. A delayed message is forgotten once it is recalled or cancelled. The files of the store stay the same. A start takes longer, because it reads the messages of the last gantrySendDeduplicationWindowMs.',
+    text: 'Make sends idempotent: store a message only once if a producer sends it twice, as after a timeout. The second send is answered with the position of the first. The members of one batch are not compared with each other. A repeated transactional message has a half message of its own. Once either is committed, the next round of checks ends the other. A delayed message is forgotten once it is recalled or cancelled. The files of the store stay the same. A start takes longer, because it reads the messages of the last gantrySendDeduplicationWindowMs.',
   },
   gantrySendDeduplicationKey: {
     type: ['UNIQ_KEY', 'KEYS'],
@@ -50,7 +50,7 @@ const OTHERS = {
     default: 600_000,
     unit: 'ms',
     min: 1,
-    text: 'How long gantrySendDeduplicationEnable remembers a message. A repetition after this time is stored again.',
+    text: 'How long gantrySendDeduplicationEnable remembers a message. A repetition after this time is stored again. For a transactional message, the time counts from its born timestamp, and not from its commit.',
   },
   gantryConnectionMemoryBytes: {
     type: 'long',

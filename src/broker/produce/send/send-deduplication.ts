@@ -9,7 +9,7 @@
 //
 // A response never names a message that will not be delivered. So a delayed message is forgotten once it is recalled or
 // cancelled (cancelled-sends.ts). A half message may still be rolled back, so a transaction is de-duplicated when it is
-// committed, and not when it is sent.
+// committed, and not when it is sent. The next round of checks then ends the other half messages with that key.
 
 import { type Clock, viewOf } from '../../../common/index.ts';
 import {
@@ -21,9 +21,11 @@ import {
   PropertyBytes,
   PropertyName,
   PropertyTable,
+  propertiesTextInJavaOrder,
   type RecordView,
   readBatchMember,
   recallHandleOf,
+  type StoredMessage,
   SysFlag,
 } from '../../../message/index.ts';
 import {
@@ -51,6 +53,8 @@ type Context = Pick<
   BrokerContext,
   'clock' | 'config' | 'logger' | 'random' | 'role' | 'schedule' | 'stats' | 'store' | 'storeHost'
 >;
+
+type Decoded = Pick<StoredMessage, 'body' | 'bornTimestamp' | 'properties'>;
 
 /** The messages of these system topics wait to be stored in another topic. */
 const WAITING_TOPICS: readonly string[] = [SCHEDULE_TOPIC, TIMER_TOPIC];
@@ -182,14 +186,44 @@ export class SendDeduplication {
    * Checks the message that a commit is about to store in `topic`; `table` has read its `properties`. Returns true if it
    * is a duplicate. Otherwise it must be stored, and then remembered with `keep`.
    */
-  beginCommit(topic: string, table: PropertyTable, body: Uint8Array, properties: Uint8Array): boolean {
+  beginCommit(topic: string, table: PropertyTable, body: Uint8Array, properties: Uint8Array, bornMs: number): boolean {
     this.#pending = undefined;
-    const whole = { bodyStart: 0, bodyEnd: body.length, propertiesStart: 0, propertiesEnd: properties.length };
-    const key = isLeftOut(topic) ? undefined : this.#keyOf(table, body, whole, properties, whole);
+    const key = this.#keyOfCommit(topic, table, body, properties);
     if (key === undefined) return false;
-    if (this.#find(topic, key, 0, key.length) !== undefined) return true;
+    if (this.#find(topic, key, 0, key.length, bornMs) !== undefined) return true;
     this.#pending = table;
     return false;
+  }
+
+  /** Does the same as `beginCommit` for a decoded message. */
+  beginDecodedCommit(topic: string, message: Decoded): boolean {
+    const properties = this.#readProperties(message);
+    return this.beginCommit(topic, this.#table, message.body, properties, message.bornTimestamp);
+  }
+
+  /**
+   * Returns whether an open half message repeats a message that is already written to `topic`, and counts it as a
+   * duplicate if so. A first message that is only appended does not count, because its write may still fail.
+   */
+  isRepeat(topic: string, half: Decoded): boolean {
+    const { stats, store } = this.#context;
+    const key = this.#keyOfCommit(topic, this.#table, half.body, this.#readProperties(half));
+    const first = key && this.#find(topic, key, 0, key.length, half.bornTimestamp);
+    if (first === undefined || first.physicalOffset + first.bytes > store.watermarks.committed) return false;
+    stats.putDuplicates++;
+    return true;
+  }
+
+  /** Reads the properties of a decoded message into the table, and returns their bytes. */
+  #readProperties(message: Decoded): Uint8Array {
+    const properties = Buffer.from(propertiesTextInJavaOrder(message.properties));
+    this.#table.read(properties, 0, properties.length);
+    return properties;
+  }
+
+  #keyOfCommit(topic: string, table: PropertyTable, body: Uint8Array, properties: Uint8Array): Uint8Array | undefined {
+    const whole = { bodyStart: 0, bodyEnd: body.length, propertiesStart: 0, propertiesEnd: properties.length };
+    return isLeftOut(topic) ? undefined : this.#keyOf(table, body, whole, properties, whole);
   }
 
   /** Remembers the single message of the last `begin` or `beginCommit` if it was stored. */
@@ -339,12 +373,12 @@ export class SendDeduplication {
     return table.get(PropertyBytes.WAIT)?.toLowerCase() !== 'false';
   }
 
-  #find(topic: string, key: Uint8Array, start: number, end: number): FirstSend | undefined {
+  #find(topic: string, key: Uint8Array, start: number, end: number, bornMs = 0): FirstSend | undefined {
     const now = this.#clock.now();
-    const first = this.#window.find(topic, key, start, end, now);
+    const first = this.#window.find(topic, key, start, end, now, bornMs);
     if (first?.delayHash === undefined || !this.#cancelled.has(first.delayHash, now)) return first;
     // The window adds an entry for the key of its last lookup, which must be this key again.
-    this.#window.find(topic, key, start, end, now);
+    this.#window.find(topic, key, start, end, now, bornMs);
     return undefined;
   }
 
@@ -434,7 +468,8 @@ export class SendDeduplication {
     const table = this.#table;
     if (isCancellation(table)) return this.#cancelled.keepRecord(table, physicalOffset, storeTimestamp);
     const key = this.#keyOf(table, bytes, record, bytes, record)!;
-    const first = this.#window.find(sent.topic, key, 0, key.length, storeTimestamp);
+    const bornMs = isTransactional(table) ? record.bornTimestamp : 0;
+    const first = this.#window.find(sent.topic, key, 0, key.length, storeTimestamp, bornMs);
     // A delayed message gives way to a later one with its key. It was cancelled, though a slave may not know that yet.
     if (first !== undefined && first.delayHash === undefined) return;
     const delayHash = this.#cancelled.hashOf(table, queueOffset);

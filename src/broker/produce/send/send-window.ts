@@ -51,6 +51,8 @@ interface Chunk {
   keys: Uint8Array;
   /** It is allocated with the chunk's first delayed message. */
   delayHashes: Int32Array | undefined;
+  /** It is allocated with the chunk's first committed message. Other messages have 0 here. */
+  bornTimes: Float64Array | undefined;
 }
 
 export interface SendWindowOptions {
@@ -84,6 +86,7 @@ export class SendWindow {
   #key = new Uint8Array(TOPIC_BYTES + LONG_KEY_BYTES);
   #keyEnd = 0;
   #hash = 0;
+  #bornMs = 0;
 
   constructor(options: SendWindowOptions) {
     this.#windowMs = options.windowMs;
@@ -116,10 +119,14 @@ export class SendWindow {
 
   /**
    * Returns the position of the message with this key, if it was stored within the window. A following `keep` uses the
-   * same key.
+   * same key and `bornMs`.
+   *
+   * A transactional message is stored at its commit, which can come hours after its send. It passes its born timestamp
+   * as `bornMs`, so that it is not taken for a repeat of a message that was sent more than the window before or after it.
    */
-  find(topic: string, key: Uint8Array, start: number, end: number, nowMs: number): FirstSend | undefined {
+  find(topic: string, key: Uint8Array, start: number, end: number, nowMs: number, bornMs = 0): FirstSend | undefined {
     this.#setKey(topic, key, start, end);
+    this.#bornMs = bornMs;
     const since = nowMs - this.#windowMs;
     const hash = this.#hash;
     for (let at = this.#numberOf(this.#heads[hash & (this.#heads.length - 1)]!); at >= this.#oldest; ) {
@@ -127,6 +134,9 @@ export class SendWindow {
       const i = at - chunk.first;
       if (chunk.hashes[i] === hash && this.#isKey(chunk, i)) {
         if (chunk.times[i]! <= since) return undefined;
+        const firstBornMs = chunk.bornTimes?.[i] ?? 0;
+        const apartMs = Math.abs((bornMs || nowMs) - (firstBornMs || chunk.times[i]!));
+        if ((bornMs !== 0 || firstBornMs !== 0) && apartMs >= this.#windowMs) return undefined;
         const first: FirstSend = {
           physicalOffset: chunk.physicalOffsets[i]!,
           bytes: chunk.sizes[i]!,
@@ -170,6 +180,11 @@ export class SendWindow {
       this.#bytes += chunk.delayHashes.byteLength;
     }
     if (chunk.delayHashes !== undefined) chunk.delayHashes[i] = delayHash;
+    if (this.#bornMs !== 0 && chunk.bornTimes === undefined) {
+      chunk.bornTimes = new Float64Array(CHUNK_ENTRIES);
+      this.#bytes += chunk.bornTimes.byteLength;
+    }
+    if (chunk.bornTimes !== undefined) chunk.bornTimes[i] = this.#bornMs;
     this.#link(chunk, i, this.#next++);
     if (this.size > this.#heads.length) this.#spread();
   }
@@ -300,9 +315,10 @@ function newChunk(first: number, keyBytes: number): Chunk {
     keyEnds: new Int32Array(CHUNK_ENTRIES),
     keys: new Uint8Array(keyBytes),
     delayHashes: undefined,
+    bornTimes: undefined,
   };
 }
 
-function bytesOf(chunk: Chunk): number {
-  return CHUNK_ENTRIES * ENTRY_BYTES + chunk.keys.length + (chunk.delayHashes?.byteLength ?? 0);
+function bytesOf({ bornTimes, delayHashes, keys }: Chunk): number {
+  return CHUNK_ENTRIES * ENTRY_BYTES + keys.length + (delayHashes?.byteLength ?? 0) + (bornTimes?.byteLength ?? 0);
 }

@@ -84,6 +84,7 @@ export class EndTransactionProcessor {
   constructor(context: Context, deduplication?: SendDeduplication) {
     this.#context = context;
     this.#deduplication = deduplication;
+    context.transactions.useDeduplication(deduplication);
     this.#slow = new SlowEnds(context, deduplication);
     this.#topics = new SendTopics(context);
     const pool = new ConnectionAnswersPool((writer, old, status) => {
@@ -219,6 +220,7 @@ export class EndTransactionProcessor {
       table,
       bytes.subarray(record.bodyStart, record.bodyEnd),
       bytes.subarray(record.propertiesStart, record.propertiesEnd),
+      record.bornTimestamp,
     );
     if (isDuplicate === true) return false;
     const put = this.#put;

@@ -17,7 +17,8 @@ const MAX_OUTCOMES = 20_000;
 const MAX_ROLLBACKS = 1000;
 const FINDING_MS = 600_000;
 
-export type Decider = 'producer' | 'check' | 'operator';
+/** `repeat` means that send de-duplication has found the message in its topic. */
+export type Decider = 'producer' | 'check' | 'operator' | 'repeat';
 
 export interface Outcome {
   readonly commit: boolean;
@@ -25,7 +26,12 @@ export interface Outcome {
   readonly by: Decider | undefined;
 }
 
-const DECIDERS = { producer: 'its producer', check: 'the answer to a check', operator: 'an operator' } as const;
+const DECIDERS = {
+  producer: 'its producer',
+  check: 'the answer to a check',
+  operator: 'an operator',
+  repeat: 'de-duplication',
+} as const;
 
 export class Outcomes {
   /**
@@ -84,6 +90,8 @@ export class Outcomes {
 
   /** Logs and counts two ends of one transaction that disagree. */
   contradicted(half: StoredMessage, first: Outcome, second: Outcome, isDelivered: boolean): void {
+    // A repeat often meets a unique key in the producer's database, and is then rightly rolled back.
+    if (first.by === 'repeat') return;
     const result = isDelivered ? 'The message is delivered.' : 'The message is not delivered.';
     const text = `${nameOf(half)} was ${textOf(first)}, and then ${textOf(second)}. ${result}`;
     this.#logger.warn(text);

@@ -168,6 +168,7 @@ export class RowTransactions {
     const row = this.#rows.open.get(physicalOffset);
     if (row === undefined) return;
     if (this.#ended.has(physicalOffset)) return void this.noteEnd(half);
+    if (this.#check.endsAsRepeat(half)) return this.end(half);
     const verdict = this.#check.verdictOn(half, row.checks);
     if (verdict.action !== 'wait') this.#seenUpTo = Math.max(this.#seenUpTo, physicalOffset);
     if (verdict.action === 'park') {

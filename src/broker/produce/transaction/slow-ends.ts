@@ -2,18 +2,11 @@
 // disk if needed, decodes it, and reports problems. RocketMQ calls this EndTransactionProcessor.
 
 import type { Caller } from '../../../auth/index.ts';
-import {
-  decodeMessages,
-  PropertyName,
-  PropertyTable,
-  propertiesTextInJavaOrder,
-  type StoredMessage,
-  SysFlag,
-} from '../../../message/index.ts';
+import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { isLost, isStored, PutMessageStatus, type PutResult, putStatusName } from '../../../store/index.ts';
-import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
+import { putInternal } from '../../base/internal-put.ts';
 import { namesOtherMessage } from '../../base/message-identity.ts';
 import { answerLater, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { messageAt, recordsWithId } from '../../base/store-reads.ts';
@@ -67,7 +60,6 @@ export interface End {
 export class SlowEnds {
   readonly #context: Context;
   readonly #deduplication: SendDeduplication | undefined;
-  readonly #table = new PropertyTable();
 
   constructor(context: Context, deduplication: SendDeduplication | undefined) {
     this.#context = context;
@@ -260,7 +252,7 @@ export class SlowEnds {
     };
     // The transaction of a duplicate ends when the first message is durable, which lies before the log's end.
     let logEnd = store.watermarks.wrote;
-    if (this.#isDuplicate(origin.topic, message)) {
+    if (this.#deduplication?.beginDecodedCommit(origin.topic, message) === true) {
       stats.putDuplicates++;
       store.whenDurable(logEnd, message.waitStoreMsgOK, settled);
     } else {
@@ -274,13 +266,6 @@ export class SlowEnds {
     if (!hasEnded && !this.#endInRows(half, origin)) {
       transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, logEnd);
     }
-  }
-
-  #isDuplicate(topic: string, message: InternalMessage): boolean {
-    if (this.#deduplication === undefined) return false;
-    const properties = Buffer.from(propertiesTextInJavaOrder(message.properties));
-    this.#table.read(properties, 0, properties.length);
-    return this.#deduplication.beginCommit(topic, this.#table, message.body, properties);
   }
 
   #answerCommit(responder: Responder, half: StoredMessage, end: End, status: PutMessageStatus, reason: string): void {

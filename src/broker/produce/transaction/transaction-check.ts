@@ -2,6 +2,7 @@
 //
 // A round first reads all new records of ended transactions. Then it goes through the half messages in order:
 // - ended: skip it
+// - a repeat of a committed message, if send de-duplication is on: end it
 // - unreadable: log it, count it and go on
 // - too old, checked too often, without a producer group, or too long to be copied: park it, which means that it is
 //   moved to TRANS_CHECK_MAX_TIME_TOPIC and never checked again
@@ -36,6 +37,7 @@ import { GetMessageStatus, isLost, PutMessageStatus, PutResult, putStatusName } 
 import { type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { ProducerManager } from '../../state/client/producer-manager.ts';
+import type { SendDeduplication } from '../send/send-deduplication.ts';
 import { checkBody, type HalfPlace } from './check-body.ts';
 import { checkTimesOf, immunityOf, nameOf, originOf, parked, renewed } from './half-message.ts';
 import type { HalfQueue } from './half-queue.ts';
@@ -91,6 +93,7 @@ class NotNow extends Error {}
 export class TransactionCheck {
   readonly #deps: CheckDependencies;
   readonly counts: CheckCounts = { rounds: 0, checks: 0, renewed: 0, parked: 0, setAside: 0 };
+  deduplication: SendDeduplication | undefined;
 
   #isEarly = false;
   /** The physical offsets of the half messages that were asked about since the last regular round. */
@@ -184,7 +187,8 @@ export class TransactionCheck {
       const now = clock.now();
       const away = queue.scanned - kept.offset > KEPT_SPAN;
       const due = now >= kept.dueMs && (now >= kept.endMs || this.#hasProducer(kept.group, kept.topic));
-      if (!due && !away) continue;
+      // With de-duplication, a repeat of the half message may have been committed since the last round.
+      if (!due && !away && this.deduplication === undefined) continue;
       const [half] = await this.#read(queue, kept.offset, 1);
       if (half?.queueOffset !== kept.offset) this.#lost(queue, kept.offset, kept.offset + 1);
       else if (!queue.take(kept.offset)) this.#decide(queue, half, away);
@@ -232,8 +236,8 @@ export class TransactionCheck {
   #decide(queue: HalfQueue, half: StoredMessage, away: boolean): boolean {
     if (this.#endedBefore(queue, half)) return true;
     const offset = half.queueOffset;
-    // Another copy has ended. A failover has lost the record which says that this one was replaced.
-    if (this.#deps.outcomes.of(half) !== undefined) {
+    // If another copy has ended, a failover has lost the record which says that this one was replaced.
+    if (this.#deps.outcomes.of(half) !== undefined || this.endsAsRepeat(half)) {
       queue.forget(offset);
       this.#deps.ops.add(queue.queueId, offset);
       return true;
@@ -246,6 +250,20 @@ export class TransactionCheck {
       const { dueMs, endMs, group } = verdict;
       queue.kept.set(offset, { offset, dueMs, endMs, group, topic: originOf(half)?.topic });
     }
+    return true;
+  }
+
+  /**
+   * Returns whether an open half message repeats a message that is already in its topic. The caller must then record its
+   * end. A client leaves such a half message behind when it repeats a send whose response was lost. A check of that half
+   * message could be answered after de-duplication has forgotten the first, and would then deliver the message twice.
+   */
+  endsAsRepeat(half: StoredMessage): boolean {
+    const { metrics, outcomes } = this.#deps;
+    const topic = this.deduplication && originOf(half)?.topic;
+    if (topic === undefined || this.deduplication?.isRepeat(topic, half) !== true) return false;
+    outcomes.set(half, { commit: true, by: 'repeat' });
+    metrics.add(topic, -1);
     return true;
   }
 

@@ -24,6 +24,7 @@ import type { PutDependencies } from '../../state/dependencies.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
 import { Perm } from '../../state/topic/topic-config.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
+import type { SendDeduplication } from '../send/send-deduplication.ts';
 import { originOf, renewed } from './half-message.ts';
 import { HalfQueue } from './half-queue.ts';
 import { OpBatches } from './op-batches.ts';
@@ -110,6 +111,11 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
       reopen: (queueId, offset) => this.reopen(queueId, offset),
     });
     this.rows = store.rows && new RowTransactions(shared, store.rows.trans, this.#check);
+  }
+
+  /** Lets the checks end the half messages that repeat a committed message. */
+  useDeduplication(deduplication: SendDeduplication | undefined): void {
+    this.#check.deduplication = deduplication;
   }
 
   get counts(): Readonly<CheckCounts> {
