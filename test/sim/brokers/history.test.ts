@@ -27,6 +27,13 @@ test('no group skips a new message after one broker under ASYNC_FLUSH has lost a
   assert.equal(report['audits that leave out a group which doctor has named'], undefined);
 });
 
+test('a returning master keeps an ordered pop that its lagging slave has not copied', async () => {
+  const report = await runBrokersHistory(139_700_057).catch((cause: unknown) => {
+    throw new Error('replay: npm run sim -- --brokers --seed 139700057', { cause });
+  });
+  assert.ok(report['the slave acts as master']! > 0, JSON.stringify(report));
+});
+
 test('three brokers lose nothing through crashes and partitions, and end with the same log', async () => {
   const report = await runElectionsHistory(0).catch((cause: unknown) => {
     throw new Error('replay: npm run sim -- --cluster --seed 0', { cause });

@@ -63,6 +63,12 @@ export class OrderInfo {
     return Math.max(0, ...this.unfinished.map(({ dueMs }) => dueMs));
   }
 
+  /** Returns whether this is a later pop than `other`, or the same pop with more acknowledgements. */
+  isFurtherThan(other: OrderInfo): boolean {
+    const laterMs = this.handout.popTime - other.handout.popTime;
+    return laterMs === 0 ? this.unfinished.length < other.unfinished.length : laterMs > 0;
+  }
+
   at(offset: number): OpenMessage | undefined {
     const isIt = (message: OpenMessage): boolean => message.offset === offset;
     return this.messages.find(isIt) ?? this.#left.find(isIt);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { CHECKOUT } from '../../../common/checkout.test.support.ts';
-import { CollectingLogger, FakeClock, onlyLogging } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, type JsonObject, onlyLogging, parseJson, toJson } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { QUEUE, QueueRig } from '../by-queue/queue-rig.test.support.ts';
 import { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
@@ -66,6 +66,28 @@ test('an answer says how often each message was handed out, the same attempt cou
   assert.deepEqual(pop('b', [5, 6, 8, 9]), [1, 1, 1, 0]);
   assert.deepEqual(pop('b', [5, 6]), [1, 1]);
   assert.deepEqual(pop('c', [6, 8]), [2, 1]);
+});
+
+test("a master takes a slave's pop after a crash only if its own is not further", () => {
+  const { ack, blocked, clock, orders, pop } = world();
+  const copy = (): JsonObject => parseJson(toJson(Object.fromEntries(orders.entry('T@G')!))) as JsonObject;
+  const popTime = clock.now();
+  pop('a', [5]);
+  const running = copy();
+  ack(5, popTime);
+  const finished = copy();
+  orders.advanceEntry('T@G', running);
+  assert.equal(blocked(), false, 'the acknowledgement stays');
+  clock.advance(1);
+  pop('b', [6]);
+  const later = copy();
+  orders.advanceEntry('T@G', finished);
+  assert.equal(blocked(), true, 'the later pop stays');
+  orders.adoptEntry('T@G', running);
+  orders.advanceEntry('T@G', finished);
+  assert.equal(blocked(), false, "the slave's acknowledgement is taken");
+  orders.advanceEntry('T@G', later);
+  assert.equal(blocked(), true, "the slave's later pop is taken");
 });
 
 test('32 messages are told apart', () => {

@@ -124,6 +124,19 @@ export class QueueLevelConsumerManager extends KeyedManager {
     for (const [queueId, info] of adopted?.queues ?? []) this.byQueue.set({ ...adopted!, queueId }, info);
   }
 
+  /**
+   * Takes a slave's ordered pops of a `topic@group` after this master's crash, except where the own pop is further. The
+   * slave's copy can be older than this master's file.
+   * @throws on invalid content.
+   */
+  advanceEntry(key: string, json: JsonObject | undefined): void {
+    const theirs = json && readGroupOrder(key, json);
+    for (const [queueId, info] of theirs?.queues ?? []) {
+      const own = this.byQueue.table.get(key)?.queues.get(queueId);
+      if (own?.isFurtherThan(info) !== true) this.byQueue.set({ ...theirs!, queueId }, info);
+    }
+  }
+
   protected override document(): PrettyDocument {
     const all = [...this.byQueue.table];
     return { orderInfoCount: all.length, orderedConsumptionLevel: 'QUEUE', table: PrettyTable.of(all, beansOf) };

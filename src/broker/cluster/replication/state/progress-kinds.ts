@@ -47,7 +47,8 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
     ...(pop.rows === undefined ? [] : [popRowKind(clock, pop.rows)]),
     {
       ...progress('orderedPops', 'ordered pops', orders),
-      advance: (part) => adoptEntries(clock, { ...part, isWhole: false }, orders),
+      advance: ({ entries, keys }) =>
+        forEachInTurns(clock, keys, (key) => orders.advanceEntry(key, readObject(entries, key))),
     },
     progress('groupStarts', 'starts of groups', offsets.starts),
     {
