@@ -37,7 +37,6 @@ import { GetMessageStatus, isLost, PutMessageStatus, PutResult, putStatusName } 
 import { type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { ProducerManager } from '../../state/client/producer-manager.ts';
-import type { SendDeduplication } from '../send/send-deduplication.ts';
 import { checkBody, type HalfPlace } from './check-body.ts';
 import { checkTimesOf, immunityOf, nameOf, originOf, parked, renewed } from './half-message.ts';
 import type { HalfQueue } from './half-queue.ts';
@@ -67,6 +66,11 @@ export interface CheckDependencies extends OpDependencies {
   readonly reopen: (queueId: number, offset: number) => void;
 }
 
+/** What the checks need of send de-duplication. */
+export interface RepeatFinder {
+  isRepeat(topic: string, half: StoredMessage): boolean;
+}
+
 /** The counters since startup. */
 export interface CheckCounts {
   rounds: number;
@@ -93,7 +97,7 @@ class NotNow extends Error {}
 export class TransactionCheck {
   readonly #deps: CheckDependencies;
   readonly counts: CheckCounts = { rounds: 0, checks: 0, renewed: 0, parked: 0, setAside: 0 };
-  deduplication: SendDeduplication | undefined;
+  deduplication: RepeatFinder | undefined;
 
   #isEarly = false;
   /** The physical offsets of the half messages that were asked about since the last regular round. */

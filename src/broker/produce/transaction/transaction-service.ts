@@ -24,14 +24,13 @@ import type { PutDependencies } from '../../state/dependencies.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
 import { Perm } from '../../state/topic/topic-config.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
-import type { SendDeduplication } from '../send/send-deduplication.ts';
 import { originOf, renewed } from './half-message.ts';
 import { HalfQueue } from './half-queue.ts';
 import { OpBatches } from './op-batches.ts';
 import { Outcomes } from './outcomes.ts';
 import { type EndedTransactions, PendingEnds } from './pending-ends.ts';
 import { RowTransactions } from './row-transactions.ts';
-import { type CheckCounts, TransactionCheck } from './transaction-check.ts';
+import { type CheckCounts, type RepeatFinder, TransactionCheck } from './transaction-check.ts';
 import { TransactionMetrics } from './transaction-metrics.ts';
 
 /** The time in ms between two checks whether the records of a round are on disk. */
@@ -114,7 +113,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   }
 
   /** Lets the checks end the half messages that repeat a committed message. */
-  useDeduplication(deduplication: SendDeduplication | undefined): void {
+  useDeduplication(deduplication: RepeatFinder | undefined): void {
     this.#check.deduplication = deduplication;
   }
 
