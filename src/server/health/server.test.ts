@@ -78,7 +78,11 @@ test('while all brokers hang, their supervisor is not ready, and logs their stac
     return `${ready!.status} ${alive!.status} ${up}`;
   };
   await until(async () => (await health()) === '200 200 1,1');
-  const page = await (await fetch(`${url}/metrics`)).text();
+  // A process reports the delay of its event loop only after it has taken the first sample.
+  const page = await until(async () => {
+    const text = await (await fetch(`${url}/metrics`)).text();
+    return text.split('\nnodejs_eventloop_lag_max_seconds{').length > 3 && text;
+  });
   for (const name of ['process_cpu_seconds_total', 'process_open_fds', 'nodejs_eventloop_lag_max_seconds']) {
     assert.equal(page.split(`# TYPE ${name} `).length, 2);
     assert.equal(page.split(`\n${name}{`).length, 4, 'two members and the supervisor');
