@@ -36,13 +36,14 @@ export const ErrorCode = {
 
 export type ErrorCode = keyof typeof ErrorCode;
 
-/** Tells failures apart that share a released code, so that no branch has to read the message. @internal */
+/** Tells failures apart that share a code, so that no branch has to read the message. @internal */
 export type ErrorDetail =
   | 'connect-failed'
   | 'connect-timeout'
   | 'tls-failed'
   | 'tls-timeout'
   | 'lookup-failed'
+  | 'jobs-uncounted'
   | 'jobs-unsupported'
   | 'group-pulls';
 

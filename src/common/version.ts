@@ -6,6 +6,8 @@ export interface Build {
   readonly commit: string;
   /** Counts the releases that have added to what a store may hold. Gantry opens the stores of all earlier formats. */
   readonly storeFormat: number;
+  /** Rises with each release, so that a peer can tell whether this one is too old for it (src/remoting/peer-protocol.ts). */
+  readonly protocol: number;
 }
 
 /** scripts/bundle.ts replaces this name with a text. */
@@ -15,6 +17,7 @@ export const BUILD: Build = {
   version: '0.11.0',
   commit: typeof GANTRY_COMMIT === 'string' ? GANTRY_COMMIT : 'unknown',
   storeFormat: 11,
+  protocol: 12,
 };
 
 /** Returns what is shown after the version. */

@@ -169,13 +169,13 @@ export interface JobRecord {
   exactId: string;
 }
 
-/** A job has `record` if the request has `withRecords`, the message is readable, and the broker is newer than 0.9.0. */
+/** A job has `record` if the request has `withRecords`, and the message is readable. */
 export type ListedJob = Omit<JobInfo, 'state'> & { state: JobState; record?: JobRecord | undefined };
 export type ListedJobs = Omit<JobList, 'jobs'> & { jobs: ListedJob[] };
 
 export const JOB_STATES = ['running', 'waiting', 'dead'] as const;
 export type JobState = (typeof JOB_STATES)[number];
-/** Allows the state `dead`, which the released types of a selection lack. */
+/** Allows the state `dead`, which `JobSelection` lacks because dead letters have calls of their own. */
 export type WithAnyState<Options extends JobSelection> = Omit<Options, 'state'> & { state?: JobState | undefined };
 
 export const JOB_ACTIONS = ['retry', 'drop', 'dead-letter'] as const;
@@ -215,16 +215,14 @@ export interface BrokerJobs extends Omit<JobCounts, 'dead' | 'errors' | 'notes' 
     /** The offset id of the last copy that a replay has stored. */
     lastCopyId?: string | undefined;
   };
-  /** Version 0.9.0 sends none of these three. */
-  repeated?: number;
-  matched?: JobNames;
-  hasHiddenTopics?: boolean;
+  repeated: number;
+  matched: JobNames;
+  hasHiddenTopics: boolean;
   /** Whether a slave has not confirmed the group's offsets, which the change feed must bring if kvStore is open. */
   isUnconfirmed?: boolean;
-  /** This is sent for a reset, by versions after 0.10.0. */
+  /** This is sent for a reset. */
   passing?: PassingJobs;
-  /** Every version after 0.10.0 sends this. An earlier one ignores `kind` and `shardingKeys`. */
-  keyUses?: KeyUses;
+  keyUses: KeyUses;
   /** The first jobs after the request's `after`, each with the text that orders it among those of all brokers. */
   jobs: Array<ListedJob & { rank: string }>;
   /** The selected topics that the group pulls, and whether it pops any. */

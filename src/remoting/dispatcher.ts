@@ -12,6 +12,7 @@ import type { KeptBody } from './kept-body.ts';
 import { isProbeCode, PROBE_FIELD } from './link-watch.ts';
 import { frameOf, LoopbackChannel } from './loopback-channel.ts';
 import type { Reservation } from './memory-budget.ts';
+import { expectCurrentSender, isOwnRequest, PROTOCOL_FIELDS } from './peer-protocol.ts';
 import type {
   Channel,
   ExtFields,
@@ -294,7 +295,7 @@ export class FrameDispatcher {
     const request = this.#request;
     const { code } = header;
     if (isProbeCode(code) && header.get(PROBE_FIELD) !== undefined) {
-      return channel.respond(ResponseCode.SUCCESS, header.opaque, null, null, null);
+      return channel.respond(ResponseCode.SUCCESS, header.opaque, null, PROTOCOL_FIELDS, null);
     }
     request.channel = channel;
     request.header = header;
@@ -312,7 +313,9 @@ export class FrameDispatcher {
       const failure = this.#failStop.failure;
       if (failure !== undefined) throw failure;
       const { divert } = channel;
-      const isAdmitted = this.guard === undefined || channel instanceof LoopbackChannel || this.guard.admits(request);
+      const isLocal = channel instanceof LoopbackChannel;
+      const isAdmitted = this.guard === undefined || isLocal || this.guard.admits(request);
+      if (isAdmitted && code >= DENSE_CODES && !isLocal && isOwnRequest(code)) expectCurrentSender(request);
       if (isAdmitted && divert?.(request) !== true) {
         if (this.gate === undefined) handler(request);
         else this.gate(request, handler);

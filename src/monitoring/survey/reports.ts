@@ -3,7 +3,7 @@
 import type { BrokerReport } from '../../broker/index.ts';
 import type { AdminRequests } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
-import { parseJson } from '../../remoting/index.ts';
+import { expectCurrentBuild, parseJson } from '../../remoting/index.ts';
 import type { Unanswered } from './silence.ts';
 
 /** A broker's report, or why there is none. A Java broker answers with its table of statistics. */
@@ -19,11 +19,16 @@ export interface Reported extends Unanswered {
  */
 export const PROMPT_MS = 1200;
 
-/** With `group`, the report has only that group, and all its queues. */
+/**
+ * With `group`, the report has only that group, and all its queues.
+ * @throws GantryError RESPONSE also if the broker runs too old a Gantry
+ */
 export async function reportOf(requests: AdminRequests, address: string, group?: string): Promise<Reported> {
   const { body } = await requests.ask(address, 'GET_BROKER_RUNTIME_INFO', { gantryReport: true, consumerGroup: group });
   const answer = parseJson(body) as unknown as BrokerReport | { table: Record<string, string> };
-  return 'table' in answer ? { address, table: answer.table } : { address, report: answer };
+  if ('table' in answer) return { address, table: answer.table };
+  expectCurrentBuild(address, answer.broker.build);
+  return { address, report: answer };
 }
 
 /**

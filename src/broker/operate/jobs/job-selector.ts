@@ -241,8 +241,7 @@ function matcherOfShownKind(kind: string): (error: string) => boolean {
 }
 
 /**
- * Reads the selected ids and keys from a request. A single id or key is in the header, where release 0.9.0 expects it.
- * Lists of ids or keys are in the body.
+ * Reads the selected ids and keys from a request. A single id or key is in the header, and lists of them are in the body.
  */
 function namesIn(request: Request): Record<keyof JobNames, string[]> {
   const body = request.bodyCopy().toString() || '{}';

@@ -88,7 +88,7 @@ export class JobTally {
     };
   }
 
-  get counts(): Omit<BrokerJobs, 'jobs' | 'pops' | 'pulled'> {
+  get counts(): Omit<BrokerJobs, 'hasHiddenTopics' | 'jobs' | 'keyUses' | 'matched' | 'pops' | 'pulled'> {
     const { changed, held, ready, repeated, running, waiting } = this;
     return {
       running,

@@ -125,8 +125,7 @@ function mastersOf(topology: Topology): { masters: string[]; missing: Missing[] 
 /** The page has sentences of its own for these cases, in both languages. */
 function whyUnlisted(error: unknown): JobPage['unlisted'] {
   if (!(error instanceof GantryError) || error.code !== 'RESPONSE') return undefined;
-  // Brokers up to version 0.10.0 tell this case from others with the same code only by their remark.
-  if (error.responseCode === ResponseCode.SYSTEM_BUSY && error.message.includes('still counting')) return 'uncounted';
+  if (error.detail === 'jobs-uncounted') return 'uncounted';
   if (error.detail === 'jobs-unsupported') return 'unsupported';
   return error.detail === 'group-pulls' ? 'pulls' : undefined;
 }
