@@ -60,7 +60,7 @@ export async function printEachMessage(
 /** Returns the state of a message and of each of its groups, for `facts`. */
 export function fateFacts({ groups, state, text }: MessageFate): Array<[string, string]> {
   const lines = groups.map((one): [string, string] => {
-    // The released text of this state gives only the number of messages ahead.
+    // The text of this state gives only the number of messages ahead.
     const prefix = one.state === 'waiting' ? 'waiting for delivery, ' : '';
     return ['group', `${one.group}: ${prefix}${one.text}`];
   });

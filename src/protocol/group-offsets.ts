@@ -17,7 +17,7 @@ export interface QueueReset {
   readonly repeated: number;
   /** The messages of the queue from `to` on. Retries are not among them. */
   readonly lagAfter: number;
-  /** A broker tells this with its first queue. RocketMQ and earlier versions don't. */
+  /** A broker tells this with its first queue. RocketMQ doesn't. */
   readonly retries?: StayingRetries | undefined;
 }
 

@@ -24,7 +24,7 @@ export function isProbeCode(code: number): boolean {
 
 /**
  * Any answer to a probe will do, even a refusal. The code is one that changes nothing and needs no permission, at the
- * kind of server that has got `lastCode`. So RocketMQ's servers and older releases log no error for each probe.
+ * kind of server that has got `lastCode`. So RocketMQ's servers log no error for each probe.
  */
 function probeCodeAfter(lastCode: number): number {
   const isForController = lastCode === RequestCode.BROKER_HEARTBEAT || requestRow(lastCode).isForController;

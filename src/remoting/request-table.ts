@@ -83,8 +83,6 @@ export interface RequestRow {
 const MIB = 1024 * 1024;
 /** 20,000 topics take 3 MiB. */
 const MAX_LIST_BYTES = 4 * MIB;
-/** Version 0.4.0 passes all locks. This is room for about 100,000. */
-const MAX_LOCKS_BYTES = 15 * MIB;
 /** Only the frame limits the body. */
 const ANY_BODY = Number.POSITIVE_INFINITY;
 
@@ -272,7 +270,7 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   GANTRY_GET_LOG_TAIL: { ...PEER, hasLongAnswer: true },
   GANTRY_GET_LOG_RANGE: { ...PEER, hasLongAnswer: true },
   GANTRY_GET_COMPACTED: { ...PEER, hasLongAnswer: true },
-  GANTRY_TAKE_OVER: { ...PEER, hasLongAnswer: true, maxBodyBytes: MAX_LOCKS_BYTES },
+  GANTRY_TAKE_OVER: { ...PEER, hasLongAnswer: true, maxBodyBytes: MAX_LIST_BYTES },
   GANTRY_FORWARD: { ...PEER, hasLongAnswer: true, maxBodyBytes: ANY_BODY },
 
   // From a broker to its clients

@@ -327,7 +327,7 @@ test('a broker that lacks the request tells only of offsets, and a failed read i
   );
   assert.deepEqual([(await fate('read')).state, (await of('read', 'G'))!.state], ['visible', 'unknown']);
   assert.equal((await of('unread', 'G'))!.text, '0 messages ahead');
-  assert.match((await admin.traceMessage('read')).notes[0]!.text, /RocketMQ or an older Gantry.*Name the topic/);
+  assert.match((await admin.traceMessage('read')).notes[0]!.text, /RocketMQ.*Name the topic/);
 });
 
 test('copies on several brokers make one answer, which outlasts a failover and names a broker that is gone', async (t) => {

@@ -71,9 +71,10 @@ test('capacity tells when the disk is full, and which retention fits', async () 
   Object.assign(broker.disk!, { reportedBytes: 1000e9, reportedUsedFraction: 0.25 });
   const now = await brokerSnapshot(broker.broker.internals);
   const log = { ...now.log, firstMs: now.atMs - 86_400_000, watermarks: { ...now.log.watermarks, wrote: 200e9 } };
-  const afterADay = { ...now, log, totals: { ...now.totals, messagesIn: 0, bytesIn: 0 } };
-  assert.equal(forecastOf(afterADay, { hours: 72 })!.daysUntilFull, undefined);
-  const { daysUntilFull, hoursThatFit } = forecastOf(afterADay, { hours: 168 })!;
+  const afterADay = { ...now, log, totals: { ...now.totals, bytesIn: 0 } };
+  const growth = { derivedRatio: 0 };
+  assert.equal(forecastOf(afterADay, { hours: 72 }, growth)!.daysUntilFull, undefined);
+  const { daysUntilFull, hoursThatFit } = forecastOf(afterADay, { hours: 168 }, growth)!;
   assert.deepEqual([daysUntilFull!.toFixed(3), hoursThatFit], ['3.000', 95]);
   assert.match(await gantry.run('capacity --rate 10MB --copies 3'), /3 copies .* TiB.*\nfull +in 1\d h/s);
 });

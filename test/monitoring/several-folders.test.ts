@@ -26,7 +26,7 @@ test('status, doctor, capacity, metrics and runtime info know each disk', async 
   assert.match(findings, /The disk of \/b is 95/);
   assert.doesNotMatch(findings, /disk-nearly-full/);
 
-  const { disks, roomBytes } = forecastOf(await brokerSnapshot(broker.broker.internals), {})!;
+  const { disks, roomBytes } = forecastOf(await brokerSnapshot(broker.broker.internals), {}, { derivedRatio: 0 })!;
   assert.deepEqual(
     disks!.map(({ freeBytes }) => Math.round(freeBytes / 1e9)),
     [600, 0, 350],

@@ -87,7 +87,7 @@ async function get(cluster: Cluster, only: string | undefined, choice: ServerCho
   ]);
 }
 
-/** A server names each change that is not in force in the remark of its answer, after one of these phrases. Released servers send no code for it. */
+/** A server names each change that is not in force in the remark of its answer, after one of these phrases. It sends no code for it. */
 const NOT_IN_FORCE = {
   'saved for the next start': 'is saved for the next start, and the old value stays in force until then',
   'without effect in Gantry': 'is saved, but has no effect in Gantry',

@@ -118,7 +118,7 @@ async function search(
   const { count, since: beginTimestamp = 0, until: endTimestamp = Number.MAX_SAFE_INTEGER } = options;
   const { ResponseCode } = await import('../../remoting/index.ts');
   // One message more than is wanted shows whether there are more.
-  // RocketMQ and release 0.7.0 compare times to the second, so newer messages may take places in the answer.
+  // RocketMQ compares times to the second, so newer messages may take places in the answer.
   const maxNum = count + 1 + (options.until === undefined ? 0 : DEFAULT_LIMIT);
   const query = { topic, key, maxNum: Math.min(maxNum, 0x7fff_ffff), beginTimestamp, endTimestamp };
   const answer = await cluster.ask(address, 'QUERY_MESSAGE', query, {

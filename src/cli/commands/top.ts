@@ -154,14 +154,14 @@ function ratesTable(brokers: readonly BrokerSnapshot[]): string {
 
 /** A topic's rates are summed over all brokers. A client is listed for each of its connections. */
 function busiestTables(reports: readonly BrokerReport[]): string[] {
-  const parts = reports.flatMap(({ busiest }) => busiest?.topics ?? []);
+  const parts = reports.flatMap(({ busiest }) => busiest.topics);
   const topics = grouped(parts, ({ topic }) => topic).map((rows) => ({
     name: rows[0].topic,
     rateIn: sumBy(rows, ({ rateIn }) => rateIn),
     rateOut: sumBy(rows, ({ rateOut }) => rateOut),
   }));
   const clients = reports.flatMap(({ broker, busiest }) =>
-    (busiest?.clients ?? []).map(({ address, clientId, ...rates }) => ({
+    busiest.clients.map(({ address, clientId, ...rates }) => ({
       name: `${clientId === undefined ? address : `${clientId} at ${address}`}, on ${BROKER.text(broker)}`,
       ...rates,
     })),

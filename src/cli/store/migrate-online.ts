@@ -36,7 +36,7 @@ export async function migrateOnline(options: OnlineOptions): Promise<void> {
         gantryReport,
       });
       if (report?.layout !== undefined) return report;
-      throw new CommandFailure(`${address} is a Java broker or an older Gantry; stop it, and name its directory`);
+      throw new CommandFailure(`${address} is a Java broker; stop it, and name its directory`);
     };
     const { layout, fill } = await ask('state');
     const step = nextStep(layout, STORE_TYPES[options.to]);

@@ -45,7 +45,7 @@ export interface ConsumerProgress {
   diffTotal: number;
   /**
    * The number of messages that the group has yet to finish, as `gantry lag` counts them. With a topic, it includes all
-   * retries of a group that pulls. It is missing while a broker still counts, and if one runs RocketMQ or an older Gantry.
+   * retries of a group that pulls. It is missing while a broker still counts, and if one runs RocketMQ.
    */
   lag?: number | undefined;
 }

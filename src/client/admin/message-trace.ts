@@ -22,8 +22,7 @@ type Asked = { readonly requests: AdminRequests; readonly name: string; readonly
 const STATES = ['visible', 'recalled', 'scheduled', 'transaction-open', 'transaction-parked', 'rolled-back', 'unknown'];
 const MAX_MESSAGES = 64;
 const OFFSETS_ONLY =
-  'This broker is RocketMQ or an older Gantry. It reports only the messages ' +
-  "that consumers can already see, and the groups' offsets.";
+  'This broker is RocketMQ. It reports only the messages ' + "that consumers can already see, and the groups' offsets.";
 const ONLY_PAST =
   "The group's offset is past the message, but this broker does not report " +
   'whether the message was consumed, filtered out or skipped.';
@@ -119,13 +118,9 @@ function groupText(fate: Omit<GroupFinding, 'sinceMs'>, wasDeadLetter: boolean):
 export async function askForTrace(broker: Asked, key: string, topic?: string): Promise<BrokerTrace> {
   const { address, name: brokerName, requests } = broker;
   try {
-    // Under ACL, an older Gantry refuses a code that it doesn't know as a change of the cluster.
-    const unknown = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
-    const first = await requests.ask(address, 'GANTRY_TRACE_MESSAGE', { key, topic }, { allowed: unknown });
+    const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED];
+    const first = await requests.ask(address, 'GANTRY_TRACE_MESSAGE', { key, topic }, { allowed });
     if (first.code === ResponseCode.SUCCESS) return jsonOf(first);
-    if (topic === undefined && first.code === ResponseCode.NO_PERMISSION) {
-      return { brokerName, messages: [], notes: [`${first.remark}`] };
-    }
     if (topic === undefined)
       return { brokerName, messages: [], notes: [`${OFFSETS_ONLY} Name the topic to search this broker.`] };
     return { brokerName, messages: await fromOffsets(broker, key, topic), notes: [OFFSETS_ONLY] };

@@ -79,7 +79,7 @@ export function isFromSlave(error: unknown): boolean {
   return error instanceof BrokerError && isSlaveRefusal(error.responseCode, error.remark);
 }
 
-/** Released brokers tell this refusal from others with the same code only by their remark. */
+/** Brokers tell this refusal from others with the same code only by their remark. */
 export function isSlaveRefusal(code: number | undefined, remark: string | undefined): boolean {
   return code === ResponseCode.SYSTEM_BUSY && remark?.includes('this broker is a slave') === true;
 }

@@ -64,7 +64,7 @@ export interface PopResult {
   order?: PopOrder | undefined;
   /** Whether the group is set to be ordered. It is undefined unless the broker knows leases. */
   isGroupOrderly?: boolean | undefined;
-  /** The group's retry settings. A Gantry broker sends them to a consumer that leases, from release 0.7 on. */
+  /** The group's retry settings. A Gantry broker sends them to a consumer that leases. */
   groupPolicy?: GroupPolicy | undefined;
 }
 

@@ -12,7 +12,7 @@ import type { PopSource, PopSourcesOptions } from './pop-sources.ts';
  * time.
  */
 const NOTIFICATION_MS = 1000;
-/** A source whose server refuses notifications, as the proxy of 0.7.0 does, is polled at this interval. */
+/** A source whose server refuses notifications is polled at this interval. */
 const POLL_INTERVAL_MS = 200;
 /**
  * The two intervals above are at least this many ms times the number of sources, which bounds the request rate of an

@@ -71,7 +71,7 @@ async function storedOffsets(
   return offsets;
 }
 
-/** RocketMQ and earlier versions name none. */
+/** RocketMQ names none. */
 async function absentMembers(
   requests: AdminRequests,
   address: string,

@@ -45,7 +45,7 @@ export async function drainStateOf(cluster: ClusterAccess, broker: string, route
   const { body, code } = await cluster.ask(address, 'GANTRY_GET_DRAIN', { routes }, { allowed });
   if (code !== ResponseCode.SUCCESS) {
     throw refusal(
-      `${address} is RocketMQ's broker or an older Gantry, which cannot be drained. "gantry config set ` +
+      `${address} is RocketMQ's broker, which cannot be drained. "gantry config set ` +
         `brokerPermission 4 -b ${shellWord(broker)}" moves producers off it, and "gantry lag" shows what is unread, ` +
         'but not its timers, pops or transactions',
     );

@@ -27,7 +27,7 @@ export async function deleteQuota(requests: AdminRequests, address: string, reso
 
 /**
  * Reads a quota back after a change, to warn of a misspelt name, which would limit nobody. A broker that does not
- * answer is left out. A broker that runs version 0.10.0 or earlier returns all its quotas.
+ * answer is left out.
  */
 export async function reviewQuota(
   requests: AdminRequests,

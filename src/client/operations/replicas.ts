@@ -56,7 +56,7 @@ export async function askHandover<State>(
   const { body, code } = await requests.ask(address, request, fields, { allowed });
   if (code === ResponseCode.SUCCESS) return JSON.parse(Buffer.from(body).toString());
   throw refusal(
-    `${address} is RocketMQ's broker or an older Gantry, which cannot hold and forward sends. A slave may simply be ` +
+    `${address} is RocketMQ's broker, which cannot hold and forward sends. A slave may simply be ` +
       'stopped. Stopping a master moves its role, but sends then fail until clients have a new route',
   );
 }

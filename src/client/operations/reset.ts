@@ -110,7 +110,7 @@ export async function planReset(
 }
 
 /**
- * Gantry counts the group's unconsumed messages. RocketMQ and earlier versions only tell offsets, so every message
+ * Gantry counts the group's unconsumed messages. RocketMQ only tells offsets, so every message
  * counts.
  */
 export async function previewReset(requests: AdminRequests, address: string, spec: ResetSpec): Promise<QueueReset[]> {

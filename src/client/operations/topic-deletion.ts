@@ -114,7 +114,7 @@ export async function deleteRouteAt(
   await requests.ask(nameServer, 'DELETE_TOPIC_IN_NAMESRV', { topic, clusterName }, { what: `deleting ${topic}` });
 }
 
-/** RocketMQ's name server and earlier releases can only delete the whole route, so there the rest is put back. */
+/** RocketMQ's name server can only delete the whole route, so there the rest is put back. */
 async function removeFromRoute(
   requests: AdminRequests,
   nameServer: string,

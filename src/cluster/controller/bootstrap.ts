@@ -94,15 +94,15 @@ async function askPeer({ client, plan }: Dependencies, id: string): Promise<Peer
     .invoke(plan.peers[id]!, RequestCode.CONTROLLER_GET_METADATA_INFO, { gantryHistory: true }, null, ANSWER_MS)
     .catch(() => undefined);
   if (answer?.code !== ResponseCode.SUCCESS || answer.ext['group'] !== plan.group) return undefined;
-  const { controllerLeaderId, gantryHistory, peers = '' } = answer.ext;
+  const { gantryHistory, peers = '' } = answer.ext;
   // Each entry is id:host:port. With jRaft, the id is an address too.
   const entries = peers.split(';').flatMap((entry) => {
     const [, member, address] = /^(.+?):((?:\[[^\]]+\]|[^:]+):\d+)$/.exec(entry) ?? [];
     return member === undefined ? [] : [[member, address!] as const];
   });
   if (entries.length === 0) return undefined;
-  // An earlier release only says whether it knows a leader.
-  return { hasHistory: gantryHistory === 'true' || Boolean(controllerLeaderId), members: Object.fromEntries(entries) };
+  // A Java controller does not say, and its group may well have a history.
+  return { hasHistory: gantryHistory !== 'false', members: Object.fromEntries(entries) };
 }
 
 function waitingText({ peers, selfId }: GroupPlan, members: Members): string {

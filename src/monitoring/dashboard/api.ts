@@ -350,8 +350,8 @@ export interface MessageList extends Joined {
 }
 
 export interface DeadLetterRow extends MessageRow {
-  /** It selects this letter in `changeJobs`. Versions up to 0.10.0, which can't drop a dead letter, don't send it. */
-  offsetId?: string;
+  /** It selects this letter in `changeJobs`. */
+  offsetId: string;
   /** The topic that it was sent to. */
   origin: string;
   error: string;

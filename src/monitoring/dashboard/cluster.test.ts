@@ -117,7 +117,7 @@ test('a broker that gives no answer is named on every page', async (t) => {
   await api.post('send', { topic, body: 'x', queue: 0 });
   position(a, group, topic, 0);
   // Like a Java broker, broker-b does not know the dashboard's request.
-  assert.match((await api.get('topics')).missing![0]!.reason, /RocketMQ or an older Gantry/);
+  assert.match((await api.get('topics')).missing![0]!.reason, /RocketMQ/);
   withParts(t, [b]);
   assert.deepEqual(absent(await api.get('topics')), []);
 

@@ -134,9 +134,7 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       id: 'no-report',
       severity: 'note',
       figures: {},
-      text:
-        'Only the role and the CommitLog offsets of this broker can be ' +
-        'examined from here: it is RocketMQ, or an older Gantry.',
+      text: 'Only the role and the CommitLog offsets of this broker can be ' + 'examined from here: it is RocketMQ.',
       advice: 'Run "gantry doctor DIRECTORY" on its store.',
     };
   }

@@ -214,14 +214,14 @@ function* replicaCount(members: readonly MemberState[], present: readonly Member
 }
 
 function* mixedVersions(present: readonly MemberState[]): Iterable<Finding> {
-  const older = present.filter(({ report }) => report?.broker.replication.hasSnapshot === undefined).map(advertised);
-  if (older.length === 0 || older.length === present.length) return;
+  const ofJava = present.filter(({ report }) => report === undefined).map(advertised);
+  if (ofJava.length === 0 || ofJava.length === present.length) return;
   yield {
     id: 'member-copies-less',
     severity: 'note',
-    figures: { addresses: older.join(', ') },
+    figures: { addresses: ofJava.join(', ') },
     text:
-      `${older.join(' and ')} run RocketMQ or an older Gantry. ` +
+      `${ofJava.join(' and ')} run RocketMQ. ` +
       'Such a member does not replicate users, settings that were changed at run time, pending offset resets, ' +
       'deletions, or the max offsets of queues whose messages have expired. ' +
       'It would lack them if it became master. If a topic is deleted and created again, that member may serve ' +
@@ -247,10 +247,10 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       text:
         `At ${timeText(atMs)} a master was elected from outside the sync state set, or without the oldest part ` +
         'of the CommitLog. Messages that only the former master had are lost. ' +
-        'A master of this Gantry version automatically rewinds the consumers that had read them, so that they ' +
+        'A Gantry master automatically rewinds the consumers that had read them, so that they ' +
         'skip no new messages.',
       advice:
-        'If the new master is RocketMQ or an earlier Gantry, rewind each consumer group with "gantry reset GROUP ' +
+        'If the new master is RocketMQ, rewind each consumer group with "gantry reset GROUP ' +
         `TOPIC -b ${shellWord(name)} --to ${timeText(atMs - CLOCK_SKEW_MS)}". ` +
         'If the preview shows that messages would be skipped, choose an earlier time. ' +
         `Then run "gantry replicas acknowledge -b ${shellWord(name)}".`,

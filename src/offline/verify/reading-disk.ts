@@ -9,7 +9,7 @@ const FILE_PATH = /(\/(\d{17}|\d{20}|abort|lock|durable|timerwheel|timercheck)|c
 /** Matches a topic's folder, whose name may look like a file name. */
 const TOPIC_PATH = /\/(\w*consumequeue\w*|compactionLog|compactionCq)\/[^/]+$/;
 export const IS_FOLDER = 'it is a folder where a file should be';
-/** The reason for a file that cannot be read begins with this. A released `Fault` has no field for a code. */
+/** The reason for a file that cannot be read begins with this. A `Fault` has no field for a code. */
 export const UNREADABLE = 'it cannot be read';
 
 export class ReadingDisk {

@@ -22,7 +22,7 @@ import { checkInvisibleTime } from './receive-message.ts';
 
 /** A push consumer's failed message comes back after this time at the earliest. */
 const MIN_RETRY_MS = 1_000;
-/** A broker that runs Java, or Gantry before 0.7.0, refuses a pause beyond timerMaxDelaySec. It gets this one instead. */
+/** A broker that runs Java refuses a pause beyond timerMaxDelaySec. It gets this one instead. */
 const FALLBACK_MS = 86_400_000;
 
 export async function changeInvisibleDuration(

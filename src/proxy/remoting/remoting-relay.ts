@@ -119,7 +119,7 @@ export class RemotingRelay {
         return this.#staysHere(queue?.brokerName) ? undefined : this.#lock(client, kept, queue?.brokerName);
       }
       case RequestCode.BATCH_ACK_MESSAGE: {
-        // Java's client and released versions of ours name the broker only in the body.
+        // Java's client names the broker only in the body.
         const brokerName = header.get('bname') ?? bodyOf(request.bodyCopy()).brokerName;
         return this.#staysHere(brokerName) ? undefined : this.#forward(client, this.#kept(request), brokerName);
       }

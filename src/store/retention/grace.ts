@@ -75,8 +75,7 @@ export class DiskGrace {
           'To keep the older messages, set the old value again. To free the space now, run "gantry maintain expire-log".',
       });
     }
-    // Version 0.4.0 takes a file without `hours` for corrupt.
-    const text = JSON.stringify({ hours: { value: config.fileReservedTime }, bytes });
+    const text = JSON.stringify({ bytes });
     if (text !== this.#text) file.save(text);
     this.#text = text;
   }

@@ -45,8 +45,7 @@ const MIN_PART_TOPICS = 2;
  * its event loop, and takes it even if the names are as long as they can be.
  */
 export const PART_TOPICS = 5000;
-/** Name servers up to Gantry 0.4 take no longer body. RocketMQ's take a frame, which has 16 MiB. */
-const MAX_PLAIN_BYTES = 8 * 1024 * 1024;
+/** A name server takes a frame, which has 16 MiB. */
 const MAX_BODY_BYTES = 16 * 1024 * 1024 - 4096;
 /** The topics of one step, which takes about 0.1 ms. */
 const STEP_TOPICS = 100;
@@ -171,7 +170,7 @@ export class RegistrationBodies {
       // The compressed form has no place for topicSysFlag.
       const canCompress = topics.every(({ topicSysFlag }) => topicSysFlag === 0);
       let body = compressed && canCompress ? undefined : await this.#build(version, topics, mappings);
-      if (body === undefined || (body.bytes.length > MAX_PLAIN_BYTES && canCompress)) {
+      if (body === undefined || (body.bytes.length > MAX_BODY_BYTES && canCompress)) {
         body = await this.#buildCompressed(version, topics, mappings);
       }
       if (body.bytes.length > MAX_BODY_BYTES) {

@@ -80,7 +80,7 @@ export function* replicas({ log, replication: { needed, replicas } }: BrokerSnap
 }
 
 export function* noSnapshot({ replication }: BrokerSnapshot): Iterable<Finding> {
-  if (replication.hasSnapshot !== false) return;
+  if (replication.hasSnapshot) return;
   yield {
     id: 'snapshot-not-copied',
     severity: 'warning',

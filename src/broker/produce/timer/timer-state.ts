@@ -65,7 +65,7 @@ export class TimerState {
   /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
   /**
-   * Whether the master runs Java or an older Gantry. A message that is due beyond the timer wheel's range first waits
+   * Whether the master runs Java. A message that is due beyond the timer wheel's range first waits
    * in an intermediate slot. Such a master derives that slot from the time at which it reads the message, so a slave
    * can't compute that slot.
    */

@@ -297,7 +297,7 @@ export class OffsetLimits {
       const queues = Array.from(shortened.get(topic) ?? [], ([queueId, offset]) => ({ queueId, offset }));
       if (queues.length === 0) continue;
       const group = groupOfOwner(owner);
-      const reason = 'the master runs RocketMQ or an older Gantry, which may not move its consumers back';
+      const reason = 'the master runs RocketMQ, which may not move its consumers back';
       this.#skipping.name(`${topic}@${group} under another master`, { group, topic, queues, reason, forMs: NAMED_MS });
     }
   }

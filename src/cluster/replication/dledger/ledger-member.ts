@@ -305,7 +305,7 @@ export class LedgerMember {
       if (answer.voteResult === undefined) return;
       // A voter that has lost committed entries, as under ASYNC_FLUSH, can help to elect a member that never had them.
       const { store } = this.#options;
-      if (!request.pre && this.#election.role === 'candidate' && mayHaveLostEnd(answer, store.config.flushDiskType)) {
+      if (!request.pre && this.#election.role === 'candidate' && mayHaveLostEnd(answer)) {
         store.lostEnd.note('failover');
       }
       if (answer.voteResult !== 'REJECT_TERM_NOT_READY') return this.#election.voted(to, voteReply(request, answer));

@@ -26,8 +26,8 @@ export function castVote(election: Election, candidate: string, packet: Packet):
 
 /**
  * Returns whether a voter may have lost committed entries. A Java member does not say, and acknowledges entries before
- * it has synced them. Version 0.4.0 does not say either, and is assumed to have the candidate's flush mode.
+ * it has synced them. A Gantry member says it in every answer that can help to elect the candidate.
  */
-export function mayHaveLostEnd({ gantry, gantryLostEnd }: Packet, flushDiskType: string): boolean {
-  return gantryLostEnd ?? (gantry !== true || flushDiskType !== 'SYNC_FLUSH');
+export function mayHaveLostEnd({ gantry, gantryLostEnd }: Packet): boolean {
+  return gantryLostEnd ?? gantry !== true;
 }

@@ -24,7 +24,7 @@ const QUICK: ReadonlySet<PartName> = new Set(['log', 'pulse']);
  * slave.
  */
 const IN_EVERY_COPY: ReadonlySet<PartName> = new Set(['topic', 'messages', 'message', 'body']);
-const NO_PARTS = 'it is RocketMQ or an older Gantry, of which the dashboard can only show a single topic or group';
+const NO_PARTS = 'it is RocketMQ, of which the dashboard can only show a single topic or group';
 
 export interface Answer<Value> {
   readonly name: string;

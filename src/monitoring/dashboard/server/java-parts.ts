@@ -1,4 +1,4 @@
-// Builds parts of a page for a Java broker or an older Gantry, which don't know the dashboard's own request. RocketMQ's
+// Builds parts of a page for a Java broker, which doesn't know the dashboard's own request. RocketMQ's
 // requests are enough for the queues of one topic and for its messages. Messages are read the way mqadmin reads them,
 // and no group's offset moves.
 

@@ -145,8 +145,8 @@ export const CHINESE = {
   'Most frequent error:': '最常见的错误：',
   'This group pulls, so the broker tracks only its offsets, and failed messages are retried as scheduled. To control individual jobs, consume with a Worker or another consumer that pops.':
     '此消费组使用 Pull 模式，Broker 不掌握其单个任务，重试只能按原定时间进行。要管理单个任务，请使用 Worker 或其他 Pop 模式的消费者。',
-  'A broker runs RocketMQ or an older Gantry, which can neither search nor change single jobs.':
-    '有 Broker 运行的是 RocketMQ 或旧版 Gantry，无法查找或更改单个任务。',
+  'A broker runs RocketMQ, which can neither search nor change single jobs.':
+    '有 Broker 运行的是 RocketMQ，无法查找或更改单个任务。',
   'A broker is still counting its unfinished jobs. They appear here when it has finished.':
     '有 Broker 仍在统计未完成的任务，统计完成后会显示在这里。',
   'The jobs of the topics that you may not see are left out.': '你无权查看的主题，其任务不在此列。',
@@ -176,8 +176,7 @@ export const CHINESE = {
   'Messages held back': '被阻塞的消息',
   Consumer: '消费者',
   'Open the message': '打开消息',
-  'The body cannot be shown: the message is unreadable, or its broker runs an older Gantry.':
-    '无法显示消息体：消息不可读，或其 Broker 运行的是旧版 Gantry。',
+  'The body cannot be shown: the message is unreadable.': '无法显示消息体：消息不可读。',
   'The body is long or is not text. Open the message to download all of it.':
     '消息体较长或不是文本。打开消息可下载完整内容。',
   '{0} job': '{0} 个任务',

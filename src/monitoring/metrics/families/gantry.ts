@@ -20,7 +20,7 @@ export async function gantryMetrics({ broker, context, groups }: Reading): Promi
   const losses = (statistic: 'openEvents' | 'total'): Point[] =>
     LOSS_KINDS.map((kind) => {
       const isReported = statistic === 'total' || !isSlaveRole(replication.role);
-      return [{ kind }, (isReported && broker.losses?.find((one) => one.kind === kind)?.[statistic]) || 0];
+      return [{ kind }, (isReported && broker.losses.find((one) => one.kind === kind)?.[statistic]) || 0];
     });
   const replicas = replication.replicas.map(({ address, behindBytes }): Point => [{ replica: address }, behindBytes]);
   const folders = (key: 'used' | 'totalBytes' | 'files'): Point[] =>

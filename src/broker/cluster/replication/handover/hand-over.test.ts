@@ -142,7 +142,7 @@ test('a handover that fails leaves the master as it was, and a foreign successor
 
   refuse(second, ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ({ code }) => code === RequestCode.GANTRY_GET_HANDOVER);
   const { plan } = await stateOf(group, first, PATIENT, RequestCode.GANTRY_HAND_OVER);
-  assert.match(plan?.obstacle ?? '', /RocketMQ's broker or an older Gantry/);
+  assert.match(plan?.obstacle ?? '', /RocketMQ's broker/);
   assert.match(plan?.warnings.join() ?? '', /needs 2 brokers in sync, and only 1 would be left/);
   assert.match((await stateOf(group, first, { plan: true, to: 7 })).plan?.obstacle ?? '', /no other replica 7/);
   const forward = { gantryClient: 1, gantryCode: RequestCode.UPDATE_BROKER_CONFIG };

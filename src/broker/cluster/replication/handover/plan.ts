@@ -17,7 +17,7 @@ const NO_POP_ROWS =
   'it does not copy kvStore, so unacknowledged pops would not come back; upgrade it, and set popConsumerKVServiceInit=true there';
 const INCOMPLETE =
   'it lacks old messages of this master, which consumers would skip; see "gantry doctor", or accept that with --allow-incomplete';
-const FOREIGN = "it is RocketMQ's broker or an older Gantry, which takes no forwarded requests";
+const FOREIGN = "it is RocketMQ's broker, which takes no forwarded requests";
 
 export async function planHandover(
   deps: PlanDependencies,

@@ -37,7 +37,7 @@ export function replicaSource(invoke: Invoke, address: string): LogSource {
     async read(offset, length) {
       const bytes = await peer.ifKnown('GANTRY_GET_LOG_RANGE', { offset, length }, TIMEOUT_MS);
       if (bytes !== undefined) return bytes;
-      throw new GantryError('RESPONSE', 'it is a Java broker or an older Gantry');
+      throw new GantryError('RESPONSE', 'it is a Java broker');
     },
   };
 }

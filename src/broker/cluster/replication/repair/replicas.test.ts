@@ -301,5 +301,5 @@ test('under ACL only a signed request gets bytes of the log, and wrong fields ar
 
 test('a peer that does not know the request is named as one that cannot serve', async () => {
   const answer = { code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED } as Awaited<ReturnType<Group['ask']>>;
-  await assert.rejects(replicaSource(async () => answer, 'peer:1').read(0, 1), /a Java broker or an older Gantry/);
+  await assert.rejects(replicaSource(async () => answer, 'peer:1').read(0, 1), /a Java broker/);
 });

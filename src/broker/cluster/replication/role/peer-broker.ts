@@ -48,7 +48,7 @@ export class PeerBroker {
     return parseJson((await this.ask(request, ext, timeoutMs)).body) as JsonObject;
   }
 
-  /** Returns the body of an answer, or undefined if the broker is RocketMQ or an older Gantry, and lacks the request. */
+  /** Returns the body of an answer, or undefined if the broker is RocketMQ, which lacks the request. */
   async ifKnown(request: RequestName, ext: ExtFields, timeoutMs: number = TIMEOUT_MS): Promise<Uint8Array | undefined> {
     const { body, code } = await this.ask(request, ext, timeoutMs, [ResponseCode.REQUEST_CODE_NOT_SUPPORTED]);
     return code === ResponseCode.SUCCESS ? body : undefined;
@@ -89,7 +89,7 @@ export class PeerBroker {
     {
       timeoutMs,
       ...more
-    }: { reader?: string | undefined; saved?: number | undefined; maxChars?: number; timeoutMs?: number } = {},
+    }: { reader?: string | undefined; saved?: number | undefined; maxChars: number; timeoutMs?: number },
   ): Promise<JsonObject | undefined> {
     const ext = { page, kinds: kinds.join(), timerMetrics, ...more };
     const body = await this.ifKnown('GANTRY_GET_STATE_CHANGES', ext, timeoutMs);

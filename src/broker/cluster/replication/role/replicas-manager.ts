@@ -53,7 +53,7 @@ interface Election {
   readonly masterId: number;
   readonly masterAddr: string;
   readonly set: SyncStateSet;
-  /** It is undefined if the controller does not say so, as those of RocketMQ and of version 0.4.0. */
+  /** It is undefined if the controller does not say so, as that of RocketMQ. */
   readonly isUnclean: boolean | undefined;
 }
 

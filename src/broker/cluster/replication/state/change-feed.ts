@@ -7,13 +7,11 @@
 // - `page`: the number of the last answer on this connection, plus 1. With `reader`, the number of the last answer asks
 //   for that answer again. Any other number asks for all entries again.
 // - `reader`: as in the last answer. With it, the copy goes on over a new connection, within 60 s.
-// - `maxChars`: about how many characters of entries the answer may have, up to 16 MiB. Without it, 512 KiB, and twice
-//   as many while `hasMore` stays `true`.
-// - `kinds`: the names of the wanted kinds, with commas between. Without it, those of store format 3: `offsets`,
-//   `orderedPops`, `groupStarts`, `delays`, `timer`, `drain`.
+// - `maxChars`: about how many characters of entries the answer may have, up to 16 MiB.
+// - `kinds`: the names of the wanted kinds, with commas between.
 // - `timerMetrics`: `true` adds the timer's metrics.
 // - `saved`: the `journal` of the newest answer that the slave has adopted. It has saved its tables since it reached
-//   that position. Releases up to 0.10.0 don't send this field.
+//   that position.
 //
 // The answer is a JSON object:
 //
@@ -47,15 +45,7 @@ export interface FeedDependencies {
   maySeeSecrets(request: Request): boolean;
 }
 
-/** A broker that names no kinds in its request or answer is an older Gantry, which knows these. */
-export const FIRST_KINDS: readonly string[] = ['offsets', 'orderedPops', 'groupStarts', 'delays', 'timer', 'drain'];
-
-/**
- * A reader says how many characters of entries an answer may have, and the kinds with unsent entries share them. For an
- * older Gantry, which doesn't, the size doubles with each answer that leaves changes behind, so that it catches up
- * however fast they are made.
- */
-export const FIRST_PAGE_CHARS: number = 512 * 1024;
+/** A reader says how many characters of entries an answer may have, and the kinds with unsent entries share them. */
 export const MAX_PAGE_CHARS: number = 16 * 1024 * 1024;
 const MIN_KIND_CHARS = 16 * 1024;
 /** A reader whose connection has ended can go on over another one for this long. */
@@ -69,7 +59,6 @@ const MAX_READERS = 32;
 interface Reader {
   /** The number of the answer that comes next. */
   page: number;
-  pageChars: number;
   /** The field `saved` of its last request. */
   saved: number;
   readonly changes: Changes;
@@ -113,11 +102,11 @@ export class ChangeFeed {
 
   answer(request: Request): void {
     const { header } = request;
+    const pageChars = Math.min(MAX_PAGE_CHARS, header.int('maxChars'));
     const reader = this.#readerOf(request);
     reader.saved = header.longOr('saved', 0);
     if (!isRepeated(reader, request)) {
-      reader.pageChars = Math.min(MAX_PAGE_CHARS, header.intOr('maxChars', reader.pageChars));
-      const pieces = this.#pieces(reader, reader.page++, header.bool('timerMetrics', false));
+      const pieces = this.#pieces(reader, reader.page++, pageChars, header.bool('timerMetrics', false));
       reader.last = bytesInTurns(this.#deps.peerClock, pieces);
     }
     const body = reader.last!;
@@ -141,12 +130,12 @@ export class ChangeFeed {
     let reader = readers.get(channel);
     if (reader === undefined || !goesOn(reader, request) || reader.changes.hasOverflowed) {
       this.#drop(channel);
-      const names = header.get('kinds')?.split(',') ?? FIRST_KINDS;
+      const names = header.required('kinds').split(',');
       const kinds = registry.copied.filter(({ isSecret, name }) => {
         return names.includes(name) && (!isSecret || maySeeSecrets(request));
       });
       const id = `${this.#bornMs}-${++this.#ids}`;
-      reader = { id, page: 0, saved: 0, pageChars: FIRST_PAGE_CHARS, changes: registry.watch(kinds, 'everything') };
+      reader = { id, page: 0, saved: 0, changes: registry.watch(kinds, 'everything') };
     }
     readers.delete(channel);
     if (readers.size >= MAX_READERS) this.#drop(readers.keys().next().value!);
@@ -202,27 +191,24 @@ export class ChangeFeed {
    * Other work runs between the pieces. The position in the journal is read first, so that the answer has all that it
    * covers. The end of the log is read last, so that every message that the answer refers to comes before it.
    */
-  *#pieces(reader: Reader, page: number, withStatistics: boolean): Generator<string> {
+  *#pieces(reader: Reader, page: number, pageChars: number, withStatistics: boolean): Generator<string> {
     const { journalEnd, registry, store } = this.#deps;
-    const { changes, id, pageChars } = reader;
+    const { changes, id } = reader;
     const { kinds } = changes;
     const kindChars = Math.max(MIN_KIND_CHARS, pageChars / Math.max(1, kinds.filter((one) => changes.has(one)).length));
     const head = { journal: journalEnd(), kinds: kinds.map(({ name }) => name), logEndBefore: store.watermarks.wrote };
     yield toJson(head).slice(0, -1);
     let hasMore = false;
     for (const kind of registry.kinds.toReversed()) {
-      const isWanted = kinds.includes(kind);
-      if (isWanted && kind.entries !== undefined && !kind.feedsOnlyFields) {
+      if (!kinds.includes(kind)) continue;
+      if (kind.entries !== undefined && !kind.feedsOnlyFields) {
         yield `,"${kind.name}":`;
         if (yield* changes.take(kind, kindChars)) hasMore = true;
       }
-      // An older Gantry needs the version of the groups, although it doesn't ask for their entries.
-      if (!isWanted && kind.isSecret) continue;
       for (const [name, text] of Object.entries(kind.fields?.(withStatistics) ?? {})) {
         if (text !== undefined) yield `,"${name}":${text}`;
       }
     }
-    reader.pageChars = hasMore ? 2 * pageChars : FIRST_PAGE_CHARS;
     const { dispatched, wrote: logWritten } = store.watermarks;
     // A reader waits until it has dispatched up to `logEnd`. Below minInSyncReplicas nothing more is confirmed until a
     // replica joins, and a new one needs this answer to do so.

@@ -66,8 +66,9 @@ test('an answer holds only what has changed, and everything again after one was 
   const master = await group.start();
   const { offsets, reach } = master.internals;
   const peer = new PeerBroker(reach.invoke, master.address);
+  const size = { maxChars: 512 * 1024 };
   const ask = async (page: number) => {
-    const changes = (await peer.changes(page, ['offsets'], false))!;
+    const changes = (await peer.changes(page, ['offsets'], false, size))!;
     const entries = Object.entries(changes['offsets']!).filter(([key]) => key.startsWith(`${TOPIC}@`));
     return [changes['page'], JSON.stringify(Object.fromEntries(entries))];
   };
@@ -80,7 +81,7 @@ test('an answer holds only what has changed, and everything again after one was 
   assert.deepEqual(await ask(2), [0, '{"T@a":{"0":1},"T@b":{"0":3}}']);
 
   for (const name of MANY.slice(0, 100)) offsets.commit('test', name, TOPIC, 0, 1);
-  assert.equal((await peer.changes(1, ['offsets'], false))!['hasMore'], true);
+  assert.equal((await peer.changes(1, ['offsets'], false, size))!['hasMore'], true);
   const { parts } = await master.internals.state.readFrom(peer);
   const all = Object.keys([...parts].find(([{ name }]) => name === 'offsets')![1].entries);
   assert.equal(all.filter((key) => key.startsWith(`${TOPIC}@`)).length, 102);

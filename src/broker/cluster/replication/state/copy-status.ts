@@ -93,7 +93,7 @@ export class CopyStatus {
         `The master ${this.#masterAddr} does not send its ${tables.join(', ')} to this slave. ` +
         'After a failover, this slave would have only its own version of that data.',
       advice:
-        'A master that runs RocketMQ or an older Gantry cannot send this data. ' +
+        'A master that runs RocketMQ cannot send this data. ' +
         "Users are replicated only if the slave's innerClientAuthenticationCredentials name a super " +
         'user.',
     });

@@ -103,5 +103,5 @@ export function setEntry({ entries, keys }: Part, key: string, value: JsonObject
   entries[key] = value;
 }
 
-/** A master that has this kind moves consumers back after any loss. RocketMQ and version 0.4.0 lack it. */
+/** A master that has this kind moves consumers back after any loss. RocketMQ lacks it. */
 export const LOSSES = 'losses';

@@ -1,7 +1,7 @@
 // Adapts the answers of the change feed to the link and to the load of both brokers: their size, and how long each is
 // awaited.
 
-import { FIRST_PAGE_CHARS, MAX_PAGE_CHARS } from './change-feed.ts';
+import { MAX_PAGE_CHARS } from './change-feed.ts';
 
 const MIN_PAGE_CHARS = 32 * 1024;
 /** The reader parses an answer in one turn of its event loop. */
@@ -14,7 +14,7 @@ const MAX_TIMEOUT_MS = 60_000;
 const QUICK_MS = 1000;
 
 export class PagePace {
-  maxChars: number = FIRST_PAGE_CHARS;
+  maxChars: number = USUAL_PAGE_CHARS;
   timeoutMs: number = MIN_TIMEOUT_MS;
 
   /** Notes an answer that took `ms`. `pages` is its number within its pass. */

@@ -45,7 +45,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   readonly journal: Journal;
   readonly logger: StateDependencies['logger'];
   readonly recordEvent: RecordEvent;
-  /** Whether the master that this copy follows is Java or an older Gantry, which doesn't send its deletions. */
+  /** Whether the master that this copy follows is Java, which doesn't send its deletions. */
   hasForeignMaster = false;
   /** Returns how many slaves copy this master's log now. */
   countSlaves: () => number = () => 0;
@@ -136,7 +136,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
 
   /**
    * Waits until every slave that copies the log has also adopted and saved the present state, through the change feed.
-   * Returns false if one has not said so in time, as RocketMQ and releases up to 0.10.0 never do.
+   * Returns false if one has not said so in time, as RocketMQ never does.
    */
   async copiedToSlaves(): Promise<boolean> {
     const { peerClock, store } = this.#deps;

@@ -78,7 +78,7 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
   ];
 }
 
-/** The change feed has the mark in a field, which released versions read too. The journal takes only entries. */
+/** The change feed has the mark in a field. The journal takes only entries. */
 function drainKind({ drain }: ProgressDependencies): StateKind {
   return {
     name: 'drain',

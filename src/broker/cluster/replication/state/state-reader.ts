@@ -4,7 +4,6 @@
 import { type Clock, GantryError, type JsonObject } from '../../../../common/index.ts';
 import { readBoolean, readInteger, readList, readObject, readText } from '../../../base/json-fields.ts';
 import type { PeerBroker } from '../role/peer-broker.ts';
-import { FIRST_KINDS } from './change-feed.ts';
 import { type Part, type StateKind, setEntry, wholePart } from './kind.ts';
 import { PagePace } from './page-pace.ts';
 
@@ -38,7 +37,6 @@ export class StateReader {
   /** The names of the kinds in the peer's change feed. */
   #fed: readonly string[] = [];
   #seen = new Map<StateKind, { version?: string }>();
-  #groupsVersion = '';
   /** The peer's name for this reader, by which it goes on over a new connection. */
   #id: string | undefined;
   /** What a pass has read before an answer failed to arrive. */
@@ -93,18 +91,14 @@ export class StateReader {
     const parts = this.#begun?.parts ?? new Map<StateKind, Part>();
     const failures = new Map<StateKind, unknown>();
     const { fields, isFirst } = (await this.#readFeed(parts, isDue)) ?? { fields: undefined, isFirst: wasAtStart };
-    // Progress must not arrive before its group, because a new master redelivers no popped messages of a group that it
-    // doesn't know.
-    const groupsVersion = JSON.stringify(fields?.['groupsVersion'] ?? '');
-    let logEndBefore = fields && (readInteger(fields, 'logEndBefore') ?? required(fields, readInteger, 'logEnd'));
-    logEndBefore ??= await this.#peer.logEnd('any');
-    if (isFirst || isDue || groupsVersion !== this.#groupsVersion) {
+    const logEndBefore =
+      fields === undefined ? await this.#peer.logEnd('any') : required(fields, readInteger, 'logEndBefore');
+    if (isFirst || isDue) {
       // The tables are fetched one after the other, since an answer that is too large ends the connection.
       for (const kind of this.#kinds.toReversed()) {
         if (!this.isFed(kind)) await this.#fetch(kind, parts).catch((error) => failures.set(kind, error));
       }
     }
-    this.#groupsVersion = groupsVersion;
     const queuesEnd = fields === undefined ? await this.#peer.logEnd('any') : required(fields, readInteger, 'logEnd');
     const isMaster = fields === undefined || required(fields, readBoolean, 'isMaster');
     return {
@@ -112,7 +106,7 @@ export class StateReader {
       failures,
       isFirst,
       logEndBefore,
-      logEnd: (fields && readInteger(fields, 'logWritten')) ?? queuesEnd,
+      logEnd: fields === undefined ? queuesEnd : required(fields, readInteger, 'logWritten'),
       queuesEnd,
       isMaster,
       journal: fields && readInteger(fields, 'journal'),
@@ -155,7 +149,7 @@ export class StateReader {
       const page = fields && required(fields, readInteger, 'page');
       this.#page = page === undefined ? undefined : page + 1;
       this.#id = fields && readText(fields, 'reader');
-      this.#fed = fields === undefined ? [] : (readList(fields, 'kinds')?.map(String) ?? FIRST_KINDS);
+      this.#fed = fields === undefined ? [] : required(fields, readList, 'kinds').map(String);
       if (page === 0 || fields === undefined) parts.clear();
       if (fields === undefined) break;
       isFirst ||= page === 0;

@@ -101,11 +101,9 @@ export function DeadLettersPage({ query }: { query: Query }) {
                   <button type="button" onClick={() => asUser(() => setOne(row))}>
                     {t('Replay')}
                   </button>
-                  {row.offsetId && (
-                    <button type="button" onClick={() => asUser(() => setDropped(row))}>
-                      {t('Drop')}
-                    </button>
-                  )}
+                  <button type="button" onClick={() => asUser(() => setDropped(row))}>
+                    {t('Drop')}
+                  </button>
                 </span>
               ),
             },

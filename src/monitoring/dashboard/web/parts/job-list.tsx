@@ -100,9 +100,7 @@ function OpenJob({ detail, job, onRequest }: ListContext & { job: ListedJob }) {
         {place ? (
           <Progress of={loaded} />
         ) : (
-          <p class="muted">
-            {t('The body cannot be shown: the message is unreadable, or its broker runs an older Gantry.')}
-          </p>
+          <p class="muted">{t('The body cannot be shown: the message is unreadable.')}</p>
         )}
         <Failure error={body?.fault} />
         {body?.text !== undefined && <pre>{visible(indented(body.text))}</pre>}

@@ -16,7 +16,7 @@ export const JOBS_INTERVAL_MS = 5000;
 const UNLISTED: Record<NonNullable<JobPage['unlisted']>, Phrase> = {
   pulls:
     'This group pulls, so the broker tracks only its offsets, and failed messages are retried as scheduled. To control individual jobs, consume with a Worker or another consumer that pops.',
-  unsupported: 'A broker runs RocketMQ or an older Gantry, which can neither search nor change single jobs.',
+  unsupported: 'A broker runs RocketMQ, which can neither search nor change single jobs.',
   uncounted: 'A broker is still counting its unfinished jobs. They appear here when it has finished.',
   'hidden-topics': 'The jobs of the topics that you may not see are left out.',
 };
