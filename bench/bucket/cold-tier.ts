@@ -88,7 +88,7 @@ async function pullAll(running: RunningBroker, sent: number): Promise<[number, s
   const cost = await costOf(running, async () => {
     const { reads } = await loadOn({ addr, pid }, { read, warmup: 0, seconds: MAX_SECONDS });
     if (reads.accepted !== sent) throw new Error(`${reads.accepted} of ${sent} messages were read`);
-    rate = reads.figures().perSecond;
+    rate = reads.statistics().perSecond;
   });
   return [rate, cost];
 }

@@ -10,10 +10,10 @@ import { transactionLoad } from './transaction-load.ts';
 
 const LOADS: Record<string, (options: never) => Promise<object>> = {
   send: async (options: SendOptions) =>
-    (await loadOn(options, { ...options, send: { tags: !options.keys, ...options } })).sends.figures(),
+    (await loadOn(options, { ...options, send: { tags: !options.keys, ...options } })).sends.statistics(),
   pull: async (options: PullOptions) => {
     const read = { ...options, topics: 1, group: 'GID_bench', mode: 'repeat', tags: false } as const;
-    return (await loadOn(options, { ...options, read })).reads.figures();
+    return (await loadOn(options, { ...options, read })).reads.statistics();
   },
   pop: popLoad,
   transactions: transactionLoad,

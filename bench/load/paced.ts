@@ -24,7 +24,7 @@ export async function pace(
   const start = performance.now();
   const load = { send: { ...PACED, topic }, warmup: WARMUP_MS / 1000, seconds: Number.POSITIVE_INFINITY };
   const { sends } = await loadOn({ addr, pid: 0 }, load, { isStopped: () => !goesOn(performance.now() - start) });
-  return { ...sends.figures(), p999Ms: sends.latency.quantile(0.999) };
+  return { ...sends.statistics(), p999Ms: sends.latency.quantile(0.999) };
 }
 
 /** Sends to a topic while a group waits at its end. The latency of the reads is that from the send to the consumer. */

@@ -270,9 +270,9 @@ export async function popLoad(options: PopOptions): Promise<PopFigures> {
   await sleep(10);
   for (const popper of poppers) popper.end();
   return {
-    ...run.figures(),
+    ...run.statistics(),
     popped: run.popped,
-    popP99Ms: run.pops.figures().p99Ms,
+    popP99Ms: run.pops.statistics().p99Ms,
     groups: run.group + 1,
     beside: run.beside,
   };

@@ -307,5 +307,5 @@ export async function transactionLoad(options: TransactionOptions): Promise<Tran
   if (byCount) await until(() => run.asked.size >= run.unknown, CHECK_LIMIT_MS);
   for (const producer of producers) producer.end();
   const { unknown, checks, checksOfCommitted } = run;
-  return { ...run.figures(), unknown, checks, checksOfCommitted };
+  return { ...run.statistics(), unknown, checks, checksOfCommitted };
 }

@@ -42,7 +42,7 @@ export async function measureBacklog({
         .slice(0, 1 + effort.rounds)
         .entries()) {
         const figures = await broker.run(() => readBeside(broker, topic, effort));
-        if (round > 0) result[broker.kind].push({ 'sends/s': sends.figures().perSecond, ...figures });
+        if (round > 0) result[broker.kind].push({ 'sends/s': sends.statistics().perSecond, ...figures });
         say(`backlog ${topic} ${broker.kind}: ${JSON.stringify(figures)}`);
       }
     } finally {
@@ -70,10 +70,10 @@ async function readBeside(broker: SharedBroker, topic: string, { warmup, seconds
   const stored = await storedMessages(broker.addr, topic, OLD.queues);
   if (reads.accepted !== stored) throw new Error(`${reads.accepted} of the ${stored} messages of ${topic} were read`);
   return {
-    'read msg/s': reads.figures().perSecond,
-    'send p99 beside ms': sends.figures().p99Ms,
-    'send p99 alone ms': alone.sends.figures().p99Ms,
+    'read msg/s': reads.statistics().perSecond,
+    'send p99 beside ms': sends.statistics().p99Ms,
+    'send p99 alone ms': alone.sends.statistics().p99Ms,
     'MB from disk': (bytesFromDisk(broker.pid) - before) / 1e6,
-    'failed sends': Object.values(sends.figures().errors).reduce((sum, count) => sum + count, 0),
+    'failed sends': Object.values(sends.statistics().errors).reduce((sum, count) => sum + count, 0),
   };
 }

@@ -42,7 +42,7 @@ function catchUp(topics: number, size: number, count: number): SharedLogWorkload
         const read = { topic, topics: 1, queues: QUEUES, conns: 4, group: 'GID_bench', batch: 32, tags: false };
         const { reads } = await loadOn(target, { read: { ...read, mode: 'once' }, warmup: 0, seconds: 60 });
         messages += reads.accepted;
-        seconds += reads.accepted / reads.figures().perSecond;
+        seconds += reads.accepted / reads.statistics().perSecond;
       }
       return { 'done/s': messages / seconds, 'broker CPU µs/msg': (cpuMicros(target.pid) - cpuBefore) / messages };
     },

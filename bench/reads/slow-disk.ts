@@ -38,7 +38,7 @@ export async function measureSlowDisk({
       const { sends } = await loadOn(target, { send, warmup: 0, seconds: MAX_SECONDS });
       await untilDispatched(target.addr, OLD.topic, OLD.queues, sends.accepted);
       for (let round = 1; round <= effort.rounds; round++) {
-        const figures = { ...(await catchUp(target, `GID_late${round}`)), 'sends/s': sends.figures().perSecond };
+        const figures = { ...(await catchUp(target, `GID_late${round}`)), 'sends/s': sends.statistics().perSecond };
         result[system.kind].push(figures);
         say(`slow-disk round ${round} ${system.kind}: ${JSON.stringify(figures)}`);
       }
@@ -57,10 +57,10 @@ async function catchUp(target: { addr: string; pid: number }, group: string): Pr
   const live = follow(target, LIVE, { warmup: 1, seconds: MAX_SECONDS }, () => isOver);
   const [{ reads }, followed] = await Promise.all([reading, live]);
   return {
-    'pulled msg/s': reads.figures().perSecond,
-    'p99 ms': followed.reads.figures().p99Ms,
+    'pulled msg/s': reads.statistics().perSecond,
+    'p99 ms': followed.reads.statistics().p99Ms,
     'MB from disk': (bytesFromDisk(target.pid) - before) / 1e6,
-    'failed sends': Object.values(followed.sends.figures().errors).reduce((sum, count) => sum + count, 0),
+    'failed sends': Object.values(followed.sends.statistics().errors).reduce((sum, count) => sum + count, 0),
   };
 }
 

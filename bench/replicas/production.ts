@@ -71,14 +71,14 @@ async function load({ brokers }: Group, seconds: number): Promise<Figures> {
   const cpu = (): number => brokers.reduce((sum, broker) => sum + cpuMicros(broker.pid), 0);
   const before = cpu();
   const { sends, reads } = await loadOn(target, { send: SEND, read: READ, warmup: 0, seconds: Math.max(2, seconds) });
-  const sent = sends.figures();
+  const sent = sends.statistics();
   if (sent.messages === 0) throw new Error(`nothing was acknowledged: ${JSON.stringify(sends.remarks)}`);
   return {
     'sends/s': sent.perSecond,
     'CPU of all brokers µs/msg': (cpu() - before) / sent.accepted,
     'master CPU µs/msg': sent.serverCpuMicros / sent.messages,
     'generator CPU µs/msg': sent.clientCpuMicros / sent.messages,
-    'end-to-end p99 ms': reads.figures().p99Ms,
+    'end-to-end p99 ms': reads.statistics().p99Ms,
     // An overloaded group also answers that a sync or a replica was too slow.
     errors: Object.values(sent.errors).reduce((sum, count) => sum + count, 0),
   };

@@ -90,7 +90,7 @@ const both: Side = {
 const sides = [off, checksums, both];
 try {
   for (const store of [plain, checked]) await send(store, 500);
-  const readBefore = checked.figures.repair!.checkedBytes;
+  const readBefore = checked.statistics.repair!.checkedBytes;
   for (let round = 0; round < Number(values.rounds); round++) {
     // The order goes through all six permutations, so that no side always follows the same one.
     const order = sides.map((_, i) => sides[(round + i) % sides.length]!);
@@ -107,7 +107,7 @@ try {
   console.log(`the checksums cost ${cost(off, checksums)}`);
   console.log(`the pass costs ${cost(checksums, both)}`);
   console.log(`both together cost ${cost(off, both)}`);
-  console.log(`the pass read ${((checked.figures.repair!.checkedBytes - readBefore) / 2 ** 20).toFixed(0)} MiB`);
+  console.log(`the pass read ${((checked.statistics.repair!.checkedBytes - readBefore) / 2 ** 20).toFixed(0)} MiB`);
 } finally {
   await Promise.all([plain.close(), checked.close()]);
   rmSync(base, { recursive: true });

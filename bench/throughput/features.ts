@@ -81,7 +81,7 @@ export async function measureFeature(feature: Feature, deps: RowDependencies): P
         const { addr, pid } = broker;
         const target = { addr, pid, security: broker === brokers[0] ? undefined : feature.security };
         const send = { ...SEND, topic: TOPIC, size, keys: true, tags: false, repeats: true };
-        const load = async () => (await loadOn(target, { send, seconds, warmup: 0.1 })).sends.figures();
+        const load = async () => (await loadOn(target, { send, seconds, warmup: 0.1 })).sends.statistics();
         return sendFigures(await withPeakMemory(pid, load));
       };
       await inTurns(brokers, 1, turnOf(WARM_SECONDS));

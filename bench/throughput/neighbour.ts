@@ -25,7 +25,7 @@ export async function measureNeighbour({ brokers, effort, say }: RowDependencies
     await setQuota(broker.addr, `Topic:${FLOOD.topic}`, { sendMessages: QUOTA });
     await besideFlood(broker, effort);
     for (let round = 1; round <= effort.rounds; round++) {
-      alone.push({ 'p99 ms': (await follow(broker, NEIGHBOUR, effort)).reads.figures().p99Ms });
+      alone.push({ 'p99 ms': (await follow(broker, NEIGHBOUR, effort)).reads.statistics().p99Ms });
       beside.push(await besideFlood(broker, effort));
       say(`neighbour round ${round}: ${JSON.stringify(beside.at(-1))}, alone ${JSON.stringify(alone.at(-1))}`);
     }
@@ -41,5 +41,5 @@ async function besideFlood(broker: SharedBroker, effort: Effort): Promise<Figure
     drive('send', sendOptions(broker, longer, FLOOD), undefined),
     delay(1000 * LEAD_SECONDS).then(() => follow(broker, NEIGHBOUR, effort)),
   ]);
-  return { 'p99 ms': reads.figures().p99Ms, 'flood ÷ quota': flood.perSecond / QUOTA };
+  return { 'p99 ms': reads.statistics().p99Ms, 'flood ÷ quota': flood.perSecond / QUOTA };
 }

@@ -46,9 +46,9 @@ async function runJob(target: Target, topic: string, { seconds = MAX_SECONDS, ..
     const read = { ...topics, conns: 4, group, batch: 32, mode: 'once', tags: false } as const;
     const { reads } = await loadOn(target, { ...whole, read, ...(beside && { send: { ...beside, ...KEYED } }) });
     if (reads.accepted !== sends.accepted) throw new Error(`${reads.accepted} of ${sends.accepted} were read`);
-    return reads.figures();
+    return reads.statistics();
   };
-  const sent = sends.figures();
+  const sent = sends.statistics();
   const read = await readBy('GID_bench');
   const beside = await readBy('GID_late', BESIDE);
   return {

@@ -200,8 +200,8 @@ export const workloads: readonly Workload[] = [
     prepare: (target) => createTopic(target.addr, 'BenchLatency', PACED.queues),
     async run(target, effort) {
       const { sends, reads } = await follow(target, { ...PACED, topic: 'BenchLatency' }, effort);
-      const sent = sends.figures();
-      const read = reads.figures();
+      const sent = sends.statistics();
+      const read = reads.statistics();
       return {
         'p50 ms': read.p50Ms,
         'p99 ms': read.p99Ms,

@@ -43,7 +43,7 @@ export class BrokerLifecycle {
       'the table of producers': context.producers,
       'the statistics': context.stats,
       'the watch of groups': context.watch,
-      'the traffic figures': context.traffic,
+      'the traffic statistics': context.traffic,
       'the services of its role': context.role,
       'the limit of cold reads': context.coldData,
       'the retention of topics': context.keeping,

@@ -17,7 +17,7 @@ import { FrameReader, type FrameSink } from './frame-reader.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import { InputBacklog } from './input-backlog.ts';
 import { KeptBody } from './kept-body.ts';
-import type { Claimant, Reservation } from './memory-budget.ts';
+import type { Reservation, ReservationHolder } from './memory-budget.ts';
 import { OutgoingRequests, type RequestChannel, type RequestOptions } from './outgoing-requests.ts';
 import { FIRST_OPAQUE, LAST_READ_FIELD } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
@@ -126,8 +126,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#tls = options.tls;
     this.divert = options.divert;
     this.requests = new OutgoingRequests(this, options);
-    const claimant: Claimant = { granted: () => this.#queueInput(), evicted: (reason) => this.#fault(reason) };
-    this.#reader = new FrameReader(hub.limits.frameLimit, hub.frameSlabs, (size) => hub.budget?.claim(size, claimant));
+    const holder: ReservationHolder = { granted: () => this.#queueInput(), evicted: (reason) => this.#fault(reason) };
+    this.#reader = new FrameReader(hub.limits.frameLimit, hub.frameSlabs, (size) => hub.budget?.reserve(size, holder));
     this.#backlog = new InputBacklog(hub);
     this.#output = new ChannelOutput(hub, socket, () => this.#onTaken());
     const ip = plainIp(socket.remoteAddress ?? '0.0.0.0');
@@ -318,7 +318,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     return new KeptBody(bytes, this.#reader.takeSlab(buffer), this.#hub.frameSlabs);
   }
 
-  takeClaim(): Reservation | undefined {
+  takeReservation(): Reservation | undefined {
     return this.#reader.takeReservation();
   }
 

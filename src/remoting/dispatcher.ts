@@ -57,7 +57,7 @@ export interface ServedChannel extends Channel, HubMember {
   /** Keeps the current request's body, `buffer[start, end)`, beyond the handler's call. */
   keepBody(buffer: Buffer, start: number, end: number): KeptBody;
   /** Hands over the current request's reservation in the memory budget, if it has one. */
-  takeClaim?(): Reservation | undefined;
+  takeReservation?(): Reservation | undefined;
   /** Called when a request is held for later, and when it is released. */
   holdRequest(): void;
   releaseRequest(): void;
@@ -194,7 +194,7 @@ class DeferredResponder implements Responder {
     this.code = code;
     this.opaque = opaque;
     this.#open = !oneway;
-    this.#reservation = oneway ? undefined : channel.takeClaim?.();
+    this.#reservation = oneway ? undefined : channel.takeReservation?.();
     if (this.#open) channel.inFlight++;
   }
 

@@ -56,7 +56,7 @@ export { unescapeInto, unescapeText } from './json-unescape.ts';
 export { KeptBody } from './kept-body.ts';
 export { PROBE_FIELD } from './link-watch.ts';
 export { type AnswerListener, LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
-export { budgetFor, type Claim, MemoryBudget, type Reservation } from './memory-budget.ts';
+export { budgetFor, MemoryBudget, type Reservation } from './memory-budget.ts';
 export { confirmExit } from './peer-exit.ts';
 export { expectCurrentBuild } from './peer-protocol.ts';
 export { WithdrawnError } from './pending-calls.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { CollectingLogger, FakeClock, SeededRandom } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
-import { type Claim, MemoryBudget } from './memory-budget.ts';
+import { MemoryBudget, type Reservation } from './memory-budget.ts';
 import { RawPeer, requestFrame, stop } from './raw-peer.test.support.ts';
 import { RemotingServer } from './server.ts';
 import type { Responder } from './types.ts';
@@ -18,16 +18,16 @@ const long = (code: number): Buffer => requestFrame(code, 1, null, Buffer.alloc(
 test('very long requests leave room for shorter ones', () => {
   const budget = new MemoryBudget(new FakeClock());
   const granted = (count: number, bytes: number): number =>
-    Array.from({ length: count }, () => budget.claim(bytes, NOBODY)).filter(({ isGranted }) => isGranted).length;
+    Array.from({ length: count }, () => budget.reserve(bytes, NOBODY)).filter(({ isGranted }) => isGranted).length;
   assert.deepEqual([granted(40, 15 * MIB), granted(40, 4 * MIB), granted(40, MIB)], [2, 3, 5]);
 });
 
-test('under any load the claims stay within the budget and one request, and none waits for ever', () => {
+test('under any load the reservations stay within the budget and one request, and none waits for ever', () => {
   const random = new SeededRandom(1);
   const budget = new MemoryBudget(new FakeClock(), 1000);
-  const open = new Map<Claim, number>();
+  const open = new Map<Reservation, number>();
   for (let step = 0; step < 20_000; step++) {
-    if (open.size < 50) open.set(budget.claim(1 + random.int(random.int(10) === 0 ? 3000 : 200), NOBODY), step);
+    if (open.size < 50) open.set(budget.reserve(1 + random.int(random.int(10) === 0 ? 3000 : 200), NOBODY), step);
     const granted = [...open.keys()].filter(({ isGranted }) => isGranted);
     const sizes = granted.map(({ bytes }) => bytes);
     assert.ok(sizes.reduce((sum, bytes) => sum + bytes) <= 1000 + Math.max(...sizes));
@@ -39,12 +39,16 @@ test('under any load the claims stay within the budget and one request, and none
   }
 });
 
-test('a peer that trickles loses its claim after a minute, and a slow answer just lets go of it', () => {
+test('a peer that trickles loses its reservation after a minute, and a slow answer just lets go of it', () => {
   const clock = new FakeClock();
   const budget = new MemoryBudget(clock, 100);
   const reasons: string[] = [];
-  const claimant = { granted() {}, evicted: (reason: string) => void reasons.push(reason) };
-  const [trickling, slow, last] = [1, 2, 3].map(() => budget.claim(50, claimant)) as [Claim, Claim, Claim];
+  const holder = { granted() {}, evicted: (reason: string) => void reasons.push(reason) };
+  const [trickling, slow, last] = [1, 2, 3].map(() => budget.reserve(50, holder)) as [
+    Reservation,
+    Reservation,
+    Reservation,
+  ];
   let seconds = 0;
   for (; !slow.isGranted; seconds++) {
     trickling.progress();
@@ -75,7 +79,7 @@ async function served(t: TestContext, reading: 'onread' | 'data') {
     for (const peer of peers) await peer.close();
     await stop(server, clock);
     await until(() => server.channels.size === 0);
-    assert.deepEqual([budget.claims, budget.unsent.bytes], [0, 0], 'all is given back');
+    assert.deepEqual([budget.reservations, budget.unsent.bytes], [0, 0], 'all is given back');
   });
   const connect = async (): Promise<RawPeer> => {
     const peer = await RawPeer.open(port);
@@ -90,7 +94,7 @@ for (const reading of ['onread', 'data'] as const) {
     const { budget, buffers, connect } = await served(t, reading);
     const [slow, short, ...others] = await Promise.all(Array.from({ length: 12 }, connect));
     slow!.write(long(ANSWER).subarray(0, -1));
-    await until(() => budget.claims === 1);
+    await until(() => budget.reservations === 1);
     for (const peer of others) peer.write(Buffer.concat([long(ANSWER), requestFrame(ANSWER, 2)]));
     await until(() => budget.waiting === others.length);
     assert.equal((await short!.call(ANSWER, 1, null, Buffer.alloc(60_000, 7))).code, 0);
@@ -111,7 +115,7 @@ for (const reading of ['onread', 'data'] as const) {
     const stalled = await connect();
     const honest = await connect();
     stalled.write(long(ANSWER).subarray(0, 100));
-    await until(() => budget.claims === 1);
+    await until(() => budget.reservations === 1);
     clock.advance(60_000);
     honest.write(long(ANSWER));
     await until(() => budget.waiting === 1);

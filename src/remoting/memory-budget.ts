@@ -39,7 +39,7 @@ const CHECK_MS = 1_000;
 const TRICKLE_FACTOR = 12;
 
 /** The reader of a long request. */
-export interface Claimant {
+export interface ReservationHolder {
   /** Called when a reservation that had to wait is granted. */
   granted(): void;
   /** Called when the reservation was taken away because the request did not arrive. The reader must drop the request. */
@@ -47,23 +47,20 @@ export interface Claimant {
 }
 
 /** Reserves room for one long request, from its first bytes until it is answered. */
-export type Reservation = Claim;
-
-/** A reservation. The class, `Claimant` and the members `claim` and `claims` keep their released names. */
-export class Claim {
+export class Reservation {
   readonly bytes: number;
   isGranted = false;
   /** Undefined once the request has arrived whole. */
-  claimant: Claimant | undefined;
+  holder: ReservationHolder | undefined;
   /** The number of checks since it was granted, and since its peer last sent something. */
   checks = 0;
   silentChecks = 0;
   readonly #budget: MemoryBudget;
 
-  constructor(budget: MemoryBudget, bytes: number, claimant: Claimant) {
+  constructor(budget: MemoryBudget, bytes: number, holder: ReservationHolder) {
     this.#budget = budget;
     this.bytes = bytes;
-    this.claimant = claimant;
+    this.holder = holder;
   }
 
   /** Notes that the peer is still sending. */
@@ -76,7 +73,7 @@ export class Claim {
    * while other reservations wait, this reservation is released, but the connection stays open.
    */
   arrived(): void {
-    this.claimant = undefined;
+    this.holder = undefined;
   }
 
   /** Ends the reservation, whether it was granted or not. A second call does nothing. */
@@ -96,7 +93,7 @@ export class MemoryBudget {
   readonly #limit: number;
   readonly #maxSilentChecks: number;
   /** Granted and waiting reservations, the oldest first. */
-  readonly #reservations = new Set<Claim>();
+  readonly #reservations = new Set<Reservation>();
   #used = 0;
   #waiting = 0;
   #checker: Timer | undefined;
@@ -115,7 +112,7 @@ export class MemoryBudget {
   }
 
   /** The number of reservations that are granted or wait. */
-  get claims(): number {
+  get reservations(): number {
     return this.#reservations.size;
   }
 
@@ -124,9 +121,9 @@ export class MemoryBudget {
     return this.#waiting;
   }
 
-  /** Asks for room. If the reservation is not granted immediately, `claimant.granted` is called later. */
-  claim(bytes: number, claimant: Claimant): Claim {
-    const reservation = new Claim(this, bytes, claimant);
+  /** Asks for room. If the reservation is not granted immediately, `holder.granted` is called later. */
+  reserve(bytes: number, holder: ReservationHolder): Reservation {
+    const reservation = new Reservation(this, bytes, holder);
     this.#reservations.add(reservation);
     if (this.#fits(reservation)) this.#grant(reservation);
     else {
@@ -136,24 +133,24 @@ export class MemoryBudget {
     return reservation;
   }
 
-  release(reservation: Claim): void {
+  release(reservation: Reservation): void {
     if (!this.#reservations.delete(reservation)) return;
     if (reservation.isGranted) this.#used -= this.#weightOf(reservation);
     else this.#waiting--;
-    assert(this.#used >= 0 && this.#waiting >= 0, 'more claims are released than were made');
+    assert(this.#used >= 0 && this.#waiting >= 0, 'more reservations are released than were made');
     if (this.#checker !== undefined) this.#grantWaiting();
   }
 
   /** No reservation counts for more than half of the budget, so that the longest request leaves room for others. */
-  #weightOf(reservation: Claim): number {
+  #weightOf(reservation: Reservation): number {
     return Math.min(reservation.bytes, Math.floor(this.#limit / 2));
   }
 
-  #fits(reservation: Claim): boolean {
+  #fits(reservation: Reservation): boolean {
     return this.#used + 2 * this.#weightOf(reservation) <= this.#limit;
   }
 
-  #grant(reservation: Claim): void {
+  #grant(reservation: Reservation): void {
     reservation.isGranted = true;
     this.#used += this.#weightOf(reservation);
   }
@@ -164,7 +161,7 @@ export class MemoryBudget {
       if (!reservation.isGranted && (isOldest || this.#fits(reservation))) {
         this.#waiting--;
         this.#grant(reservation);
-        reservation.claimant?.granted();
+        reservation.holder?.granted();
       }
       isOldest = false;
     }
@@ -181,7 +178,7 @@ export class MemoryBudget {
       const fault = isSilent
         ? `sent nothing more of a request of ${reservation.bytes} bytes for ${(this.#maxSilentChecks * CHECK_MS) / 1000} s`
         : `did not finish a request of ${reservation.bytes} bytes in ${(maxChecks * CHECK_MS) / 1000} s`;
-      reservation.claimant?.evicted(`it ${fault}, while others waited for the memory`);
+      reservation.holder?.evicted(`it ${fault}, while others waited for the memory`);
       reservation.release();
     }
   }

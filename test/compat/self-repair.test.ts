@@ -21,10 +21,10 @@ for (const name of ['497-plain-crash', '550-ext', '550-features', '550-ipv6', '5
     const store = await MessageStore.open({ ...config, storePathRootDir: ROOT }, deps);
     t.after(() => store.close());
     const told = logger.texts('warn').length;
-    await until(() => store.figures.repair!.passes >= 2, { step: () => clock.advance(50) });
-    const { mended, unmended, checkedBytes } = store.figures.repair!;
+    await until(() => store.statistics.repair!.passes >= 2, { step: () => clock.advance(50) });
+    const { repaired, unrepaired, checkedBytes } = store.statistics.repair!;
     const nothing = { log: 0, queues: 0, index: 0 };
-    assert.deepEqual([logger.texts('warn').slice(told), mended, unmended], [[], nothing, nothing]);
+    assert.deepEqual([logger.texts('warn').slice(told), repaired, unrepaired], [[], nothing, nothing]);
     assert.ok(checkedBytes >= 2 * (store.watermarks.wrote - store.watermarks.minimum));
   });
 }

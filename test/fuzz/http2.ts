@@ -142,7 +142,7 @@ async function play(
   await peer.frames();
   await server.close();
   await peer.bytes();
-  assert.deepEqual([budget.claims, budget.unfinished.bytes, budget.unsent.bytes], [0, 0, 0]);
+  assert.deepEqual([budget.reservations, budget.unfinished.bytes, budget.unsent.bytes], [0, 0, 0]);
 }
 
 /** Returns whether the damaged conversation was refused, in whole or in part. */

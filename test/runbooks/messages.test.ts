@@ -197,7 +197,7 @@ follow('Lost messages', 'messages that expire unread', async (book, t) => {
     await server.advance(80 * 3_600_000);
     await until(() => {
       store.retention.request();
-      return store.watermarks.minimum > wrote && store.figures.logFiles <= 2;
+      return store.watermarks.minimum > wrote && store.statistics.logFiles <= 2;
     });
   };
   await expire();

@@ -147,7 +147,7 @@ class FaultyRun {
   /** Asserts that each report names the part that has failed. */
   checkReports(plan: Plan): void {
     const { store, failStop } = this.#small;
-    assert.doesNotMatch(store.figures.troubles.queues ?? '', /commitlog/, 'the queues are blamed for the log');
+    assert.doesNotMatch(store.statistics.troubles.queues ?? '', /commitlog/, 'the queues are blamed for the log');
     if (!plan.faults.includes('failed sync of the log')) {
       assert.doesNotMatch(store.unwritableReason ?? '', /a sync of the CommitLog failed/);
     }

@@ -42,7 +42,7 @@ export interface BucketReport {
   /** This manifest was the newest intact one. */
   readonly manifest: Manifest;
   readonly manifests: number;
-  /** Counts the log objects. The field keeps its released name. */
+  /** Counts the log objects. `backup verify --json` prints the report under these names. */
   readonly pieces: number;
   /** The number of the cold tier's sections, and their size. They hold its index and the repacked topics. */
   readonly sections: number;

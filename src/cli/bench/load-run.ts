@@ -64,7 +64,7 @@ export class LoadRun {
     this.#clientCpuMicros = user + system;
   }
 
-  figures(): LoadStatistics {
+  statistics(): LoadStatistics {
     return {
       messages: this.#messages,
       accepted: this.accepted,

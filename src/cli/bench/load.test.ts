@@ -80,7 +80,7 @@ test('refusals are counted by code with their remark, and not as messages', asyn
   let requests = 0;
   const { sends } = await runLoad(await loadFor(t, { count: 2 }, ({ answer }) => answer(++requests <= 3 ? 2 : 0)));
   assert.equal(sends.accepted, 2);
-  assert.deepEqual(sends.figures().errors, { 2: 3 });
+  assert.deepEqual(sends.statistics().errors, { 2: 3 });
   assert.deepEqual(sends.remarks, { 2: 'remark 2' });
 });
 

@@ -52,7 +52,7 @@ const CODE_NAMES = new Map(Object.entries(ResponseCode).map(([name, code]) => [c
 
 export function reportOf(options: BenchOptions, brokers: readonly string[], { sends, reads }: LoadResult): BenchReport {
   const { size, connections, window, rate, consumers, topics, queues, keys, tags, duration, warmup } = options;
-  const { seconds, messages, perSecond, clientCpuMicros, serverCpuMicros } = sends.figures();
+  const { seconds, messages, perSecond, clientCpuMicros, serverCpuMicros } = sends.statistics();
   const each = (micros: number): number | undefined => (messages > 0 && micros > 0 ? micros / messages : undefined);
   const warnings: string[] = [];
   if (messages > 0 && clientCpuMicros > MAX_GENERATOR_SHARE * seconds * 1e6) {
@@ -75,7 +75,7 @@ export function reportOf(options: BenchOptions, brokers: readonly string[], { se
 }
 
 function flowOf(run: LoadRun, size: number): Flow {
-  const { messages, perSecond, p50Ms, p99Ms, maxMs } = run.figures();
+  const { messages, perSecond, p50Ms, p99Ms, maxMs } = run.statistics();
   const { latency } = run;
   return {
     messages,
@@ -99,7 +99,7 @@ function bucketsOf(latency: Histogram): Bucket[] {
 }
 
 function errorsOf(request: 'send' | 'pull', run: LoadRun): BenchReport['errors'] {
-  return Object.entries(run.figures().errors).map(([code, count]) => ({
+  return Object.entries(run.statistics().errors).map(([code, count]) => ({
     request,
     code: Number(code),
     name: CODE_NAMES.get(Number(code)) ?? 'unknown',

@@ -46,7 +46,11 @@ function served(t: TestContext) {
   t.after(async () => {
     await server.close();
     await new Http2Peer(server).bytes();
-    assert.deepEqual([budget.claims, budget.unfinished.bytes, budget.unsent.bytes], [0, 0, 0], 'all is given back');
+    assert.deepEqual(
+      [budget.reservations, budget.unfinished.bytes, budget.unsent.bytes],
+      [0, 0, 0],
+      'all is given back',
+    );
   });
   return { budget, clock, kept, logger, messages, connect: () => new Http2Peer(server) };
 }

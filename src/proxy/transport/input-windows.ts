@@ -42,9 +42,9 @@ export class InputWindows {
    */
   update(call: GrpcCall): void {
     const { expected } = call;
-    if (call.reservation?.claimant !== undefined) this.#hasProgress = true;
+    if (call.reservation?.holder !== undefined) this.#hasProgress = true;
     else if (expected > CALL_WINDOW) this.#reservation(call);
-    const isGranted = call.reservation?.isGranted === true && call.reservation.claimant !== undefined;
+    const isGranted = call.reservation?.isGranted === true && call.reservation.holder !== undefined;
     const grows = this.#setUnreserved(call, isGranted ? 0 : Math.min(expected, CALL_WINDOW)) > 0;
     if (grows && this.unreserved > this.#budget.unfinished.share(Number.POSITIVE_INFINITY)) {
       this.#refuse(call, 'it began too many long messages at once, while memory was short');
@@ -76,7 +76,7 @@ export class InputWindows {
 
   #reservation(call: GrpcCall): void {
     this.#releaseReservation(call);
-    call.reservation = this.#budget.claim(call.expected, {
+    call.reservation = this.#budget.reserve(call.expected, {
       granted: () => this.update(call),
       evicted: (reason) => this.#refuse(call, reason),
     });

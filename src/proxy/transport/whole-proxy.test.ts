@@ -65,12 +65,12 @@ test('a long gRPC send waits for the memory that requests to the broker beside t
   world.clients.push(client);
   const { budget } = world.broker.server;
   const nobody = { granted() {}, evicted() {} };
-  const claims = [24, 12, 6, 3].map((mib) => budget.claim(mib * 1024 * 1024, nobody));
+  const reservations = [24, 12, 6, 3].map((mib) => budget.reserve(mib * 1024 * 1024, nobody));
   const systemProperties = { messageId: 'id', messageType: 1 };
   const message = { topic: { name: 'T' }, systemProperties, body: Buffer.alloc(3_000_000) };
   const sent = client.call<StatusResponse>('SendMessage', { messages: [message] });
   await until(() => budget.waiting === 1);
-  for (const claim of claims) claim.release();
+  for (const reservation of reservations) reservation.release();
   assert.equal((await sent).messages[0]!.status.code, Code.OK);
-  assert.equal(budget.claims, 0);
+  assert.equal(budget.reservations, 0);
 });

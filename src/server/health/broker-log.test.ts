@@ -81,7 +81,7 @@ test('a slow write is logged, on the event loop and in a thread', async (t) => {
   const monotonic = clock.monotonic.bind(clock);
   let lostMs = 0;
   t.mock.method(clock, 'monotonic', () => monotonic() + lostMs);
-  const handle = Object.getPrototypeOf(fs.open(`${store.figures.logFolder}/${'0'.repeat(20)}`, 'read'));
+  const handle = Object.getPrototypeOf(fs.open(`${store.statistics.logFolder}/${'0'.repeat(20)}`, 'read'));
   const { writeSync } = handle;
   const slow = t.mock.method(handle, 'writeSync', function (this: unknown, ...args: unknown[]) {
     slow.mock.restore();

@@ -18,10 +18,10 @@ export function logTroubles(context: BrokerContext, clock: Clock, logger: Logger
   const write = stage(writes, clock, SLOW_DISK_MS, 'A write to the CommitLog has been running');
   const sync = stage(syncs, clock, SLOW_DISK_MS, 'A sync of the CommitLog has been running');
   const dispatch = stage(delays, clock, SLOW_DISPATCH_MS, 'Dispatch to the queues has been behind');
-  let lastWrite = context.store.figures.slowWrite;
+  let lastWrite = context.store.statistics.slowWrite;
   const timer = clock.every(TICK_MS, () => {
-    const { figures, times, watermarks: marks } = context.store;
-    const { isWriting, slowWrite, syncing } = figures;
+    const { statistics, times, watermarks: marks } = context.store;
+    const { isWriting, slowWrite, syncing } = statistics;
     // A write on the event loop is over before it can be sampled.
     if (slowWrite !== lastWrite && slowWrite !== undefined && slowWrite.ms > SLOW_DISK_MS) {
       const when = `began at ${timeText(slowWrite.sinceMs)}, and blocked the event loop for ${durationText(slowWrite.ms)}`;

@@ -17,7 +17,7 @@ import { KeyLook } from './record-copy.ts';
 import { walkRecords } from './record-walk.ts';
 import { repairRecord, repairUnits } from './repair.ts';
 import { dropPlan, moveUp, type ReplacementPlan, removeOld, savePlan } from './replacement.ts';
-import { FilePair, SegmentList } from './segment-list.ts';
+import { CompactionSegment, SegmentList } from './segment-list.ts';
 
 /** The interval between progress lines in the log. */
 const LOG_EVERY_MS = 10_000;
@@ -39,7 +39,7 @@ export class CompactionRun {
   /** Runs replacements one at a time in the whole store, because there is only one plan file. */
   readonly #alone: (work: () => Promise<void>) => Promise<void>;
   /** A replacement of files that has begun and must be completed. */
-  #begun: { plan: ReplacementPlan; old: FilePair[]; made: SegmentList } | undefined;
+  #begun: { plan: ReplacementPlan; old: CompactionSegment[]; made: SegmentList } | undefined;
   readonly #running = new SharedRun<CompactionOutcome | undefined>();
 
   constructor(log: CompactionLog, maxKeys: number, alone: (work: () => Promise<void>) => Promise<void>) {
@@ -86,7 +86,7 @@ export class CompactionRun {
     const log = this.#log;
     const { list, parts, name } = log;
     if (!log.takeFromMemory()) await log.takeLater();
-    const old = list.pairs.slice(0, -1);
+    const old = list.segments.slice(0, -1);
     const position = parts.positions.get(name);
     const fresh = old.filter((segment) => segment.lastOffset > position);
     if (fresh.length === 0) return undefined;
@@ -95,7 +95,7 @@ export class CompactionRun {
     // Flush first: a record that a crash could still remove must not replace older records of its key.
     const { cuts } = log;
     await log.flush();
-    if (cuts !== log.cuts || log.durable <= old.at(-1)!.lastOffset || list.pairs[old.length - 1] !== old.at(-1)) {
+    if (cuts !== log.cuts || log.durable <= old.at(-1)!.lastOffset || list.segments[old.length - 1] !== old.at(-1)) {
       return undefined;
     }
     for (const segment of old) {
@@ -125,10 +125,10 @@ export class CompactionRun {
         topic: log.topic,
         queueId: log.queueId,
         remove: old.map(({ base }) => base),
-        put: made.pairs.map(({ base }) => base),
+        put: made.segments.map(({ base }) => base),
         position: map.lastOffset,
       };
-      const files = made.pairs.length;
+      const files = made.segments.length;
       // Close the old files. If a truncation removes later records now, they are copied again, and must not be appended
       // to a file that is being replaced.
       for (const segment of old) segment.isClosed = true;
@@ -150,7 +150,7 @@ export class CompactionRun {
   }
 
   /** Finds the newest message of each key after `position`, for as many keys as the map can hold. */
-  async #newest(fresh: FilePair[], position: number, progress: Progress): Promise<OffsetMap> {
+  async #newest(fresh: CompactionSegment[], position: number, progress: Progress): Promise<OffsetMap> {
     const { logger } = this.#log.parts;
     const map = new OffsetMap(
       this.#maxKeys,
@@ -199,7 +199,7 @@ export class CompactionRun {
    * Copies the records to keep and returns their number. A damaged record that can't be repaired goes to
    * `gantry/compaction-damaged`.
    */
-  async #keep(old: FilePair[], map: OffsetMap, made: SegmentList, progress: Progress): Promise<number> {
+  async #keep(old: CompactionSegment[], map: OffsetMap, made: SegmentList, progress: Progress): Promise<number> {
     const key = new KeyLook();
     let kept = 0;
     const take = (bytes: Uint8Array, start: number, record: RecordView, queueOffset: number): void => {
@@ -241,15 +241,15 @@ export class CompactionRun {
       const { plan, old, made } = this.#begun!;
       // Open the old files now: readers keep using them after the names change. If an earlier try has replaced
       // them already, they can't be opened any more.
-      for (const { log: file, queue } of old.filter((segment) => list.pairs.includes(segment))) {
+      for (const { log: file, queue } of old.filter((segment) => list.segments.includes(segment))) {
         file.handle();
         queue.handle();
       }
       await savePlan(fs, parts.root, plan);
       await moveUp(fs, logFolder, plan);
       await moveUp(fs, queueFolder, plan);
-      const fresh = made.pairs.map((from) => {
-        const segment = new FilePair(fs, logFolder, queueFolder, from.base, sizes);
+      const fresh = made.segments.map((from) => {
+        const segment = new CompactionSegment(fs, logFolder, queueFolder, from.base, sizes);
         segment.logEnd = segment.logWritten = from.logEnd;
         segment.units = segment.unitsWritten = from.units;
         segment.firstOffset = from.firstOffset;
@@ -257,8 +257,8 @@ export class CompactionRun {
         segment.isClosed = true;
         return segment;
       });
-      if (list.pairs[0] === old[0]) {
-        list.pairs = [...fresh, ...list.pairs.slice(old.length)];
+      if (list.segments[0] === old[0]) {
+        list.segments = [...fresh, ...list.segments.slice(old.length)];
         reads.generation++;
         // Messages that are still to be truncated must not become readable again.
         reads.maxOffset = Math.min(list.maxOffset, log.pendingCut ?? Number.POSITIVE_INFINITY);

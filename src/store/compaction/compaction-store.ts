@@ -34,7 +34,7 @@ import { finishReplacement, recoverLog, warnIfDiskFull } from './recover-logs.ts
 import { repairAt } from './repair.ts';
 import { dropPlan } from './replacement.ts';
 import { seedCompactionLog } from './seed-log.ts';
-import { type FilePair, SegmentList } from './segment-list.ts';
+import { type CompactionSegment, SegmentList } from './segment-list.ts';
 import { cut } from './verify-log.ts';
 
 const TICK_MS = 1000;
@@ -380,7 +380,7 @@ export class CompactionStore implements RetentionFloor {
   }
 
   /** Repairs a record that a pull found damaged. */
-  async #repair(log: CompactionLog, segment: FilePair, position: number): Promise<void> {
+  async #repair(log: CompactionLog, segment: CompactionSegment, position: number): Promise<void> {
     // Let the pull finish first.
     await nextTurn(log.parts.clock);
     try {
@@ -483,7 +483,7 @@ export class CompactionStore implements RetentionFloor {
     await run.idle();
     log.list.close();
     // Pulls that already selected records must not open the files again.
-    log.list.pairs = [];
+    log.list.segments = [];
     if (run.isBegun) await this.#replacing.run(() => dropPlan(fs, root));
     await this.#removeFolders(log.topic, log.queueId);
   }

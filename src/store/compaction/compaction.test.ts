@@ -210,7 +210,7 @@ function flip(b: CompactionBench, path: string, at: number): void {
 test('a damaged record is reported, skipped, and restored from the CommitLog', async () => {
   const b = await filled(12);
   await again(b);
-  const { log } = b.store.compaction!.find(TOPIC, 0)!.list.pairs[0]!;
+  const { log } = b.store.compaction!.find(TOPIC, 0)!.list.segments[0]!;
   flip(b, log.path, 90);
   assert.deepEqual(await offsets(b), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
   assert.match(b.logger.texts('warn').join('\n'), /compactionLog\/K\/0\/0{20}: byte 0 .*the body CRC is wrong/);
@@ -326,7 +326,7 @@ test('the CommitLog keeps messages until the compaction log has copied them; the
   assert.equal(await store.offsetInQueueByTime(TOPIC, 0, firstMs - 1, 'UPPER'), 0);
   // Queue offsets continue.
   assert.equal((await b.put('k', 'v')).queueOffset, 20);
-  const { log } = b.store.compaction!.find(TOPIC, 0)!.list.pairs[0]!;
+  const { log } = b.store.compaction!.find(TOPIC, 0)!.list.segments[0]!;
   flip(b, log.path, 90);
   await again(b);
   assert.deepEqual(await offsets(b), [...Array(21).keys()].slice(1));
@@ -402,7 +402,7 @@ test('an unrecoverable record at the end of a file, with a damaged unit, does no
   await again(b);
   const zeros = new Uint8Array(46);
   b.fs.open(`${QUEUE}/${'0'.repeat(20)}`, 'write').writeSync(zeros, 0, 46, 46 * (FILE_RECORDS - 1));
-  const { log } = b.store.compaction!.find(TOPIC, 0)!.list.pairs[0]!;
+  const { log } = b.store.compaction!.find(TOPIC, 0)!.list.segments[0]!;
   flip(b, log.path, Buffer.from(readWhole(b.fs, log.path)!).indexOf('body 8'));
   for (let offset = FILE_RECORDS - 1, turn = 0; turn < 3; turn++) {
     const { status, next, records } = await b.pull(offset);
@@ -576,7 +576,7 @@ test('a deleted key stays deleted if the compaction has to repair the record tha
   for (let i = 0; i < 5; i++) await b.put('other', `${i}`);
   await b.store.compaction!.flush();
   const log = b.store.compaction!.find(TOPIC, 0)!;
-  flip(b, log.list.pairs[0]!.log.path, (await log.reads.firstWith('queueOffset', 4))!.position + 4);
+  flip(b, log.list.segments[0]!.log.path, (await log.reads.firstWith('queueOffset', 4))!.position + 4);
   await b.store.compaction!.compact(TOPIC, 0);
   assert.deepEqual(await offsets(b), [0, 2, 3, 8, 9]);
   await b.store.close();

@@ -25,7 +25,7 @@ import {
   UNIT_BYTES,
 } from './compaction-format.ts';
 import { KeyLook } from './record-copy.ts';
-import { FilePair, SegmentList } from './segment-list.ts';
+import { CompactionSegment, SegmentList } from './segment-list.ts';
 import { readUnit, recordBytesAt, scanUnits } from './truncate-log.ts';
 
 export function logFolderOf(root: string, topic: string, queueId: number): string {
@@ -132,7 +132,7 @@ export function settleFolders(fs: FileSystem, logger: Logger, logFolder: string,
  * @throws GantryError IO, DISK_FULL.
  */
 export function loadCompactionSegments(place: LogPlace, sizes: CompactionSizes, clean: boolean): LoadedSegments {
-  const made: FilePair[] = [];
+  const made: CompactionSegment[] = [];
   try {
     return findCompactionSegments(place, sizes, clean, made);
   } catch (error) {
@@ -151,7 +151,7 @@ interface LogPlace {
 
 interface LoadedSegments {
   list: SegmentList;
-  hollow: FilePair[];
+  hollow: CompactionSegment[];
   asides: number;
 }
 
@@ -160,20 +160,20 @@ function findCompactionSegments(
   place: LogPlace,
   sizes: CompactionSizes,
   clean: boolean,
-  made: FilePair[],
+  made: CompactionSegment[],
 ): LoadedSegments {
   const { fs, logger, root, topic, queueId } = place;
   const logFolder = logFolderOf(root, topic, queueId);
   const queueFolder = queueFolderOf(root, topic, queueId);
   const list = new SegmentList(fs, logFolder, queueFolder, sizes);
-  const hollow: FilePair[] = [];
+  const hollow: CompactionSegment[] = [];
   let asides = 0;
   const logs = new Set(basesIn(fs, logFolder));
   const queues = new Set(basesIn(fs, queueFolder));
   const bases = [...new Set([...logs, ...queues])].sort((a, b) => a - b);
   if (bases.length > 0) for (const folder of [logFolder, queueFolder]) makeDirectoryDurably(fs, folder);
   for (const base of bases) {
-    const segment = new FilePair(fs, logFolder, queueFolder, base, sizes);
+    const segment = new CompactionSegment(fs, logFolder, queueFolder, base, sizes);
     made.push(segment);
     const hasLog = logs.has(base) && wholeLength(fs, logger, segment.log);
     const hasQueue = queues.has(base) && wholeLength(fs, logger, segment.queue);
@@ -215,13 +215,13 @@ function findCompactionSegments(
       setAside(list, list.last, root, `${topic}-${queueId}`, logger);
       asides++;
     }
-    list.pairs.push(segment);
+    list.segments.push(segment);
   }
   return { list, hollow, asides };
 }
 
 /** Moves a segment to `gantry/compaction-damaged`. */
-function setAside(list: SegmentList, segment: FilePair, root: string, name: string, logger: Logger): void {
+function setAside(list: SegmentList, segment: CompactionSegment, root: string, name: string, logger: Logger): void {
   const { fs } = list;
   const folder = `${root}/gantry/compaction-damaged`;
   makeDirectoryDurably(fs, folder);
@@ -234,14 +234,14 @@ function setAside(list: SegmentList, segment: FilePair, root: string, name: stri
     fs.syncDirectory(file.folder);
     logger.warn(`${file.path} was moved to ${path}`);
   }
-  list.pairs = list.pairs.filter((other) => other !== segment);
+  list.segments = list.segments.filter((other) => other !== segment);
 }
 
 /**
  * Returns whether the log file has a valid record at `at`, with the right position and a queue offset after the
  * segment's last one.
  */
-function hasRecordAt(segment: FilePair, at: number): boolean {
+function hasRecordAt(segment: CompactionSegment, at: number): boolean {
   const record = new RecordView();
   return recordBytesAt(segment, at, segment.log.size, record) !== undefined && record.queueOffset > segment.lastOffset;
 }
@@ -260,7 +260,7 @@ function makeFile(fs: FileSystem, file: SegmentFile): void {
 }
 
 /** Reads all units of a segment to find their number and the first and last queue offset. */
-function readBounds(segment: FilePair): void {
+function readBounds(segment: CompactionSegment): void {
   segment.units = 0;
   segment.logEnd = 0;
   segment.firstOffset = -1;
@@ -279,7 +279,7 @@ function readBounds(segment: FilePair): void {
 }
 
 /** Works like `readBounds`, but by binary search. This is only safe after a clean stop. */
-function findBounds(segment: FilePair): void {
+function findBounds(segment: CompactionSegment): void {
   const unit = new CompactionUnit();
   const units = firstReached(0, segment.queue.size / UNIT_BYTES, (n) => !readUnit(segment, n, unit));
   if (units === 0 || !readUnit(segment, 0, unit)) return readBounds(segment);
@@ -294,7 +294,7 @@ function findBounds(segment: FilePair): void {
 }
 
 /** Rebuilds the queue file from the records of the log file. */
-function makeUnits(segment: FilePair): void {
+function makeUnits(segment: CompactionSegment): void {
   const bytes = new Uint8Array(segment.log.size);
   const have = segment.log.handle().readSync(bytes, 0, bytes.length, 0);
   const view = viewOf(bytes);

@@ -4,7 +4,7 @@ import { type Clock, nextTurn, promised, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { ReadScheduler, SegmentFile } from '../log/segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
-import type { FilePair } from './segment-list.ts';
+import type { CompactionSegment } from './segment-list.ts';
 
 /** The number of bytes of records processed before the event loop continues. */
 const CHUNK_BYTES = 64 * 1024;
@@ -22,7 +22,7 @@ export interface WalkVisitor {
 /** Visits all written units of the segment. @throws GantryError IO. */
 export async function walkRecords(
   { clock, reads }: { clock: Clock; reads: ReadScheduler },
-  segment: FilePair,
+  segment: CompactionSegment,
   visitor: WalkVisitor,
 ): Promise<void> {
   const read = (file: SegmentFile, target: Uint8Array, length: number, position: number): Promise<number> =>

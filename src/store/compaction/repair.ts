@@ -9,7 +9,7 @@ import { QueueUnits } from '../read/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';
-import type { FilePair } from './segment-list.ts';
+import type { CompactionSegment } from './segment-list.ts';
 import { readUnit, recordBytesAt, scanUnits, unitsBelow } from './truncate-log.ts';
 
 /** A repaired record. */
@@ -46,7 +46,7 @@ export async function originalOf(log: CompactionLog, queueOffset: number): Promi
  */
 export async function repairRecord(
   log: CompactionLog,
-  segment: FilePair,
+  segment: CompactionSegment,
   unit: CompactionUnit,
   reason: string,
   aside = false,
@@ -68,7 +68,7 @@ export async function repairRecord(
   copyWithPosition(original, 0, size, bytes, 0, position);
   segment.log.handle().writeSync(bytes, 0, size, at);
   segment.dirty = true;
-  log.mended(position);
+  log.noteRepaired(position);
   logger.warn(
     `${segment.log.path}: byte ${at}: the record of message ${queueOffset} was corrupt (${reason}); restored from the CommitLog`,
   );
@@ -82,17 +82,17 @@ export async function repairRecord(
  * a compaction or a truncation has removed meanwhile is left as it is.
  * @throws GantryError IO, DISK_FULL.
  */
-export async function repairAt(log: CompactionLog, segment: FilePair, position: number): Promise<void> {
+export async function repairAt(log: CompactionLog, segment: CompactionSegment, position: number): Promise<void> {
   const unit = new CompactionUnit();
-  if (!log.list.pairs.includes(segment)) return;
-  if (repairUnits(log, segment) > 0) log.mended(position);
+  if (!log.list.segments.includes(segment)) return;
+  if (repairUnits(log, segment) > 0) log.noteRepaired(position);
   if (readUnit(segment, unitsBelow(segment, 'position', position), unit) && unit.position === position) {
     await repairRecord(log, segment, unit, 'found by a pull');
   }
 }
 
 /** Rewrites invalid units from their records, and returns how many. @throws GantryError IO, DISK_FULL. */
-export function repairUnits(log: CompactionLog, segment: FilePair): number {
+export function repairUnits(log: CompactionLog, segment: CompactionSegment): number {
   const { logger } = log.parts;
   const record = new RecordView();
   const key = new KeyLook();
@@ -128,7 +128,11 @@ export function repairUnits(log: CompactionLog, segment: FilePair): number {
 }
 
 /** Saves the bytes of a damaged record. */
-function setAside(log: CompactionLog, segment: FilePair, { position, size, queueOffset }: CompactionUnit): void {
+function setAside(
+  log: CompactionLog,
+  segment: CompactionSegment,
+  { position, size, queueOffset }: CompactionUnit,
+): void {
   const { parts, list, topic, queueId } = log;
   const at = position - segment.base;
   const length = Math.min(size, segment.log.size - at);

@@ -15,8 +15,8 @@ import { copyWithPosition } from './record-copy.ts';
 
 const FIRST_BUFFER_BYTES = 16 * 1024;
 
-/** One segment: a log file and its queue file. The class keeps the name under which it was released. */
-export class FilePair {
+/** One segment: a log file and its queue file. */
+export class CompactionSegment {
   readonly base: number;
   readonly log: SegmentFile;
   readonly queue: SegmentFile;
@@ -53,7 +53,7 @@ export class SegmentList {
   readonly logFolder: string;
   readonly queueFolder: string;
   readonly sizes: CompactionSizes;
-  pairs: FilePair[] = [];
+  segments: CompactionSegment[] = [];
   #log: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES);
   #queue: Uint8Array = new Uint8Array(FIRST_BUFFER_BYTES);
   #logLength = 0;
@@ -70,14 +70,14 @@ export class SegmentList {
     this.sizes = sizes;
   }
 
-  get last(): FilePair | undefined {
-    return this.pairs.at(-1);
+  get last(): CompactionSegment | undefined {
+    return this.segments.at(-1);
   }
 
   /** Returns the queue offset after the last record, or 0 if there is none. */
   get maxOffset(): number {
-    for (let i = this.pairs.length - 1; i >= 0; i--) {
-      const { lastOffset } = this.pairs[i]!;
+    for (let i = this.segments.length - 1; i >= 0; i--) {
+      const { lastOffset } = this.segments[i]!;
       if (lastOffset >= 0) return lastOffset + 1;
     }
     return 0;
@@ -85,7 +85,7 @@ export class SegmentList {
 
   /** Returns the queue offset of the first record. As in RocketMQ, it is -1 if there is no file. */
   get minOffset(): number {
-    return this.pairs[0]?.firstOffset ?? -1;
+    return this.segments[0]?.firstOffset ?? -1;
   }
 
   /** Returns the position in the log where the records of the last file end. */
@@ -134,7 +134,7 @@ export class SegmentList {
   }
 
   /** Closes a file before it is full, and marks the rest of it as blank. */
-  #end(segment: FilePair): void {
+  #end(segment: CompactionSegment): void {
     this.writeOut();
     const blank = new Uint8Array(BLANK_BYTES);
     writeFiller(viewOf(blank), 0, this.sizes.log - segment.logEnd, false);
@@ -144,19 +144,19 @@ export class SegmentList {
     segment.isClosed = true;
   }
 
-  #roll(): FilePair {
+  #roll(): CompactionSegment {
     const { fs, logFolder, queueFolder, sizes, last } = this;
     const base = last === undefined ? 0 : last.base + sizes.log;
     makeDirectoryDurably(fs, logFolder);
     makeDirectoryDurably(fs, queueFolder);
-    const segment = new FilePair(fs, logFolder, queueFolder, base, sizes);
+    const segment = new CompactionSegment(fs, logFolder, queueFolder, base, sizes);
     for (const { path, size } of [segment.log, segment.queue]) {
       withFile(fs, path, 'create', (file) => {
         file.truncateSync(0);
         file.truncateSync(size);
       });
     }
-    this.pairs.push(segment);
+    this.segments.push(segment);
     this.#freshNames = true;
     return segment;
   }
@@ -182,7 +182,7 @@ export class SegmentList {
    * Discards appended records that are not written yet. `lastWritten` returns the queue offset of the last written
    * record, or -1.
    */
-  dropUnwritten(lastWritten: (segment: FilePair) => number): void {
+  dropUnwritten(lastWritten: (segment: CompactionSegment) => number): void {
     const { last } = this;
     this.#logLength = 0;
     this.#queueLength = 0;
@@ -195,7 +195,7 @@ export class SegmentList {
 
   /** Makes all data written before the call durable. @throws GantryError IO, DISK_FULL. */
   async sync(): Promise<void> {
-    const dirty = this.pairs.filter((segment) => segment.dirty);
+    const dirty = this.segments.filter((segment) => segment.dirty);
     const fresh = this.#freshNames;
     this.unsynced = 0;
     for (const segment of dirty) {
@@ -224,17 +224,17 @@ export class SegmentList {
   }
 
   get isDurable(): boolean {
-    return this.waiting === 0 && !this.#freshNames && this.pairs.every((segment) => !segment.dirty);
+    return this.waiting === 0 && !this.#freshNames && this.segments.every((segment) => !segment.dirty);
   }
 
   /** After a crash, file contents may exist only in the page cache. Makes the next sync include all files. */
   doubt(): void {
-    for (const segment of this.pairs) segment.dirty = true;
-    this.#freshNames = this.pairs.length > 0;
+    for (const segment of this.segments) segment.dirty = true;
+    this.#freshNames = this.segments.length > 0;
   }
 
   close(): void {
-    for (const segment of this.pairs) segment.close();
+    for (const segment of this.segments) segment.close();
   }
 }
 

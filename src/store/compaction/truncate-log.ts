@@ -5,7 +5,7 @@ import { firstReached, unlessFailing, viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES, RecordOutcome, type RecordView, readRecord, Verify } from '../../message/index.ts';
 import { type SegmentFile, zeroTail } from '../log/segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
-import type { FilePair, SegmentList } from './segment-list.ts';
+import type { CompactionSegment, SegmentList } from './segment-list.ts';
 
 const STEP_UNITS = 1424;
 
@@ -38,12 +38,12 @@ export function truncateSegments(list: SegmentList, keepBelow: number): number {
  * Deletes the last segment. The queue file goes first, so that no unit is left without its record.
  * @throws GantryError IO.
  */
-export function removeSegment(list: SegmentList, segment: FilePair): void {
+export function removeSegment(list: SegmentList, segment: CompactionSegment): void {
   for (const file of [segment.queue, segment.log]) {
     file.close();
     list.fs.remove(file.path);
   }
-  list.pairs = list.pairs.filter((other) => other !== segment);
+  list.segments = list.segments.filter((other) => other !== segment);
   list.namesChanged();
   // After a failure, the next sync of the list syncs the folder.
   unlessFailing(() => {
@@ -55,7 +55,7 @@ export function removeSegment(list: SegmentList, segment: FilePair): void {
  * Ends a segment after its first `units` units, and invalidates the rest on disk.
  * @throws GantryError IO, DISK_FULL: repeat it then.
  */
-export function endAt(segment: FilePair, units: number): void {
+export function endAt(segment: CompactionSegment, units: number): void {
   const unit = new CompactionUnit();
   const found = units > 0 && readUnit(segment, units - 1, unit);
   const logEnd = found ? unit.position + unit.size - segment.base : 0;
@@ -74,14 +74,19 @@ function zeroBehind(file: SegmentFile, from: number): void {
 }
 
 /** Reads a unit synchronously. Returns false if it is invalid. */
-export function readUnit(segment: FilePair, index: number, unit: CompactionUnit): boolean {
+export function readUnit(segment: CompactionSegment, index: number, unit: CompactionUnit): boolean {
   const bytes = new Uint8Array(UNIT_BYTES);
   const got = segment.queue.handle().readSync(bytes, 0, UNIT_BYTES, index * UNIT_BYTES);
   return got === UNIT_BYTES && unit.read(viewOf(bytes), 0);
 }
 
 /** Returns the record at a position of the log file and fills `record`, or undefined if no valid one ends by `end`. */
-export function recordBytesAt(segment: FilePair, at: number, end: number, record: RecordView): Uint8Array | undefined {
+export function recordBytesAt(
+  segment: CompactionSegment,
+  at: number,
+  end: number,
+  record: RecordView,
+): Uint8Array | undefined {
   const head = new Uint8Array(MIN_RECORD_BYTES);
   if (at + head.length > end) return undefined;
   segment.log.handle().readSync(head, 0, head.length, at);
@@ -94,7 +99,7 @@ export function recordBytesAt(segment: FilePair, at: number, end: number, record
 }
 
 /** Returns the number of a segment's units whose `field` is below `limit`. */
-export function unitsBelow(segment: FilePair, field: 'queueOffset' | 'position', limit: number): number {
+export function unitsBelow(segment: CompactionSegment, field: 'queueOffset' | 'position', limit: number): number {
   const unit = new CompactionUnit();
   return firstReached(0, segment.units, (n) => !readUnit(segment, n, unit) || unit[field] >= limit);
 }

@@ -8,7 +8,7 @@ import type { CompactionLog } from './compaction-log.ts';
 import { KeyLook } from './record-copy.ts';
 import { faultOf } from './record-walk.ts';
 import { originalOf, repairRecord } from './repair.ts';
-import type { FilePair } from './segment-list.ts';
+import type { CompactionSegment } from './segment-list.ts';
 import { readUnit, removeSegment, truncateSegments, unitsBelow } from './truncate-log.ts';
 
 /**
@@ -26,7 +26,11 @@ export function clearLog(log: CompactionLog): void {
 }
 
 /** Makes a newly opened log consistent with the CommitLog. @throws GantryError IO, DISK_FULL. */
-export async function verifyLog(log: CompactionLog, hollow: readonly FilePair[], clean: boolean): Promise<void> {
+export async function verifyLog(
+  log: CompactionLog,
+  hollow: readonly CompactionSegment[],
+  clean: boolean,
+): Promise<void> {
   const { list, parts } = log;
   for (const segment of hollow) await repairSegment(log, segment);
   const bounds = parts.source.bounds(log.topic, log.queueId);
@@ -76,8 +80,8 @@ async function cutForeignRecords(log: CompactionLog): Promise<void> {
   const { list } = log;
   const unit = new CompactionUnit();
   let strange = -1;
-  scan: for (let i = list.pairs.length - 1; i >= 0; i--) {
-    const segment = list.pairs[i]!;
+  scan: for (let i = list.segments.length - 1; i >= 0; i--) {
+    const segment = list.segments[i]!;
     for (let index = segment.units - 1; index >= 0; index--) {
       if (!readUnit(segment, index, unit)) continue;
       const original = await originalOf(log, unit.queueOffset);
@@ -98,7 +102,7 @@ async function cutHoles(log: CompactionLog): Promise<void> {
   const record = new RecordView();
   const key = new KeyLook();
   let next = Math.max(queueMin, parts.positions.get(log.name) + 1);
-  for (const { firstOffset, lastOffset } of list.pairs) {
+  for (const { firstOffset, lastOffset } of list.segments) {
     for (; next < firstOffset; next++) {
       const original = await originalOf(log, next);
       if (original === undefined || original.length + BLANK_BYTES > list.sizes.log) continue;
@@ -113,7 +117,7 @@ async function cutHoles(log: CompactionLog): Promise<void> {
  * Returns whether a record equals the original in the CommitLog. Also true for damaged records, which are repaired
  * elsewhere.
  */
-function isSame(segment: FilePair, unit: CompactionUnit, original: Uint8Array): boolean {
+function isSame(segment: CompactionSegment, unit: CompactionUnit, original: Uint8Array): boolean {
   if (unit.size !== original.length) return false;
   const bytes = new Uint8Array(unit.size);
   const got = segment.log.handle().readSync(bytes, 0, unit.size, unit.position - segment.base);
@@ -139,7 +143,7 @@ async function checkTail(log: CompactionLog): Promise<void> {
   const unit = new CompactionUnit();
   const record = new RecordView();
   const queueMin = parts.source.bounds(topic, queueId)?.minOffset ?? Number.POSITIVE_INFINITY;
-  for (const segment of [...list.pairs]) {
+  for (const segment of [...list.segments]) {
     const first = unitsBelow(segment, 'position', end - DOUBT_BYTES);
     if (first === segment.units || !readUnit(segment, first, unit)) continue;
     const from = unit.position - segment.base;
@@ -166,7 +170,7 @@ async function checkTail(log: CompactionLog): Promise<void> {
 }
 
 /** Restores the damaged records of a segment from the CommitLog, as far as possible. */
-async function repairSegment(log: CompactionLog, segment: FilePair): Promise<void> {
+async function repairSegment(log: CompactionLog, segment: CompactionSegment): Promise<void> {
   const unit = new CompactionUnit();
   const record = new RecordView();
   for (let index = 0; index < segment.units; index++) {

@@ -151,7 +151,7 @@ test('a search does not read a long inherited log, and the background pass finds
   const reads = t.mock.method(bench.fs, 'readLater');
   assert.equal(await bench.store.offsetInQueueByTime('T', 0, messages[5]!.time, 'LOWER'), 80, 'as in RocketMQ');
   assert.ok(reads.mock.calls.reduce((bytes, call) => bytes + call.arguments[3], 0) < 10_000);
-  while (bench.store.figures.repair!.passes === 0) {
+  while (bench.store.statistics.repair!.passes === 0) {
     bench.clock.advance(50);
     await turn();
   }

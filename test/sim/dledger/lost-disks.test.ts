@@ -158,7 +158,7 @@ async function restartDamaged(group: Group, node: Node, offset: number): Promise
   group.cutOff = [node];
   await node.stop();
   await node.start();
-  flip(node.fs, `${node.store.figures.logFolder}/${'0'.repeat(20)}`, offset + 200);
+  flip(node.fs, `${node.store.statistics.logFolder}/${'0'.repeat(20)}`, offset + 200);
   group.cutOff = [];
 }
 

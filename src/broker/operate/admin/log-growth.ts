@@ -36,13 +36,13 @@ export async function logGrowth(context: Context): Promise<LogGrowth> {
     const perMs = (to.offset - from.offset) / (to.atMs - from.atMs);
     if (perMs > (peak?.perMs ?? 0)) peak = { perMs, fromMs: from.atMs, toMs: to.atMs };
   }
-  return { derivedRatio: context.store.figures.derivedRatio(), peak };
+  return { derivedRatio: context.store.statistics.derivedRatio(), peak };
 }
 
 async function readSamples({ clock, store }: Context): Promise<Sample[]> {
   const { minimum, wrote } = store.watermarks;
   const end = { offset: wrote, atMs: clock.now() };
-  const step = store.config.mappedFileSizeCommitLog * Math.ceil(store.figures.logFiles / MAX_SAMPLES);
+  const step = store.config.mappedFileSizeCommitLog * Math.ceil(store.statistics.logFiles / MAX_SAMPLES);
   const read = (offset: number) => messageAt(store, offset).catch(() => undefined);
   const samples: Sample[] = [];
   for (let offset = minimum; offset < wrote; offset += step) {

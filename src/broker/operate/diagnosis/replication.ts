@@ -26,7 +26,7 @@ export function replicationState({ config, role, store, watch }: ReplicationSour
   return { ...state, replicas, needed: info === undefined ? 0 : neededSlaves(store), master: undefined };
 }
 
-function neededSlaves({ config, figures }: ReplicationSource['store']): number {
-  if (!config.enableControllerMode) return figures.neededReplicas;
+function neededSlaves({ config, statistics }: ReplicationSource['store']): number {
+  if (!config.enableControllerMode) return statistics.neededReplicas;
   return Math.max(config.minInSyncReplicas, config.allAckInSyncStateSet ? 1 : config.inSyncReplicas) - 1;
 }

@@ -121,7 +121,7 @@ export class Watch {
 
   waits(): { waitMs: Record<Follower, number>; syncingMs: number } {
     const now = this.#clock.monotonic();
-    const { watermarks: marks, times, figures } = this.#store;
+    const { watermarks: marks, times, statistics } = this.#store;
     const { flushed, confirmed, dispatched, indexed, sync } = this.#pursuits;
     return {
       waitMs: {
@@ -130,7 +130,7 @@ export class Watch {
         dispatched: dispatched.waitMs(marks.dispatched, marks.confirmed, now),
         indexed: indexed.waitMs(marks.indexed, marks.dispatched, now),
       },
-      syncingMs: sync.waitMs(times.flush.count, times.flush.count + Number(figures.syncing), now),
+      syncingMs: sync.waitMs(times.flush.count, times.flush.count + Number(statistics.syncing), now),
     };
   }
 
@@ -182,7 +182,7 @@ export class Watch {
 
   #totals(): Totals {
     const stats = this.#stats;
-    const { figures, recovery, refusals, times, watermarks } = this.#store;
+    const { statistics, recovery, refusals, times, watermarks } = this.#store;
     return {
       messagesIn: stats.putMessages,
       bytesIn: stats.putBytes,
@@ -192,8 +192,8 @@ export class Watch {
       syncs: times.flush.count,
       syncMs: times.flush.sumMs,
       coldBytes: stats.coldBytes,
-      keyReads: figures.keyReads,
-      keyStrangers: figures.keyStrangers,
+      keyReads: statistics.keyReads,
+      keyStrangers: statistics.keyStrangers,
     };
   }
 }

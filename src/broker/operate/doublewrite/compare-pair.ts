@@ -105,7 +105,7 @@ async function read(
   try {
     for (let offset = from; offset < to; ) {
       const rest = units.subarray((offset - from) * CQ_UNIT_BYTES);
-      const count = await store.doubleWrite!.sides[side].readUnitsOnce(pair[side], offset, to - offset, rest);
+      const count = await store.doubleWrite!.backends[side].readUnitsOnce(pair[side], offset, to - offset, rest);
       if (count <= 0) return `offset ${offset} is missing in ${BACKEND_NAMES[side]}`;
       offset += count;
     }

@@ -8,7 +8,7 @@ import { MS, type Reading } from './reading.ts';
 
 export async function gantryMetrics({ broker, context, groups }: Reading): Promise<Family[]> {
   const { delayLevels, disk, log, replication, totals } = broker;
-  const { repair } = context.store.figures;
+  const { repair } = context.store.statistics;
   const refusals = { ...Object.fromEntries(context.store.refusalCounters), waitedTooLong: context.stats.putTooLate };
   const by = (label: string, values: Readonly<Record<string, number>>): Point[] =>
     Object.entries(values).map(([name, value]) => [{ [label]: name }, value]);
@@ -55,8 +55,8 @@ export async function gantryMetrics({ broker, context, groups }: Reading): Promi
     gauge('gantry_delay_level_messages', 'Messages that wait in a delay level', levels('waiting')),
     gauge('gantry_delay_level_overdue', 'How late a delay level is', levels('overdueMs'), MS),
     gauge('gantry_dead_letters', 'Dead letters in the store that were not replayed', dead),
-    counter('gantry_mended_total', 'Corrupt places that were repaired', by('part', repair?.mended ?? {})),
-    gauge('gantry_damaged_places', 'Corrupt places that could not be repaired', by('part', repair?.unmended ?? {})),
+    counter('gantry_mended_total', 'Corrupt places that were repaired', by('part', repair?.repaired ?? {})),
+    gauge('gantry_damaged_places', 'Corrupt places that could not be repaired', by('part', repair?.unrepaired ?? {})),
     counter('gantry_checked_bytes_total', 'Bytes of the log that were checked', [[{}, repair?.checkedBytes]]),
     counter('gantry_check_passes_total', 'Background scrubs of the whole log', [[{}, repair?.passes]]),
     gauge('gantry_replica_behind', 'Bytes that a slave lacks', replicas, 'bytes'),

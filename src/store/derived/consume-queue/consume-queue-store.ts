@@ -234,7 +234,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     return got / CQ_UNIT_BYTES;
   }
 
-  mendUnit(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean {
+  repairUnit(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean {
     const span = this.#inFile(queue, queueOffset, 1);
     span?.handle.writeSync(unit, 0, span.length, span.position);
     return span !== undefined;

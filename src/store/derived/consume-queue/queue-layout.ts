@@ -11,7 +11,7 @@ export const QUEUE_BACKENDS: readonly QueueBackend[] = [FILES, ROCKSDB];
 export const BACKEND_NAMES: Record<QueueBackend, string> = { default: 'files', defaultRocksDB: 'RocksDB' };
 
 export interface QueueLayout {
-  /** The backends that are written. The field keeps its released name. */
+  /** The backends that are written. A broker sends the layout under these names, in its `DoubleWriteReport`. */
   sides: readonly QueueBackend[];
   /** This backend gives out the queue offsets. */
   leader: QueueBackend;

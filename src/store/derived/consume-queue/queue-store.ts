@@ -49,7 +49,7 @@ export interface QueueStore {
    * repaired again. Returns false if the unit is not read from a file.
    * @throws GantryError IO, DISK_FULL.
    */
-  mendUnit?(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean;
+  repairUnit?(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean;
   /** Lets a new queue begin at `queueOffset`, because its earlier messages are gone from the log. */
   beginAt(queue: ConsumeQueue, queueOffset: number): void;
   /**

@@ -15,8 +15,7 @@ import { BackFill, type FillProgress } from './back-fill.ts';
 import type { RocksDbQueues } from './rocksdb-queues.ts';
 
 export class CombinedQueues implements QueueStore {
-  /** The two backends. The field keeps its released name. */
-  readonly sides: { default: ConsumeQueueStore; defaultRocksDB: RocksDbQueues };
+  readonly backends: { default: ConsumeQueueStore; defaultRocksDB: RocksDbQueues };
   readonly leader: QueueBackend;
   readonly follower: QueueBackend;
   readonly reader: QueueBackend;
@@ -28,13 +27,13 @@ export class CombinedQueues implements QueueStore {
   readonly #isLightApart: boolean;
 
   /** Both backends must be loaded already. */
-  constructor(sides: CombinedQueues['sides'], { leader, reader, lightLeader }: QueueLayout) {
-    this.sides = sides;
+  constructor(backends: CombinedQueues['backends'], { leader, reader, lightLeader }: QueueLayout) {
+    this.backends = backends;
     this.leader = leader;
     this.follower = otherBackend(leader);
     this.reader = reader;
-    this.#leading = sides[leader];
-    this.#following = sides[this.follower];
+    this.#leading = backends[leader];
+    this.#following = backends[this.follower];
     this.#isLightApart = lightLeader !== leader;
     this.fill = new BackFill(this.#leading, this.#following, leader === FILES);
     for (const queue of this.#leading.all()) queue.copy = this.#following.findOrCreate(queue.topic, queue.queueId);
@@ -131,23 +130,23 @@ export class CombinedQueues implements QueueStore {
   }
 
   sweep(): boolean {
-    this.sides.defaultRocksDB.sweep();
-    return this.sides.default.sweep();
+    this.backends.defaultRocksDB.sweep();
+    return this.backends.default.sweep();
   }
 
   backlog(): Promise<void> | undefined {
-    return this.sides.defaultRocksDB.backlog();
+    return this.backends.defaultRocksDB.backlog();
   }
 
   syncPages(leastPages: number, done: Done): void {
-    this.sides.default.syncPages(leastPages, done);
+    this.backends.default.syncPages(leastPages, done);
   }
 
   /** The following backend is flushed last, so that it has all that the leading backend counts as synced. */
   flush(done: Done): void {
     this.#leading.flush((error) => {
       if (error !== undefined) return done(error);
-      if (this.leader === FILES) this.sides.defaultRocksDB.isWhole = this.fill.isLevel;
+      if (this.leader === FILES) this.backends.defaultRocksDB.isWhole = this.fill.isLevel;
       this.fill.flush(done);
     });
   }
@@ -214,11 +213,11 @@ export class CombinedQueues implements QueueStore {
   }
 
   doubtFrom(physicalOffset: number): void {
-    this.sides.defaultRocksDB.doubtFrom(physicalOffset);
+    this.backends.defaultRocksDB.doubtFrom(physicalOffset);
   }
 
   syncCuts(): Promise<void> {
-    return this.sides.defaultRocksDB.syncCuts();
+    return this.backends.defaultRocksDB.syncCuts();
   }
 
   clear(queue: ConsumeQueue): void {
@@ -253,8 +252,8 @@ export class CombinedQueues implements QueueStore {
   }
 
   close(): Promise<void> {
-    this.sides.default.close();
-    return this.sides.defaultRocksDB.close();
+    this.backends.default.close();
+    return this.backends.defaultRocksDB.close();
   }
 }
 

@@ -179,7 +179,7 @@ test('retention deletes the rows of expired messages, and a compaction follows',
 test('a flush does not call a queue complete that was emptied meanwhile to be copied again', async () => {
   const disk = new Disk();
   const store = await disk.send(BOTH, 'T', 3);
-  const rows = store.doubleWrite!.sides.defaultRocksDB;
+  const rows = store.doubleWrite!.backends.defaultRocksDB;
   const flushed = new Promise((resolve) => rows.flush(resolve));
   store.doubleWrite!.refill('T', 0);
   await flushed;
@@ -206,7 +206,7 @@ test('statRocksDBCQIntervalSec says how often the files are reported', async () 
 test('a queue that is emptied during a sync of cuts is made durable by the next one', async () => {
   const disk = new Disk();
   const store = await disk.send(BOTH, 'T', 3);
-  const rows = store.doubleWrite!.sides.defaultRocksDB;
+  const rows = store.doubleWrite!.backends.defaultRocksDB;
   await new Promise((resolve) => rows.flush(resolve));
   rows.clear(rows.find('T', 0)!);
   const first = rows.syncCuts();

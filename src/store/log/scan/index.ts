@@ -4,6 +4,6 @@ export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from './log-reader.
 export { isPlaceholder, type Lost, minBytes, type Placeholder, placeholderBytes } from './placeholder-bytes.ts';
 export { bytesAt, type DamagedRun, damagedRun, frameAt, isFiller, nextIntact, recordLike } from './resync.ts';
 export { type ScanResult, scanLog, scanProgress } from './scan-log.ts';
-export { ShareParser } from './scan-pool.ts';
+export { ScanPool } from './scan-pool.ts';
 export { STORE_TIME_HEAD_BYTES, storeTimeIn } from './store-time.ts';
 export { hasLostBytes, looksTorn } from './torn-records.ts';

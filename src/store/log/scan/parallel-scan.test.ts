@@ -5,7 +5,7 @@ import { seedCount } from '../../../common/seeds.test.support.ts';
 import { MemoryFileSystem, readWhole } from '../../../io/index.ts';
 import { hostField } from '../../../message/index.ts';
 import { MessageStore, type MessageStoreConfig, PutMessageStatus, PutRequest, PutResult } from '../../index.ts';
-import { ShareParser } from './scan-pool.ts';
+import { ScanPool } from './scan-pool.ts';
 
 const HOST = hostField('127.0.0.1', 10_911);
 const FILE_BYTES = 64 * 1024;
@@ -17,7 +17,7 @@ const CONFIG: Pick<MessageStoreConfig, 'storePathRootDir'> & Partial<MessageStor
   maxIndexNum: 4000,
 };
 /** Small ranges, and no scan is too short. */
-const parser = new ShareParser(silentLogger, 4096, 0);
+const parser = new ScanPool(silentLogger, 4096, 0);
 after(() => parser.close());
 
 /** A closed store with random messages in some files of the log. */
@@ -74,7 +74,7 @@ async function rebuilt(source: MemoryFileSystem, concurrently: boolean, config: 
   fs.removeTree('/store/index');
   const logger = new CollectingLogger();
   const settings = { ...CONFIG, ...config, enableBuildConsumeQueueConcurrently: concurrently };
-  const own = new ShareParser(silentLogger, parser.shareBytes, parser.minBytes);
+  const own = new ScanPool(silentLogger, parser.rangeBytes, parser.minBytes);
   try {
     const store = await MessageStore.open(settings, { fs, logger, ...(concurrently ? { parser: own } : {}) });
     const { end, records, lastRecord, damage, scannedFrom } = store.recovery;
@@ -102,7 +102,7 @@ describe('enableBuildConsumeQueueConcurrently', () => {
       const serial = await rebuilt(fs, false);
       const concurrent = await rebuilt(fs, true);
       assert.equal(serial.error, undefined);
-      assert.ok(concurrent.parsed > 5, `${concurrent.parsed} shares`);
+      assert.ok(concurrent.parsed > 5, `${concurrent.parsed} ranges`);
       assert.deepEqual(concurrent.report, serial.report);
       assert.deepEqual(concurrent.files, serial.files);
     });
@@ -130,7 +130,7 @@ describe('enableBuildConsumeQueueConcurrently', () => {
 
   it('a short scan has no threads', async () => {
     const fs = await randomStore(3);
-    const own = new ShareParser(silentLogger);
+    const own = new ScanPool(silentLogger);
     const store = await MessageStore.open(
       { ...CONFIG, enableBuildConsumeQueueConcurrently: true },
       { fs, parser: own },

@@ -9,8 +9,8 @@
 import { MAGIC_BLANK, MAGIC_V1, MAGIC_V2, MIN_RECORD_BYTES, RecordView, Verify } from '../../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { ScanOptions } from './scan-log.ts';
-import type { ShareParser } from './scan-pool.ts';
-import { Share } from './scan-range.ts';
+import type { ScanPool } from './scan-pool.ts';
+import { ScanRange } from './scan-range.ts';
 
 /** While one range is visited, up to this many later ones are handed to the threads. */
 const AHEAD = 3;
@@ -27,21 +27,21 @@ export interface ParallelScanResult {
 }
 
 interface Ahead {
-  range: Share;
+  range: ScanRange;
   parsed: Promise<void>;
 }
 
 export class ParallelScan {
   readonly #options: ScanOptions;
-  readonly #parser: ShareParser;
+  readonly #parser: ScanPool;
   readonly #result: ParallelScanResult;
   readonly #record = new RecordView();
-  readonly #free: Share[] = [];
+  readonly #free: ScanRange[] = [];
   /** The file and position at which the next range begins, or undefined if there will be no more. */
   #file: number | undefined;
   #position: number;
 
-  constructor(options: ScanOptions, parser: ShareParser) {
+  constructor(options: ScanOptions, parser: ScanPool) {
     this.#options = options;
     this.#parser = parser;
     const { files, from } = options;
@@ -72,7 +72,7 @@ export class ParallelScan {
       result.scannedBytes += range.length;
       if (!this.#visitAll(range)) break;
       result.at = range.base + range.startOf(range.count - 1);
-      if (!range.isSound) break;
+      if (!range.isIntact) break;
       const waits = this.#options.progress?.(result.scannedBytes);
       if (waits !== undefined) await waits;
     }
@@ -80,12 +80,12 @@ export class ParallelScan {
     return result;
   }
 
-  #visitAll(range: Share): boolean {
+  #visitAll(range: ScanRange): boolean {
     for (let i = 0; i < range.count - 1; i++) if (!this.#visit(range, i)) return false;
     return true;
   }
 
-  #visit(range: Share, index: number): boolean {
+  #visit(range: ScanRange, index: number): boolean {
     const result = this.#result;
     const record = this.#record;
     range.take(index, record);
@@ -100,17 +100,17 @@ export class ParallelScan {
   }
 
   /** Reads the next range, which holds whole records according to their size fields. */
-  #plan(): Share | undefined {
+  #plan(): ScanRange | undefined {
     const { files, verify, checkedTo = 0, to = Number.POSITIVE_INFINITY } = this.#options;
     while (this.#file !== undefined) {
       const index = this.#file;
       const file = files[index]!;
       const from = this.#position;
-      let range = this.#free.pop() ?? new Share(this.#parser.shareBytes);
+      let range = this.#free.pop() ?? new ScanRange(this.#parser.rangeBytes);
       let got = read(file, range, from);
       let { length, isFiller, wanted } = hop(file, range, from, got, to);
       if (length === 0 && wanted > range.bytes.length && wanted <= file.size - from) {
-        range = new Share(wanted);
+        range = new ScanRange(wanted);
         got = read(file, range, from);
         ({ length, isFiller, wanted } = hop(file, range, from, got, to));
       }
@@ -132,7 +132,7 @@ export class ParallelScan {
   }
 }
 
-function read(file: SegmentFile, range: Share, position: number): number {
+function read(file: SegmentFile, range: ScanRange, position: number): number {
   const length = Math.min(range.bytes.length, file.size - position);
   return length <= 0 ? 0 : file.handle().readSync(range.bytes, 0, length, position);
 }
@@ -144,7 +144,7 @@ function read(file: SegmentFile, range: Share, position: number): number {
  */
 function hop(
   file: SegmentFile,
-  { view }: Share,
+  { view }: ScanRange,
   position: number,
   got: number,
   to: number,

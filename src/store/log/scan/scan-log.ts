@@ -7,7 +7,7 @@ import type { SegmentFile } from '../segment/index.ts';
 import { Found, LogReader, ZEROS } from './log-reader.ts';
 import { ParallelScan } from './parallel-scan.ts';
 import { frameAt, isFiller } from './resync.ts';
-import type { ShareParser } from './scan-pool.ts';
+import type { ScanPool } from './scan-pool.ts';
 import { looksTorn, propertyCrcHolds } from './torn-records.ts';
 
 /** The number of bytes in one read. */
@@ -61,7 +61,7 @@ export interface ScanOptions {
   /** Called after each window with the number of bytes read so far. The scan continues when the promise resolves. */
   progress?: (scannedBytes: number) => Promise<void> | undefined;
   /** The threads that parse the log if there is much to read. */
-  parser?: ShareParser | undefined;
+  parser?: ScanPool | undefined;
 }
 
 /**

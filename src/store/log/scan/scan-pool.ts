@@ -5,7 +5,7 @@
 import { SHARE_ENV, Worker } from 'node:worker_threads';
 import { errorText, type Logger } from '../../../common/index.ts';
 import type { Verify } from '../../../message/index.ts';
-import { RANGE_BYTES, type RangeMemory, type Share } from './scan-range.ts';
+import { RANGE_BYTES, type RangeMemory, type ScanRange } from './scan-range.ts';
 
 export interface RangeTask {
   id: number;
@@ -27,14 +27,13 @@ export interface RangeAnswer {
 const THREADS = 2;
 
 interface Waiting {
-  range: Share;
+  range: ScanRange;
   done: () => void;
   thread: number;
 }
 
-/** The pool of threads. The class keeps the name under which it was released. */
-export class ShareParser {
-  readonly shareBytes: number;
+export class ScanPool {
+  readonly rangeBytes: number;
   /** Shorter scans do without threads. */
   readonly minBytes: number;
   /** The number of ranges that threads have parsed. */
@@ -44,14 +43,14 @@ export class ShareParser {
   readonly #waiting = new Map<number, Waiting>();
   #next = 0;
 
-  constructor(logger: Logger, shareBytes: number = RANGE_BYTES, minBytes: number = 4 * shareBytes) {
+  constructor(logger: Logger, rangeBytes: number = RANGE_BYTES, minBytes: number = 4 * rangeBytes) {
     this.#logger = logger;
-    this.shareBytes = shareBytes;
+    this.rangeBytes = rangeBytes;
     this.minBytes = minBytes;
   }
 
   /** Resolves when the range is parsed. It never fails. */
-  parse(range: Share): Promise<void> {
+  parse(range: ScanRange): Promise<void> {
     const id = this.#next++;
     const thread = id % THREADS;
     return new Promise((resolve) => {

@@ -20,8 +20,7 @@ export interface RangeMemory {
   floats: SharedArrayBuffer;
 }
 
-/** One range. The class keeps the name under which it was released. */
-export class Share {
+export class ScanRange {
   readonly memory: RangeMemory;
   readonly bytes: Uint8Array;
   readonly view: DataView;
@@ -53,7 +52,7 @@ export class Share {
   }
 
   /** Returns whether all records are intact. */
-  get isSound(): boolean {
+  get isIntact(): boolean {
     return this.count > 0 && this.startOf(this.count - 1) + this.#ints[(this.count - 1) * INTS]! === this.length;
   }
 

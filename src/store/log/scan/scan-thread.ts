@@ -2,10 +2,10 @@
 
 import { parentPort } from 'node:worker_threads';
 import type { RangeAnswer, RangeTask } from './scan-pool.ts';
-import { Share } from './scan-range.ts';
+import { ScanRange } from './scan-range.ts';
 
 parentPort?.on('message', (task: RangeTask) => {
-  const range = new Share(task.memory);
+  const range = new ScanRange(task.memory);
   range.base = task.base;
   range.length = task.length;
   range.verify = task.verify;

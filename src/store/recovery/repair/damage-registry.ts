@@ -33,9 +33,9 @@ export function keyOf({ kind, start }: Pick<Place, 'kind' | 'start'>): string {
 
 export interface RepairStatistics {
   /** The number of repairs since the start: ranges of the log, units of queues, and keys of the index. */
-  readonly mended: Readonly<Record<Part, number>>;
+  readonly repaired: Readonly<Record<Part, number>>;
   /** The number of places that are known to be damaged now. */
-  readonly unmended: Readonly<Record<Part, number>>;
+  readonly unrepaired: Readonly<Record<Part, number>>;
   /** The bytes of the log that the background pass has read since the start, and how often it has reached the end. */
   readonly checkedBytes: number;
   readonly passes: number;

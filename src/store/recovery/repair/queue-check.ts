@@ -124,7 +124,7 @@ export class QueueCheck {
       writeI64(viewOf(unit), 0, position);
       viewOf(unit).setInt32(8, size);
       if (hasTag) viewOf(unit).setBigInt64(12, BigInt(tag));
-      if (queueStores.queues.mendUnit?.(queue, first + i, unit) !== true) {
+      if (queueStores.queues.repairUnit?.(queue, first + i, unit) !== true) {
         this.#cannotRepair(queue, position);
         continue;
       }

@@ -98,8 +98,8 @@ class StoreWithCopy {
     flip(this.fs, `${LOG}/${segmentName(offset - (offset % FILE))}`, offset % FILE);
   }
 
-  get figures() {
-    return this.store.figures.repair!;
+  get statistics() {
+    return this.store.statistics.repair!;
   }
 
   get findings(): string[] {
@@ -108,8 +108,8 @@ class StoreWithCopy {
 
   /** Waits until a pass has begun and ended. */
   async pass(): Promise<void> {
-    const wanted = this.figures.passes + 2;
-    await until(() => this.figures.passes >= wanted, { step: () => this.clock.advance(100) });
+    const wanted = this.statistics.passes + 2;
+    await until(() => this.statistics.passes >= wanted, { step: () => this.clock.advance(100) });
   }
 
   async read(offset: number) {
@@ -158,7 +158,7 @@ test('a sound store is never taken for damaged, through restarts, cuts, kills an
     await world.open({ fileReservedTime: 1 });
   }
   await world.pass();
-  assert.deepEqual([world.findings, world.figures.mended], [[], { log: 0, queues: 0, index: 0 }]);
+  assert.deepEqual([world.findings, world.statistics.repaired], [[], { log: 0, queues: 0, index: 0 }]);
   assert.ok(
     !world.lines.lines.some((line) =>
       /(is|are|was|were) corrupt \(|cannot be checked|other messages/.test(JSON.stringify(line)),
@@ -181,7 +181,7 @@ test('the pass mends properties, which no CRC of a record covers, and keeps the 
   const damaged = world.log().subarray(0, 65_536);
   await world.pass();
   assert.deepEqual(world.log(), world.copy);
-  assert.deepEqual([world.findings, world.figures.mended.log], [['store-mended'], 1]);
+  assert.deepEqual([world.findings, world.statistics.repaired.log], [['store-mended'], 1]);
   const [kept] = world.fs.list('/s/gantry/mended');
   assert.deepEqual(Buffer.from(readWhole(world.fs, `/s/gantry/mended/${kept}`)!), damaged);
 });
@@ -208,13 +208,13 @@ test('what cannot be mended is named, is not passed on as sound, and is mended w
   world.flip(3, BODY);
   await world.pass();
   assert.match(world.standing.list()[0]!.text, /from 0 to 65536 .* the copy does not serve them \(it is unavailable\)/);
-  assert.equal(world.figures.unmended.log, 1);
+  assert.equal(world.statistics.unrepaired.log, 1);
   await assert.rejects(world.readRaw(60_000, 100), { code: 'STORE_DAMAGED' });
   await assert.rejects(world.store.replication.readForRepair(0, 100)!, { code: 'STORE_DAMAGED' });
   assert.deepEqual([await world.read(3), (await world.read(4))?.queueOffset], [undefined, 4]);
 
   world.copy = copy;
-  await until(() => world.figures.unmended.log === 0, { step: () => world.clock.advance(500) });
+  await until(() => world.statistics.unrepaired.log === 0, { step: () => world.clock.advance(500) });
   assert.deepEqual([world.log(), world.findings], [copy, ['store-mended']]);
 });
 
@@ -324,7 +324,7 @@ for (const [where, damaged] of [
     await assert.rejects(world.store.replication.readForRepair(world.places[465]!, 100)!, { code: 'STORE_DAMAGED' });
 
     world.copy = Buffer.concat([kept.subarray(0, cut), world.log().subarray(cut)]);
-    await until(() => world.figures.unmended.log === 0, { step: () => world.clock.advance(500) });
+    await until(() => world.statistics.unrepaired.log === 0, { step: () => world.clock.advance(500) });
     assert.ok(world.log().equals(world.copy));
   });
 }
@@ -389,7 +389,7 @@ for (const isNoticed of [true, false]) {
     await world.open();
     world.flip(3, COLOUR);
     await world.pass();
-    assert.deepEqual([world.log(), world.figures.mended.log, world.figures.unmended.log], [replaced, 1, 0]);
+    assert.deepEqual([world.log(), world.statistics.repaired.log, world.statistics.unrepaired.log], [replaced, 1, 0]);
   });
 }
 
@@ -481,7 +481,7 @@ for (const gantrySelfRepair of [false, true]) {
     const before = world.log();
     await world.open();
     await world.pass();
-    assert.deepEqual([world.log(), world.figures.mended.log], [before, 0]);
+    assert.deepEqual([world.log(), world.statistics.repaired.log], [before, 0]);
   });
 }
 
@@ -521,14 +521,14 @@ test('the pass writes damaged units of a queue anew, and look-ups find keys that
   await world.pass();
   assert.deepEqual(readWhole(world.fs, queue), sound);
   assert.equal((await find()).length, 1);
-  assert.deepEqual(world.figures.mended, { log: 0, queues: 4, index: 1 });
+  assert.deepEqual(world.statistics.repaired, { log: 0, queues: 4, index: 1 });
 });
 
 test('a unit that cannot be written, and a lost key for which there is no room, are reported', async (t) => {
   const world = new StoreWithCopy(t);
   await world.fill();
   await world.open();
-  t.mock.method(ConsumeQueueStore.prototype, 'mendUnit', () => false);
+  t.mock.method(ConsumeQueueStore.prototype, 'repairUnit', () => false);
   t.mock.method(LostKeys.prototype, 'add', () => false);
   flip(world.fs, `/s/consumequeue/T/0/${segmentName(0)}`, 10 * 20 + 6);
   flip(world.fs, `/s/index/${world.fs.list('/s/index')[0]}`, new IndexLayout(50, 5000).unitPosition(1 + 2 * 77) + 11);
@@ -545,10 +545,10 @@ test('a block that the disk cannot read is written again', async (t) => {
     path: `commitlog/${segmentName(0)}`,
     times: Number.POSITIVE_INFINITY,
   });
-  await until(() => world.figures.mended.log > 0, { step: () => world.clock.advance(100) });
+  await until(() => world.statistics.repaired.log > 0, { step: () => world.clock.advance(100) });
   fault.clear();
   await world.pass();
-  assert.deepEqual([world.log(), world.figures.unmended.log], [world.copy, 0]);
+  assert.deepEqual([world.log(), world.statistics.unrepaired.log], [world.copy, 0]);
 });
 
 test('only the newest of the replaced bytes are kept', () => {
@@ -569,10 +569,10 @@ test('by default each byte is read once in a week, also across a restart', async
   const w = new StoreWithCopy(t);
   const config = { gantryCheckPauseMillis: 60_000, fileReservedTime: 1000 };
   const logsReadInMinutes = async (): Promise<number> => {
-    const before = w.figures.checkedBytes;
+    const before = w.statistics.checkedBytes;
     const endMs = w.clock.monotonic() + 300_000;
     await until(() => w.clock.monotonic() >= endMs, { step: () => w.clock.advance(100) });
-    return Math.round((2 * (w.figures.checkedBytes - before)) / w.store.watermarks.wrote) / 2;
+    return Math.round((2 * (w.statistics.checkedBytes - before)) / w.store.watermarks.wrote) / 2;
   };
   await w.fill();
   await w.open(config);
@@ -585,7 +585,7 @@ test('by default each byte is read once in a week, also across a restart', async
   w.flip(3, 200);
   w.clock.jump(168 * 3_600_000);
   await logsReadInMinutes();
-  assert.equal(w.figures.mended.log, 1);
+  assert.equal(w.statistics.repaired.log, 1);
   assert.equal(await logsReadInMinutes(), 0);
   w.store.config.gantryCheckPauseMillis = 30_000;
   assert.ok((await logsReadInMinutes()) > 2);

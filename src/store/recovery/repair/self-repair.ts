@@ -107,10 +107,15 @@ export class SelfRepair {
     log.reads.guard = new RepairingGuard(log, repairer, this.#check, deps);
   }
 
-  get figures(): RepairStatistics {
+  get statistics(): RepairStatistics {
     const { repaired, places } = this.#repairer.registry;
-    const unmended = { log: places.length, queues: this.#queues.wrong.size, index: this.#index?.unrepaired ?? 0 };
-    return { mended: { ...repaired }, unmended, checkedBytes: this.#check.checkedBytes, passes: this.#scrubber.count };
+    const unrepaired = { log: places.length, queues: this.#queues.wrong.size, index: this.#index?.unrepaired ?? 0 };
+    return {
+      repaired: { ...repaired },
+      unrepaired,
+      checkedBytes: this.#check.checkedBytes,
+      passes: this.#scrubber.count,
+    };
   }
 
   start(): void {

@@ -11,8 +11,8 @@ import { recoverQueueStart } from './recover-queues.ts';
  * queue.
  */
 export function trimSecondary(queues: CombinedQueues, logMinimum: number): void {
-  const leading = queues.sides[queues.leader];
-  const following = queues.sides[queues.follower];
+  const leading = queues.backends[queues.leader];
+  const following = queues.backends[queues.follower];
   for (const copy of [...following.all()]) {
     const queue = queues.find(copy.topic, copy.queueId);
     if (queue === copy) continue;
@@ -35,8 +35,8 @@ export function trimSecondary(queues: CombinedQueues, logMinimum: number): void 
  * that lacks old units is emptied first.
  */
 export function findShortCopies(queues: CombinedQueues, logMinimum: number): void {
-  const following = queues.sides[queues.follower];
-  for (const queue of queues.sides[queues.leader].all()) {
+  const following = queues.backends[queues.follower];
+  for (const queue of queues.backends[queues.leader].all()) {
     const copy = queue.copy!;
     recoverQueueStart(following, copy, logMinimum, false);
     if (copy.minOffset !== Math.min(queue.minOffset, copy.maxOffset)) following.clear(copy);

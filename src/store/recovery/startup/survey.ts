@@ -3,7 +3,7 @@ import type { DiskDependencies } from '../../../io/index.ts';
 import type { QueueStores } from '../../derived/consume-queue/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from '../../log/checkpoint/index.ts';
 import type { LogFolders } from '../../log/disks/index.ts';
-import type { ShareParser } from '../../log/scan/index.ts';
+import type { ScanPool } from '../../log/scan/index.ts';
 import type { RangeReader, SegmentFile } from '../../log/segment/index.ts';
 import {
   DeletedTopics,
@@ -28,7 +28,7 @@ export interface StartDependencies extends DiskDependencies {
   readonly root: string;
   readonly folders: LogFolders;
   /** The threads that parse the log; undefined if the settings don't ask for them. */
-  readonly parser: ShareParser | undefined;
+  readonly parser: ScanPool | undefined;
   /** The milliseconds after which a long step saves its progress. */
   readonly saveEveryMs: number;
   /** Notes how to close something that was opened, in case the start fails. */

@@ -157,7 +157,7 @@ export class BucketBrokers {
     const { store } = broker.internals;
     return this.group.until(() => {
       store.retention.request();
-      return store.figures.logFiles === 1;
+      return store.statistics.logFiles === 1;
     });
   }
 

@@ -223,7 +223,7 @@ test('files wait for their upload, until a full disk forces them out, which is s
     store.retention.request();
     return world.logged(/is expired and stays.*needed by the backup/);
   });
-  assert.ok(store.figures.logFiles > 3);
+  assert.ok(store.statistics.logFiles > 3);
 
   const fs = world.broker.internals.fs as MemoryFileSystem;
   fs.reportedUsedFraction = 0.88;

@@ -65,13 +65,13 @@ async function rot(group: Group, start: Start): Promise<void> {
   }
   const end = master().internals.store.watermarks.wrote;
   await group.until(() => brokers.every(({ internals: context }) => context.store.watermarks.dispatched >= end));
-  const folderOf = ({ internals: context }: Broker): string => context.store.figures.logFolder;
+  const folderOf = ({ internals: context }: Broker): string => context.store.statistics.logFolder;
   const logOf = (broker: Broker): Buffer => logBytes(broker.internals.fs, folderOf(broker), end);
-  const figuresOf = ({ internals: context }: Broker) => context.store.figures.repair!;
+  const statisticsOf = ({ internals: context }: Broker) => context.store.statistics.repair!;
   const sound = logOf(master());
   // The sum of the newest bytes is made within a second, before the pass goes on.
-  const passes = brokers.map((broker) => figuresOf(broker).passes);
-  await group.until(() => brokers.every((broker, i) => figuresOf(broker).passes > passes[i]! + 1));
+  const passes = brokers.map((broker) => statisticsOf(broker).passes);
+  await group.until(() => brokers.every((broker, i) => statisticsOf(broker).passes > passes[i]! + 1));
 
   const first = master();
   flipMany(first.internals.fs, folderOf(first), FILE, end, 1000, new SeededRandom(1));
@@ -98,7 +98,7 @@ async function rot(group: Group, start: Start): Promise<void> {
     );
   }
   await group.until(() =>
-    brokers.every((broker) => logOf(broker).equals(sound) && figuresOf(broker).unmended.log === 0),
+    brokers.every((broker) => logOf(broker).equals(sound) && statisticsOf(broker).unrepaired.log === 0),
   );
   const told = brokers.map(({ internals: context }) => context.findings.list().some(({ id }) => id === 'store-mended'));
   assert.deepEqual(
@@ -136,8 +136,8 @@ test('a broker without replicas mends its log from its bucket, while it runs and
       () => false,
     ),
   );
-  const { passes } = store.figures.repair!;
-  await group.until(() => store.figures.repair!.passes > passes + 1);
+  const { passes } = store.statistics.repair!;
+  await group.until(() => store.statistics.repair!.passes > passes + 1);
   const sound = logBytes(fs, '/store/commitlog', end);
   flipMany(fs, '/store/commitlog', FILE, end, 100, new SeededRandom(3));
   await group.until(() => logBytes(fs, '/store/commitlog', end).equals(sound));
@@ -235,9 +235,9 @@ for (const [name, setUp] of [
     const members = [await start(0, old[0]), await start(1, old[1])];
     await send(members);
     for (const { internals } of members) {
-      const { figures, watermarks } = internals.store;
-      const at = logBytes(internals.fs, figures.logFolder, watermarks.wrote).indexOf('body');
-      flip(internals.fs, `${figures.logFolder}/${'0'.repeat(20)}`, at);
+      const { statistics, watermarks } = internals.store;
+      const at = logBytes(internals.fs, statistics.logFolder, watermarks.wrote).indexOf('body');
+      flip(internals.fs, `${statistics.logFolder}/${'0'.repeat(20)}`, at);
     }
     const added = await start(2);
     const master = masterOf(members)!;
@@ -249,7 +249,7 @@ for (const [name, setUp] of [
     const all = [...members, added];
     await group.until(() => all.every((broker) => stored(broker) === 4 && adviceOf(broker) === ''));
     const logOf = ({ internals: { fs, store } }: Broker) =>
-      logBytes(fs, store.figures.logFolder, store.watermarks.wrote);
+      logBytes(fs, store.statistics.logFolder, store.watermarks.wrote);
     await group.until(() => all.every((broker) => logOf(broker).equals(logOf(master))));
     await inSync(master, 3);
     await group.until(() => all.every(({ internals }) => replicationState(internals).hasSnapshot));
