@@ -102,6 +102,14 @@ export class FakeChannel implements Channel {
     }
   }
 
+  sendAll(writer: FrameWriter): void {
+    this.send(writer.take().bytes);
+  }
+
+  sendWithBody(head: Uint8Array, body: { bytes: Uint8Array }): void {
+    this.send(Buffer.concat([head, body.bytes]));
+  }
+
   drop(): void {
     if (this.output.length > 0) this.send(this.output.take().bytes);
   }

@@ -18,13 +18,13 @@ test('bytes in the page cache are read to their place, and nothing beside them i
   });
   const whole = Buffer.alloc(12, '.');
   const target = whole.subarray(2, 10);
-  const got = file.readCached!(target, 1, 4, 3);
+  const got = file.readCached(target, 1, 4, 3);
   if (got === 0) return t.skip('this system cannot read so');
   assert.equal(got, 4);
   assert.equal(whole.toString(), '...3456.....');
-  assert.equal(file.readCached!(target, 5, 3, 8), 2, 'the file ends');
+  assert.equal(file.readCached(target, 5, 3, 8), 2, 'the file ends');
   assert.equal(whole.toString(), '...345689...');
-  assert.throws(() => file.readCached!(target, 5, 4, 0), /runs over its target/);
+  assert.throws(() => file.readCached(target, 5, 4, 0), /runs over its target/);
 });
 
 test('a refusal of RWF_NOWAIT is told from a miss', (t) => {
@@ -38,11 +38,11 @@ test('a refusal of RWF_NOWAIT is told from a miss', (t) => {
       file.close();
       rmSync(folder, { recursive: true, force: true });
     });
-    const refuses = file.readCached!(Buffer.alloc(1), 0, 1, 0) === 0;
+    const refuses = file.readCached(Buffer.alloc(1), 0, 1, 0) === 0;
     file.syncSync();
     file.dropCached!(0, 0);
     assert.deepEqual(
-      { byHandle: file.refusesCachedReads!(), byPath: nodeFileSystem.refusesCachedReads!(path) },
+      { byHandle: file.refusesCachedReads(), byPath: nodeFileSystem.refusesCachedReads(path) },
       { byHandle: refuses, byPath: refuses },
     );
   }

@@ -35,7 +35,7 @@ function open(t: TestContext, script?: URL) {
 
 test('ranges from the page cache follow each other in the target, up to the first that is missing', (t) => {
   const { file } = open(t);
-  if (file.readCached!(Buffer.alloc(1), 0, 1, 0) === 0) return t.skip('this system has no RWF_NOWAIT');
+  if (file.readCached(Buffer.alloc(1), 0, 1, 0) === 0) return t.skip('this system has no RWF_NOWAIT');
   const target = Buffer.alloc(WANTED.length + 14);
   assert.equal(gatherCached(file, RANGES, target, 7), WANTED.length);
   assert.deepEqual(target, Buffer.concat([Buffer.alloc(7), WANTED, Buffer.alloc(7)]));

@@ -11,11 +11,6 @@ export function gatheredBytes(ranges: readonly number[]): number {
   return bytes;
 }
 
-/** Returns whether a read of this file can ask for only what the page cache has. */
-export function hasCachedReads(file: FileHandle): boolean {
-  return file.readCached !== undefined && file.refusesCachedReads?.() !== true;
-}
-
 /** A batch takes two system calls, so fewer ranges are read singly. */
 const MIN_BATCH = 4;
 
@@ -27,7 +22,7 @@ export function gatherCached(file: FileHandle, ranges: readonly number[], target
   let total = 0;
   for (let i = 0; i < ranges.length; ) {
     const length = ranges[i + 1]!;
-    const got = file.readCached?.(target, at + total, length, ranges[i]!) ?? 0;
+    const got = file.readCached(target, at + total, length, ranges[i]!);
     total += got;
     if (got < length) break;
     i += 2;

@@ -11,7 +11,7 @@ export type {
   ReadThread,
   SyncLane,
 } from './file-system.ts';
-export { gather, gatherCached, gatheredBytes, hasCachedReads } from './gather.ts';
+export { gather, gatherCached, gatheredBytes } from './gather.ts';
 export { withHomeFolder } from './home-path.ts';
 export { findSaved, loadSaved } from './json-file.ts';
 export { lockStore } from './lock/store-lock.ts';

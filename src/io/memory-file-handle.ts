@@ -57,6 +57,10 @@ export class MemoryFileHandle implements FileHandle {
     return this.node.seen.read(target, targetStart, length, position);
   }
 
+  refusesCachedReads(): boolean {
+    return false;
+  }
+
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void {
     this.#require('write', true);
     // The bytes are copied even from a Buffer, whose `slice` would share its memory.

@@ -199,7 +199,7 @@ export class MemoryMapping {
   }
 
   /** Copies the program's changes from the mapping into the file, which then counts as modified at `nowMs`. */
-  absorb(nowMs: number = this.node.modifiedMs): void {
+  absorb(nowMs: number): void {
     const { bytes, position } = this;
     const last = this.#last;
     if (Buffer.compare(bytes, last) === 0) return;

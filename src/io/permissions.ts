@@ -12,7 +12,7 @@ const STICKY = 0o1000;
 export function makePrivateDirectory(fs: FileSystem, path: string): void {
   makeDirectoryDurably(fs, path);
   const now = fs.stat(path)?.permissions;
-  if (now !== undefined && (now.mode & STICKY) === 0) fs.setPermissions?.(path, { ...now, mode: now.mode & ~OTHERS });
+  if (now !== undefined && (now.mode & STICKY) === 0) fs.setPermissions(path, { ...now, mode: now.mode & ~OTHERS });
 }
 
 /** Tells whether others can enter a folder. For that they must be able to enter every folder above it. */
@@ -31,7 +31,7 @@ export function copyPermissions(fs: FileSystem, from: string, to: string): void 
   const isFolder = fs.stat(to)?.isDirectory === true;
   if (isFolder && !model.isDirectory) return;
   const mode = model.permissions.mode & (model.isDirectory && !isFolder ? 0o666 : 0o7777);
-  fs.setPermissions?.(to, { ...model.permissions, mode });
+  fs.setPermissions(to, { ...model.permissions, mode });
   for (const name of isFolder ? fs.list(to) : []) {
     copyPermissions(fs, fs.stat(`${from}/${name}`) === undefined ? from : `${from}/${name}`, `${to}/${name}`);
   }

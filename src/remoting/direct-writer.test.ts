@@ -92,7 +92,7 @@ for (const way of ['directly', 'by the stream alone']) {
       const writer = new FrameWriter(channel.slabs);
       writer.response(0, opaque, null, null, bodyOf(opaque));
       request.takeOver();
-      channel.sendAll!(writer, 1);
+      channel.sendAll(writer, 1);
     });
     const peer = await RawPeer.open(await server.listen('127.0.0.1', 0));
     await peer.call(34, 0);

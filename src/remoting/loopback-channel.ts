@@ -220,6 +220,11 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     this.#read(bufferOf(bytes), slab === undefined && bytes.length <= COPY_LIMIT);
   }
 
+  sendAll(writer: FrameWriter, answered: number): void {
+    const { bytes, slab } = writer.take();
+    this.send(bytes, answered, slab);
+  }
+
   sendWithBody(head: Uint8Array, body: AnswerBody): void {
     this.memory?.add(body.bytes.length);
     this.memory?.releaseSoon(body.bytes.length);

@@ -56,6 +56,8 @@ class FakeChannel implements Channel {
   readonly unsentBytes = 0;
   sendOneway(): void {}
   send(): void {}
+  sendAll(): void {}
+  sendWithBody(): void {}
   drop(): void {}
   holdInput(): void {}
   resumeInput(): void {}

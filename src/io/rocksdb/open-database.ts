@@ -1,24 +1,15 @@
 // Opens a database, and decides what happens if its files are missing or its write-ahead log (WAL) is damaged.
 
-import { dirname } from 'node:path';
 import { type Clock, GantryError } from '../../common/index.ts';
 import { type Database, type DatabaseOptions, databaseError } from '../database/index.ts';
-import {
-  type FileSystem,
-  makeDirectoryDurably,
-  nodeFileSystem,
-  readWhole,
-  SimulatedEngine,
-  saveDurably,
-} from '../index.ts';
+import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../index.ts';
 import { type Library, requireRocksDbLibrary } from './native/library.ts';
 import { NativeEngine } from './native/native-engine.ts';
 import { OrderedDatabase } from './ordered-database.ts';
 
 /**
  * Opens or creates a database with RocksDB's library, unless `fs` provides its own engine, as the disk in memory does.
- * The library can only reach the machine's disk. Any other disk, such as a wrapper of the one in memory that does not
- * forward `openDatabase`, gets the simulated engine.
+ * The library can only reach the machine's disk.
  * @throws GantryError CONFIG_UNSUPPORTED if the library is missing. Its text names `neededBy`, such as a setting.
  */
 export function openDatabase(
@@ -26,9 +17,8 @@ export function openDatabase(
   path: string,
   options: DatabaseOptions & { neededBy: string },
 ): Database {
-  const needsLibrary = (): boolean => fs.openDatabase === undefined && isOnMachine(fs, path);
   // A missing library must be reported before a folder is created.
-  if (needsLibrary()) requireRocksDbLibrary(options.neededBy);
+  if (fs.openDatabase === undefined) requireRocksDbLibrary(options.neededBy);
   const exists = isDatabase(fs, path);
   if (!exists) {
     // Refuse a folder that has data but no CURRENT: RocksDB would start afresh and delete the tables.
@@ -38,16 +28,10 @@ export function openDatabase(
     if (options.readOnly) throw databaseError('IO', path, 'there is no such database');
     makeDirectoryDurably(fs, path);
   }
-  const engine = needsLibrary()
-    ? openNative(fs, requireRocksDbLibrary(options.neededBy), path, options, exists)
-    : (fs.openDatabase?.(fs, path, options) ?? new SimulatedEngine(fs, path, options));
+  const engine =
+    fs.openDatabase?.(fs, path, options) ??
+    openNative(fs, requireRocksDbLibrary(options.neededBy), path, options, exists);
   return new OrderedDatabase(path, engine, options);
-}
-
-/** Whether the machine's disk has the nearest folder on the way to `path` that `fs` has. */
-function isOnMachine(fs: FileSystem, path: string): boolean {
-  if (fs.stat(path) === undefined && dirname(path) !== path) return isOnMachine(fs, dirname(path));
-  return nodeFileSystem.stat(path) !== undefined;
 }
 
 function openNative(

@@ -25,8 +25,8 @@ export function brokerSource({ internals: context, server }: Broker, config: Met
   if (config.enableRemotingMetrics) {
     const header = new HeaderView();
     const meter = (): ConnectionMeter => new ConnectionMeter(times, context.peerClock, header);
-    for (const channel of server.channels) channel.measure?.(meter());
-    server.onConnect((channel) => channel.measure?.(meter()));
+    for (const channel of server.channels) channel.measure(meter());
+    server.onConnect((channel) => channel.measure(meter()));
   }
   return {
     scope: 'broker-meter',

@@ -252,7 +252,7 @@ async function dispatchAll(
     for (let count = -1; count !== 0; records += count) {
       count = dispatchSlice(cursor, dispatcher);
       while (queueStores.sweep());
-      await queueStores.queues.backlog?.();
+      await queueStores.queues.backlog();
       await nextTurn(clock);
     }
     for (const damage of (await thread?.result())?.damage ?? []) onDamage(damage);

@@ -65,11 +65,11 @@ test('a scan in turns looks at 4,096 units in each, and sees what is appended me
   const seen: number[] = [];
   const pipeline: number[] = [];
   const visit = (_position: number, { offset }: TimerUnit): boolean => seen.push(offset) > 0;
-  const stop = await log.scanInTurns(0, visit, async () => {
+  const next = async (): Promise<void> => {
     pipeline.push(seen.length);
     if (pipeline.length === 1) append(500);
-    return true;
-  });
+  };
+  const stop = await log.scanInSlices(0, visit, { step: () => true, next });
   assert.deepEqual(pipeline, [4096, 8192]);
   assert.deepEqual(
     seen,
@@ -91,10 +91,8 @@ test('a scan in turns goes on behind files that are removed meanwhile', async ()
   await log.flush();
   const seen: number[] = [];
   const visit = (_position: number, { offset }: TimerUnit): boolean => seen.push(offset) > 0;
-  await log.scanInTurns(0, visit, async () => {
-    log.removeBelow(9_000, new TimerUnit());
-    return true;
-  });
+  const next = async (): Promise<void> => void log.removeBelow(9_000, new TimerUnit());
+  await log.scanInSlices(0, visit, { step: () => true, next });
   assert.deepEqual([seen[4095], seen[4096], seen.at(-1)], [4095, 9_000, 11_999]);
   log.close();
 });

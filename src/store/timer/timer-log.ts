@@ -164,29 +164,15 @@ export class TimerLog {
     return this.#scanFrom(this.#fileOf(from), visit, unit, damaged);
   }
 
-  /** Works like `scanInTurns`, and yields whenever the time slice is used up. @internal */
-  scanInSlices(
-    from: number,
-    visit: UnitVisitor,
-    slice: TimeSlice,
-    damaged?: (position: number) => void,
-  ): Promise<number> {
-    const pause = async (): Promise<boolean> => {
-      if (slice.step(STEP_UNITS)) await slice.next();
-      return true;
-    };
-    return this.scanInTurns(from, visit, pause, damaged);
-  }
-
   /**
-   * Works like `scan`, but pauses regularly. The log may grow or lose old files meanwhile. A pause that returns false
-   * ends the scan. Returns the position for `scanOn`.
+   * Works like `scan`, but yields whenever the time slice is used up. The log may grow or lose old files meanwhile.
+   * Returns the position for `scanOn`.
    * @throws GantryError IO.
    */
-  async scanInTurns(
+  async scanInSlices(
     from: number,
     visit: UnitVisitor,
-    pause: () => Promise<boolean>,
+    slice: Pick<TimeSlice, 'next' | 'step'>,
     damaged?: (position: number) => void,
   ): Promise<number> {
     const unit = new TimerUnit();
@@ -202,7 +188,8 @@ export class TimerLog {
         unit,
         damaged,
       );
-      if (isOver || !(await pause())) return at;
+      if (isOver) return at;
+      if (slice.step(STEP_UNITS)) await slice.next();
     }
   }
 

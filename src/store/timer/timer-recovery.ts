@@ -62,11 +62,11 @@ export interface RecoveredTimer {
    * Messages from `queueOffset` up to this one have their units already. That happens when a replica starts with an
    * outdated confirm offset, so that its queue is shorter than the one that the timer had read.
    */
-  readonly linkedOffset?: number;
+  readonly linkedOffset: number;
   /** The time, in ms, of the first slot that is not done. */
   readonly readMs: number;
   /** For each slot in which postponed messages wait, the earliest slot that one of them came from. */
-  readonly moves?: ReadonlyMap<number, number>;
+  readonly moves: Map<number, number>;
   /** Whether the timer log has all units that the checkpoint relies on. */
   readonly isWhole: boolean;
   /** The disk was full: the checkpoint has to be written before anything is appended to the log on the disk. */

@@ -71,11 +71,7 @@ export class ConnectionAnswers implements AckTarget {
     if (this.#local.length > 0) this.#settleLocal(this.channel.local!, status, reason);
     if (this.count > 0) {
       if (status !== PutMessageStatus.PUT_OK) this.#rewrite(status, reason);
-      if (this.channel.sendAll !== undefined) this.channel.sendAll(this.writer, this.count);
-      else {
-        const { bytes, slab } = this.writer.take();
-        this.channel.send(bytes, this.count, slab);
-      }
+      this.channel.sendAll(this.writer, this.count);
     }
     this.#pool.give(this);
   }

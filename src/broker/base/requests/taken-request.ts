@@ -65,6 +65,6 @@ export class TakenRequest {
   sendWithBody(head: Uint8Array, body: AnswerBody): void {
     this.releaseMemory();
     if (this.oneway) this.channel.drop(1);
-    else this.channel.sendWithBody!(head, body);
+    else this.channel.sendWithBody(head, body);
   }
 }

@@ -121,6 +121,8 @@ class FakeNameServer {
         }),
       close: end,
       onClose: (fn) => listeners.push(fn),
+      sendAll: () => {},
+      sendWithBody: () => {},
       onReplaced: (fn) => {
         this.#replaced = fn;
       },

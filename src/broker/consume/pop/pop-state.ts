@@ -54,6 +54,7 @@ import { RevivePut, type RevivePutDependencies } from '../unordered/revive-put.t
 import { PopLongPolling } from './pop-long-polling.ts';
 
 export interface PopStateDependencies extends RevivePutDependencies, ConsumptionTables {
+  readonly isGiven: (setting: string) => boolean;
   readonly fs: FileSystem;
   /** The clock that measures how long clients wait. */
   readonly peerClock: Clock;

@@ -9,7 +9,7 @@ import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
 
 export interface RetryTopicDependencies {
-  readonly isGiven?: (setting: string) => boolean;
+  readonly isGiven: (setting: string) => boolean;
   readonly config: BrokerConfig;
   readonly offsets: ConsumerOffsetManager;
   readonly topics: TopicConfigManager;
@@ -41,7 +41,7 @@ export function hasSeparateRetryQueues(
   topic: TopicConfig | undefined,
 ): boolean {
   if (config.useSeparateRetryQueue) return true;
-  return topic?.attributes.get('message.type') === 'PRIORITY' && !isGiven?.('useSeparateRetryQueue');
+  return topic?.attributes.get('message.type') === 'PRIORITY' && !isGiven('useSeparateRetryQueue');
 }
 
 /** Returns the queue of the retry topic `topic` for a message from the queue `queueId`. */

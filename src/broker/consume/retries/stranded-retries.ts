@@ -29,6 +29,7 @@ import { retryTopicsToRead } from '../popped/retry-topics.ts';
 
 interface Dependencies extends BaseDependencies, ConsumptionTables {
   readonly config: BrokerConfig;
+  readonly isGiven: (setting: string) => boolean;
   readonly findings: Findings;
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;

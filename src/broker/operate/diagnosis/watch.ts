@@ -44,7 +44,7 @@ class Pursuit {
 /** The broker owns its server, registration and replication, and reports their state through these functions. */
 export interface ServerState {
   network(): NetworkState;
-  traffic?(): Iterable<readonly [address: string, Traffic]>;
+  traffic(): Iterable<readonly [address: string, Traffic]>;
   haInfo(): HARuntimeInfo | undefined;
   /** Returns undefined unless the broker is a member of a DLedger group. */
   ledgerInfo(): Pick<ReplicationState, 'replicas' | 'needed'> | undefined;
@@ -174,9 +174,7 @@ export class Watch {
 
   async #clientTraffic(): Promise<Map<string, Traffic>> {
     const all = new Map<string, Traffic>();
-    await forEachInTurns(this.#clock, this.server?.traffic?.() ?? [], ([address, traffic]) =>
-      all.set(address, traffic),
-    );
+    await forEachInTurns(this.#clock, this.server?.traffic() ?? [], ([address, traffic]) => all.set(address, traffic));
     return all;
   }
 

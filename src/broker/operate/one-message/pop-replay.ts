@@ -22,7 +22,8 @@ import { isListedLater } from '../../produce/transaction/half-listing.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
 import { originOf, replayTarget, type TargetContext } from './replay-target.ts';
 
-export type ReplayContext = TargetContext & Pick<BrokerContext, 'clock' | 'config' | 'rights' | 'store' | 'storeHost'>;
+export type ReplayContext = TargetContext &
+  Pick<BrokerContext, 'clock' | 'config' | 'isGiven' | 'rights' | 'store' | 'storeHost'>;
 
 /** Answers GANTRY_REPLAY_DEAD_LETTER. */
 export function replayDeadLetter(context: ReplayContext, request: Request): void {

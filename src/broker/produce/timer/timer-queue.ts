@@ -70,7 +70,7 @@ export class TimerQueue {
     this.#handledMs = recovered.readMs;
     this.#earlier = recovered.earlier;
     this.#isRebuilt = !recovered.isWhole;
-    this.linked = { from: recovered.queueOffset, to: recovered.linkedOffset ?? 0 };
+    this.linked = { from: recovered.queueOffset, to: recovered.linkedOffset };
     this.#wake = wake;
     this.#rolled = new RolledRecords(state);
     this.#isRecovering = state.catchingUp;

@@ -131,7 +131,7 @@ export class TimerState {
     this.queueOffset = recovered.queueOffset;
     this.catchUpTo = queueMax;
     this.readMs = recovered.readMs;
-    this.#moves = new Map(recovered.moves);
+    this.#moves = recovered.moves;
     this.#dueMovedToMs = [...this.#moves.keys()].reduce((last, slotMs) => Math.max(last, slotMs), -1);
     this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());

@@ -347,6 +347,14 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     await this.#cuts?.sync();
   }
 
+  /** Files keep no checkpoint of their own. */
+  doubtFrom(): void {}
+
+  /** Files never ask their writer to wait. */
+  backlog(): undefined {
+    return undefined;
+  }
+
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
     this.ext?.beforeCut(this, queue, queueOffset, false);
     this.#oldEnds.set(queue, Math.max(queue.written, this.#oldEnds.get(queue) ?? 0));

@@ -61,7 +61,7 @@ export interface QueueStore {
    * Returns a promise if too many units wait to be written. No more should be put until it has settled. It rejects if
    * they cannot be written.
    */
-  backlog?(): Promise<void> | undefined;
+  backlog(): Promise<void> | undefined;
   /** Syncs the open files that have at least `leastPages` unsynced pages (flushConsumeQueueLeastPages). */
   syncPages(leastPages: number, done: Done): void;
   /**
@@ -101,11 +101,9 @@ export interface QueueStore {
   /**
    * Lowers the checkpoint that RocksDB keeps in a row, so that it doesn't cover records from this physical offset on.
    */
-  doubtFrom?(physicalOffset: number): void;
-  /**
-   * Makes earlier cuts and removals durable. A store that lacks this method makes each truncation durable immediately.
-   */
-  syncCuts?(): Promise<void>;
+  doubtFrom(physicalOffset: number): void;
+  /** Makes earlier cuts and removals durable. */
+  syncCuts(): Promise<void>;
   /** Removes all units of a queue, which then begins at 0 again. */
   clear(queue: ConsumeQueue): void;
   /** Returns whether `removeExpired` has work to do below the queue's minimum. */

@@ -32,7 +32,7 @@ interface Parent {
 /** Returns the disk as the store at `root` uses it. A disk that holds every name is returned as it is. */
 export function withTopicFolders(fs: FileSystem, root: string, mayWrite: boolean): FileSystem {
   if (fs instanceof TopicFolders && fs.covers(`${root}/`)) return fs;
-  const rules = fs.nameRules?.(`${root}/consumequeue`, mayWrite) ?? ANY_NAME;
+  const rules = fs.nameRules(`${root}/consumequeue`, mayWrite);
   return holdsAnyName(rules) ? fs : new TopicFolders(fs, root, rules);
 }
 
@@ -100,20 +100,21 @@ export class TopicFolders implements FileSystem {
       done,
     ) ?? false;
   createSized: FileSystem['createSized'] = (path, length, done) => this.#fs.createSized(this.#real(path), length, done);
-  setPermissions: NonNullable<FileSystem['setPermissions']> = (path, permissions) =>
-    this.#fs.setPermissions?.(this.#real(path), permissions);
+  setPermissions: FileSystem['setPermissions'] = (path, permissions) =>
+    this.#fs.setPermissions(this.#real(path), permissions);
   bootId: FileSystem['bootId'] = () => this.#fs.bootId();
-  openLimit: FileSystem['openLimit'] = () => this.#fs.openLimit?.() ?? Infinity;
+  openLimit: FileSystem['openLimit'] = () => this.#fs.openLimit();
   openSyncLane: FileSystem['openSyncLane'] = (logger) => this.#fs.openSyncLane(logger);
   /** @internal */
-  openCopyLane: NonNullable<FileSystem['openCopyLane']> = (logger) => this.#fs.openCopyLane?.(logger);
+  openCopyLane: FileSystem['openCopyLane'] = (logger) => this.#fs.openCopyLane(logger);
   /** @internal */
-  openReadThread: NonNullable<FileSystem['openReadThread']> = (logger) => this.#fs.openReadThread?.(logger);
+  openReadThread: FileSystem['openReadThread'] = (logger) => this.#fs.openReadThread(logger);
+  refusesCachedReads: FileSystem['refusesCachedReads'] = (path) => this.#fs.refusesCachedReads(this.#real(path));
   usedFraction: FileSystem['usedFraction'] = (path) => this.#fs.usedFraction(path);
   partitionBytes: FileSystem['partitionBytes'] = (path) => this.#fs.partitionBytes(path);
 
   nameRules(folder: string, mayWrite: boolean): NameRules {
-    return this.#fs.nameRules?.(folder, mayWrite) ?? ANY_NAME;
+    return this.#fs.nameRules(folder, mayWrite);
   }
 
   get mapper(): FileSystem['mapper'] {

@@ -95,7 +95,7 @@ export class BackFill {
 
   add(queue: ConsumeQueue): void {
     this.#behind.set(queue, undefined);
-    this.#following.doubtFrom?.(0);
+    this.#following.doubtFrom(0);
     this.#isComplete = false;
     this.#setbacks++;
   }
@@ -186,7 +186,7 @@ export class BackFill {
   }
 
   async #letWrite(slice: TimeSlice): Promise<void> {
-    await this.#following.backlog?.();
+    await this.#following.backlog();
     do await slice.next();
     while (this.#deps !== undefined && this.#following.sweep());
   }

@@ -127,7 +127,7 @@ export class AdaptiveWriter implements LogWriter {
       this.#listener.onEnded();
     });
     this.#isInThread = true;
-    if (lane?.write === undefined) handle.write(bytes, from, used - from, position, done);
+    if (lane === undefined) handle.write(bytes, from, used - from, position, done);
     else lane.write(handle, bytes.subarray(from, used), position, done);
   }
 

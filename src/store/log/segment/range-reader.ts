@@ -11,7 +11,7 @@
 // RWF_NOWAIT every read in a thread counts, even if the page cache has its bytes.
 
 import { type Clock, setBytes, viewOf } from '../../../common/index.ts';
-import { type FileHandle, gatherCached, hasCachedReads } from '../../../io/index.ts';
+import { type FileHandle, gatherCached } from '../../../io/index.ts';
 import { KnownPages } from './known-pages.ts';
 import type { Gathered, ReadScheduler } from './read-scheduler.ts';
 import type { SegmentFile } from './segment-directory.ts';
@@ -134,7 +134,7 @@ export class RangeReader {
 
   /** Notes that a thread has just read ranges of a file, which the page cache therefore has. */
   noteRead({ openHandle: handle }: SegmentFile, ranges: readonly number[]): void {
-    if (handle !== undefined && !hasCachedReads(handle)) this.#known.note(handle, ranges);
+    if (handle?.refusesCachedReads()) this.#known.note(handle, ranges);
   }
 
   /**
@@ -221,7 +221,7 @@ export class RangeReader {
   /** Reads spans on the loop, up to the first miss. `hotFrom` counts from the start of the file. */
   #gather(handle: FileHandle, spans: readonly number[], target: Uint8Array, at: number, hotFrom: number): number {
     let got: number;
-    if (hasCachedReads(handle)) {
+    if (!handle.refusesCachedReads()) {
       got = gatherCached(handle, spans, target, at);
     } else {
       got = this.#known.gather(handle, spans, target, at, hotFrom);

@@ -7,14 +7,7 @@
 // A read that needs a buffer gets it only when its turn has come, so the same limit bounds that memory.
 
 import { type Clock, type FailStop, Fifo, type GantryError, guarded, SlabPool } from '../../../common/index.ts';
-import {
-  type DoneBytes,
-  gather,
-  gatherCached,
-  gatheredBytes,
-  hasCachedReads,
-  type ReadThread,
-} from '../../../io/index.ts';
+import { type DoneBytes, gather, gatherCached, gatheredBytes, type ReadThread } from '../../../io/index.ts';
 import { ReadRate } from './read-rate.ts';
 import { type SegmentFile, shortRead } from './segment-directory.ts';
 
@@ -167,7 +160,7 @@ export class ReadScheduler {
   #endsFromPageCache({ file, ranges, target, done, cost }: WaitingRead): boolean {
     const handle = file.openHandle;
     if (this.isClosed || cost !== PAGE_BYTES || target === undefined || handle === undefined) return false;
-    const got = hasCachedReads(handle) ? gatherCached(handle, ranges, target, 0) : 0;
+    const got = handle.refusesCachedReads() ? 0 : gatherCached(handle, ranges, target, 0);
     if (got < gatheredBytes(ranges)) return false;
     this.#waiting.shift();
     file.unpin();

@@ -304,7 +304,7 @@ export class QueueLoader {
       await promised((done) => queues.flush(done));
       saveBackendState(fs, root, state);
     }
-    await queues.syncCuts?.();
+    await queues.syncCuts();
     fill?.saveStateWith((isComplete) => saveBackendState(fs, root, this.#state(isComplete)));
   }
 

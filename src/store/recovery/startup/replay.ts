@@ -53,7 +53,7 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   // The units from `dispatchFrom` on are about to be rewritten, and won't be durable until the next flush, so the
   // checkpoint must not cover them.
   if (dispatchFrom < checkpointPosition(files, input.checkpoint)) lowerCheckpoint(input.checkpoint, dispatchFrom);
-  queueStores.queues.doubtFrom?.(dispatchFrom);
+  queueStores.queues.doubtFrom(dispatchFrom);
   if (dispatchFrom < dispatcher.times.from) dispatcher.times.beginAt(dispatchFrom);
   const recoveryFrom = Math.min(dispatchFrom, bounds.recovered?.from ?? dispatchFrom);
   const saver = new ProgressSaver(input, recoveryFrom, async () => {
@@ -121,7 +121,7 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     progress: (scanned) => {
       while (queueStores.sweep());
       if (saver.isDue) return saver.save().then(() => showProgress(scanned));
-      return queueStores.queues.backlog?.()?.then(() => showProgress(scanned)) ?? showProgress(scanned);
+      return queueStores.queues.backlog()?.then(() => showProgress(scanned)) ?? showProgress(scanned);
     },
   });
   dispatcher.observe({});

@@ -76,7 +76,7 @@ export class ProgressSaver {
     // After the rewritten units, the files may still hold old units, some of them torn. The next start would
     // trust these.
     for (const queue of queueStores.queues.all()) cutToLog(queueStores, queue, Number.POSITIVE_INFINITY, logger);
-    await queueStores.queues.syncCuts?.();
+    await queueStores.queues.syncCuts();
     await promised((done) => queueStores.flush(done));
     // A failed index does not matter here, since its own progress is saved with the bounds.
     if (index !== undefined) await new Promise<void>((resolve) => index.flush(() => resolve()));

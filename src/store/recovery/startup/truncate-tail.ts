@@ -92,7 +92,7 @@ function lowerMark({ checkpoint }: FoundStore, end: number): void {
 
 function lowerSavedPositions(store: FoundStore, { end, lowersConfirm, takeBack }: CutPlan): void {
   const { fs, root, checkpoint, bounds, queueStores, files } = store;
-  queueStores.queues.doubtFrom?.(end);
+  queueStores.queues.doubtFrom(end);
   if (lowersConfirm) {
     checkpoint.confirmPhyOffset = end;
     checkpoint.flush(true);

@@ -84,8 +84,8 @@ export async function truncate(options: TruncationOptions, offset: number, base?
       if (isShortened) options.lostEnd.shortened(queue.topic, queue.queueId, queue.maxOffset);
       if (slice.step()) await slice.next();
     }
-    queueStores.queues.doubtFrom?.(offset);
-    await queueStores.queues.syncCuts?.();
+    queueStores.queues.doubtFrom(offset);
+    await queueStores.queues.syncCuts();
     await index?.truncateTo(offset);
     await cutIdleIndex(offset);
     if (slice.step()) await slice.next();
@@ -100,7 +100,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     acks.progress(log.committed, log.flushed);
     deleted.lowerTo(offset);
     dispatcher.forgetTopics();
-    await queueStores.queues.syncCuts?.();
+    await queueStores.queues.syncCuts();
     if (slice.step()) await slice.next();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
     assertFitsLog(options, offset);

@@ -45,6 +45,7 @@ function watched(): {
     };
     return {
       sync,
+      write: (...args) => lane.write(...args),
       close: async () => {
         await lane.close();
         seen.open = false;

@@ -13,6 +13,7 @@ import type { PopQueues } from '../pop-queues.ts';
 import type { RevivePut } from '../revive-put.ts';
 
 export interface ReviveDependencies extends BaseDependencies, PutDependencies, ConsumptionTables {
+  readonly isGiven: (setting: string) => boolean;
   readonly failStop: FailStop;
   readonly recordEvent: RecordEvent;
   readonly timer: TimerMessageService;
