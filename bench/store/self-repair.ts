@@ -10,13 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { hostField } from '../../src/message/index.ts';
-import {
-  MessageStore,
-  PutMessageStatus,
-  PutRequest,
-  PutResult,
-  type StoreDependencies,
-} from '../../src/store/index.ts';
+import { type LoadDependencies, MessageStore, PutMessageStatus, PutRequest, PutResult } from '../../src/store/index.ts';
 
 const { values } = parseArgs({
   options: {
@@ -75,7 +69,7 @@ function cost(before: Side, after: Side): string {
 }
 
 const base = mkdtempSync(join(values.dir, 'gantry-self-repair-'));
-const open = (name: string, deps: StoreDependencies): Promise<MessageStore> =>
+const open = (name: string, deps: LoadDependencies): Promise<MessageStore> =>
   MessageStore.open({ storePathRootDir: join(base, name), gantryCheckPauseMillis: 0 }, deps);
 const plain = await open('off', {});
 const checked = await open('on', { repair: {} });

@@ -7,10 +7,10 @@ import {
   checkStoreConfig,
   checkTimerFiles,
   type FilterBits,
+  type LoadDependencies,
   lockForWriting,
   MessageStore,
   type ReleaseStore,
-  type StoreDependencies,
   saveBrokerName,
   savedBrokerName,
 } from '../store/index.ts';
@@ -61,7 +61,7 @@ export function takeBrokerStore(
 export async function openStore(
   storeConfig: BrokerOptions['storeConfig'],
   config: BrokerConfig,
-  deps: ResolvedDependencies & Pick<StoreDependencies, 'repair'>,
+  deps: ResolvedDependencies & Pick<LoadDependencies, 'repair'>,
 ): Promise<OpenedStore> {
   const { fs, clock, logger, findings, failStop, recordEvent } = deps;
   const { storePathRootDir: root, enableLmq = false } = storeConfig;

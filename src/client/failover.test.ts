@@ -223,7 +223,7 @@ test('a master that answers is kept although a restarted name server does not kn
 
 test('the owner of another connection hears that its master was replaced', async (t) => {
   const group = await Group.open(t);
-  const { client } = await group.start(new Producer({ ...group.cluster.options(), group: 'P' }));
+  const { instance: client } = await group.start(new Producer({ ...group.cluster.options(), group: 'P' }));
   await client.routes.refresh('T');
   let replaced = false;
   client.watchMaster(group.master.address, () => (replaced = true));
@@ -302,6 +302,6 @@ test('a producer that makes one try finds the master of a group that has grown f
   group.elect();
   await assert.rejects(group.done(producer.send({ topic: 'T', body: 'x' })), /is a slave/);
   const queue = { topic: 'T', brokerName: 'a', queueId: 0 };
-  const isFound = (): boolean => producer.client.routes.masterAddress(queue) === group.slave.address;
+  const isFound = (): boolean => producer.instance.routes.masterAddress(queue) === group.slave.address;
   assert.ok((await group.msUntil('the new master', isFound)) <= 2000);
 });

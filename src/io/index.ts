@@ -1,4 +1,5 @@
 export { syncFile, syncFolder, writeAt } from './async-file.ts';
+export type { Disk, MemoryDisk, MemoryDiskOptions } from './disk.ts';
 export type { FileMapper, Mapping } from './file-mapper.ts';
 export type {
   CopyLane,

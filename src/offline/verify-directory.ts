@@ -1,5 +1,5 @@
 import { checkArgument, GantryError, is } from '../common/index.ts';
-import { type FileSystem, nodeFileSystem } from '../io/index.ts';
+import { type Disk, type FileSystem, nodeFileSystem } from '../io/index.ts';
 import { checkStore } from './check.ts';
 import { StoreDirectory } from './store-directory.ts';
 import { type StoreReport, type VerifyOptions, verifyStore as verifyFiles } from './verify/verify-store.ts';
@@ -9,13 +9,13 @@ import { type StoreReport, type VerifyOptions, verifyStore as verifyFiles } from
  * real disk, and finds the store's settings as `gantry store verify` does.
  * @throws GantryError IO if there is no store, CONFIG_VALUE for messageDelayLevel.
  */
-export async function verifyStore(
-  source: string | FileSystem,
-  root?: string,
-  options?: VerifyOptions,
-): Promise<StoreReport> {
+export async function verifyStore(source: string | Disk, root?: string, options?: VerifyOptions): Promise<StoreReport> {
   if (typeof source !== 'string') {
-    return verifyFiles(source, checkArgument('root', root!, is.text), checkArgument('options', options!, is.object));
+    return verifyFiles(
+      source as FileSystem,
+      checkArgument('root', root!, is.text),
+      checkArgument('options', options!, is.object),
+    );
   }
   const store = new StoreDirectory(nodeFileSystem, source);
   if (!store.looksLikeStore) throw new GantryError('IO', `${source} holds no store`);

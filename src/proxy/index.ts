@@ -1,8 +1,9 @@
-export { GrpcProxy, type ProxyOptions, proxyConfigOf } from './proxy.ts';
+export { GrpcProxy, type ProxyOptions, proxyConfigOf, type RunningProxy } from './proxy.ts';
 export { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 
-import type { Broker } from '../broker/index.ts';
-import type { Brokers } from './brokers/brokers.ts';
+import type { Broker, EmbeddedBroker } from '../broker/index.ts';
+import { silentLogger, systemClock, systemRandom } from '../common/index.ts';
+import type { ServedBrokers } from './brokers/brokers.ts';
 import type { ClusterOptions, OpenRelay } from './brokers/proxy-brokers.ts';
 
 /** Routes are refreshed at this interval. RocketMQ calls it topicRouteServiceCacheRefreshSeconds. */
@@ -17,14 +18,15 @@ const openRelay: OpenRelay = async (deps) => new (await import('./remoting/remot
  * without credentials.
  */
 export async function localBrokers(
-  broker: Broker,
+  running: EmbeddedBroker,
   createTopics = false,
   others: Partial<Pick<ClusterOptions, 'credentials' | 'namesrvAddr' | 'refreshMs' | 'tls'>> = {},
-): Promise<Brokers> {
+): Promise<ServedBrokers> {
   const [{ ProxyBrokers }, { OwnBroker }] = await Promise.all([
     import('./brokers/proxy-brokers.ts'),
     import('./brokers/own-broker.ts'),
   ]);
+  const broker = running as Broker;
   const { config, logger, findings, failStop, peerClock, random } = broker.internals;
   const hasNameServers =
     broker.nameServers.addresses.length > 0 ||
@@ -47,8 +49,22 @@ export async function localBrokers(
   return new ProxyBrokers(options, openRelay, new OwnBroker(broker, createTopics));
 }
 
-/** Returns all brokers that the name servers know, for a proxy that has no broker in its process. */
-export async function clusterBrokers(options: ClusterOptions): Promise<Brokers> {
+/**
+ * Returns all brokers that the name servers know, for a proxy that has no broker in its process. By default, it serves
+ * the cluster DefaultCluster with the real clock, and logs nothing.
+ */
+export async function clusterBrokers(
+  given: Pick<ClusterOptions, 'namesrvAddr'> & Partial<ClusterOptions>,
+): Promise<ServedBrokers> {
+  const options = {
+    clusterName: 'DefaultCluster',
+    refreshMs: REFRESH_MS,
+    heartbeatMs: REFRESH_MS,
+    clock: systemClock,
+    logger: silentLogger,
+    random: systemRandom,
+    ...given,
+  };
   const { ProxyBrokers } = await import('./brokers/proxy-brokers.ts');
   return new ProxyBrokers(options, openRelay);
 }

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { MemoryFileSystem } from '../io/index.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import { startBroker } from '../testing/index.ts';
+import { brokerOf } from '../testing/whole.test.support.ts';
 import { TestCaller } from './caller.test.support.ts';
 import { localBrokers } from './index.ts';
 import { Code } from './protocol/codes.ts';
@@ -26,7 +27,7 @@ test('at the test broker only the receives of push consumers wait briefly', asyn
   const running = await startBroker({ topics: ['orders'] });
   t.after(() => running.stop());
   const pollTimes: number[] = [];
-  running.broker.server.setGate((request, handle) => {
+  brokerOf(running).server.setGate((request, handle) => {
     if (request.code !== RequestCode.POP_MESSAGE) return handle(request);
     pollTimes.push(request.header.int('pollTime'));
     request.respond(ResponseCode.POLLING_TIMEOUT);

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { CollectingLogger, NO_FAIL_STOP } from '../common/index.ts';
 import { ApiClient } from '../monitoring/dashboard/dashboard.test.support.ts';
 import { startBroker } from '../testing/index.ts';
+import { brokerOf } from '../testing/whole.test.support.ts';
 import { type BrokerOptions, brokerSettings } from './server-settings.ts';
 import { openDashboard } from './start-dashboard.ts';
 
@@ -16,7 +17,7 @@ test('the dashboard follows its options, and only a port that was asked for must
     if (isDefault) t.mock.method(settings, 'isGiven', () => false);
     return openDashboard(
       { settings, options, environment },
-      { broker: mq.broker },
+      { broker: brokerOf(mq) },
       { push: (step) => t.after(step) },
       logger,
       NO_FAIL_STOP,

@@ -7,11 +7,11 @@ import { decodeMessages } from '../message/index.ts';
 import {
   GetMessageStatus,
   GetResult,
+  type LoadDependencies,
   MessageStore,
   type MessageStoreConfig,
   PutMessageStatus,
   PutResult,
-  type StoreDependencies,
 } from './index.ts';
 import { StoreCheckpoint } from './log/checkpoint/index.ts';
 import { putRequest } from './write/put/put-request.test.support.ts';
@@ -21,7 +21,7 @@ const ALL = { all: true, codes: new Set<number>() };
 function open(
   fs: FileSystem,
   config: Partial<MessageStoreConfig> = {},
-  deps: StoreDependencies = {},
+  deps: LoadDependencies = {},
 ): Promise<MessageStore> {
   return MessageStore.open(
     {

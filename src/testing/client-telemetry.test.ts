@@ -84,7 +84,7 @@ test('a send, its handler, a receive and an acknowledgement are spans of one sto
     'messaging.rocketmq.message.keys': ['a', 'b'],
     'messaging.rocketmq.namespace': '',
     'server.address': '127.0.0.1',
-    'server.port': Number(producer.client.routes.brokerAddresses(true)[0]!.split(':')[1]),
+    'server.port': Number(producer.instance.routes.brokerAddresses(true)[0]!.split(':')[1]),
   });
   assert.equal(process.attributes['error.type'], 'UnrecoverableError');
   assert.equal(process.attributes['messaging.consumer.group.name'], 'G');

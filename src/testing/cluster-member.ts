@@ -1,8 +1,8 @@
 // Represents one broker of a test cluster across its kills, restarts, pauses and partitions.
 
-import type { Broker, BrokerDependencies } from '../broker/index.ts';
+import type { Broker, BrokerDependencies, EmbeddedBroker } from '../broker/index.ts';
 import { type Clock, type Random, systemClock, type Warn } from '../common/index.ts';
-import { MemoryFileSystem } from '../io/index.ts';
+import { type MemoryDisk, MemoryFileSystem } from '../io/index.ts';
 import { type Request, RequestCode, splitAddress } from '../remoting/index.ts';
 import { type CrashKind, crashDisk } from './crash.ts';
 import { FaultSwitches } from './faults.ts';
@@ -26,9 +26,9 @@ export interface TestMember {
   /** The faults of this broker alone. */
   readonly faults: FaultSwitches;
   /** The current broker. A restart replaces it. */
-  readonly broker: Broker;
+  readonly broker: EmbeddedBroker;
   /** Its disk in memory. A kill replaces it. */
-  readonly disk: MemoryFileSystem;
+  readonly disk: MemoryDisk;
 }
 
 /** @internal */

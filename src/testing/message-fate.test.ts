@@ -24,6 +24,7 @@ import type { Message } from '../proxy/protocol/types.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import { type StartBrokerOptions, startBroker, startCluster } from './index.ts';
 import type { TestHelpers } from './test-helpers.ts';
+import { brokerOf } from './whole.test.support.ts';
 
 const HOUR_MS = 3_600_000;
 const LONG_MS = 60_000;
@@ -320,7 +321,7 @@ test('a broker that lacks the request tells only of offsets, and a failed read i
   assert.equal((await of('read', 'G'))!.state, 'unknown');
   assert.match((await admin.traceMessage('read', 'T')).notes[0]!.text, /the bucket is away/);
 
-  server.broker.server.setGate((request, handle) =>
+  brokerOf(server).server.setGate((request, handle) =>
     request.code === RequestCode.GANTRY_TRACE_MESSAGE
       ? request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
       : handle(request),
@@ -365,7 +366,7 @@ test('copies on several brokers make one answer, which outlasts a failover and n
   // A client may send a retry to any broker that has the retry topic.
   const { properties, body } = deadLetterCopy(letter!, '%RETRY%G');
   const fields = { a: 'P', b: '%RETRY%G', c: 'TBW102', d: 1, e: 0, f: 0, g: 1, h: 0, i: properties };
-  await admin.client.invokeBroker(cluster.master('broker-b').address, RequestCode.SEND_MESSAGE_V2, fields, body);
+  await admin.instance.invokeBroker(cluster.master('broker-b').address, RequestCode.SEND_MESSAGE_V2, fields, body);
   await reaches('k', 'G', 'waiting');
   assert.deepEqual((await fate('k')).events.at(-1)?.brokerName, 'broker-b');
 

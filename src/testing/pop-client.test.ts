@@ -78,7 +78,7 @@ async function popping(
     listener,
     ...options,
   });
-  const { client } = consumer;
+  const client = consumer.instance;
   client.acquire();
   const mode = { topic: TOPIC, consumerGroup: 'GP', mode: 'POP', popShareQueueNum: 0 };
   const { code } = await client.invokeBroker(

@@ -8,6 +8,7 @@ import { readWhole } from '../io/index.ts';
 import { decodeMessages } from '../message/index.ts';
 import { RemotingClient, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { startBroker, type TestBroker } from './index.ts';
+import { diskOf } from './whole.test.support.ts';
 import { withProducer } from './with-producer.test.support.ts';
 
 const LIGHT = { enableLmq: true, enableMultiDispatch: true };
@@ -110,7 +111,7 @@ test('messages are pulled from the light queues that they name, also after a kil
     });
     if (last) break;
     server.broker.internals.offsets.persist();
-    const text = Buffer.from(readWhole(server.disk!, '/gantry/store/config/lmqConsumerOffset.json')!).toString();
+    const text = Buffer.from(readWhole(diskOf(server), '/gantry/store/config/lmqConsumerOffset.json')!).toString();
     assert.match(text, /"lmqOffsetTable":\{\n\t\t"%LMQ%a@%LMQ%g":3\n\t\}/);
     server = await startBroker({ disk: await server.crash('kill', 1), storeConfig: LIGHT });
   }

@@ -47,7 +47,10 @@ export async function startBroker(given: StartBrokerOptions = {}): Promise<TestB
   const peerClock = clock instanceof TestClock ? systemClock : clock;
   const logger = guardedLogger(options.logger ?? silentLogger);
   const random = options.random ?? new SeededRandom(options.seed ?? 1);
-  const disk = options.dir === undefined ? (options.disk ?? new MemoryFileSystem({ clock, random })) : undefined;
+  const disk =
+    options.dir === undefined
+      ? ((options.disk as MemoryFileSystem | undefined) ?? new MemoryFileSystem({ clock, random }))
+      : undefined;
   const dir = options.dir === undefined ? MEMORY_DIR : withHomeFolder(options.dir, warnings.warn);
   makeDirectoryDurably(disk ?? nodeFileSystem, dir);
   if (disk === undefined && nodeFileSystem.stat(`${dir}/commitlog`) !== undefined) {

@@ -17,7 +17,7 @@ import {
   type Rules,
   type Warn,
 } from '../common/index.ts';
-import type { MemoryFileSystem } from '../io/index.ts';
+import type { MemoryDisk } from '../io/index.ts';
 import { defaultProxyConfig, type ProxyConfig } from '../proxy/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
 import { FAULT_RULES, type Faults } from './faults.ts';
@@ -71,7 +71,7 @@ export interface StartBrokerOptions {
    * Give a disk in memory to inject faults, or to reopen it after a crash. The default is a new one. It can't be
    * combined with `dir`.
    */
-  disk?: MemoryFileSystem;
+  disk?: MemoryDisk;
   /**
    * The broker's clock. The default clock runs in real time, and `TestBroker.advance` moves it ahead. A FakeClock
    * stands still until the test moves it.

@@ -7,6 +7,7 @@ import { Producer, PullConsumer } from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { startBroker } from './index.ts';
+import { brokerOf } from './whole.test.support.ts';
 
 test('a queue of a static topic moves from broker to broker under a producer and a consumer', async () => {
   const a = await startBroker({ config: { brokerName: 'broker-a' } });
@@ -28,7 +29,7 @@ test('a queue of a static topic moves from broker to broker under a producer and
     const body = Buffer.from(JSON.stringify(detail));
     const answer = await client.invoke(address, RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC, ext, body, 5000);
     assert.equal(answer.code, ResponseCode.SUCCESS, answer.remark ?? '');
-    await (bname === 'broker-a' ? a : b).broker.registration.registerAll();
+    await brokerOf(bname === 'broker-a' ? a : b).registration.registerAll();
   };
   const a0 = { gen: 0, bname: 'broker-a', queueId: 1, logicOffset: 0 };
   const b1 = { gen: 1, bname: 'broker-b', queueId: 0 };

@@ -13,6 +13,7 @@ import {
 } from '../client/index.ts';
 import { silentLogger } from '../common/index.ts';
 import { FakeClock, type StartBrokerOptions, startBroker, type TestBroker } from './index.ts';
+import { diskOf } from './whole.test.support.ts';
 
 async function started(t: TestContext, options: StartBrokerOptions = {}): Promise<TestBroker> {
   const broker = await startBroker(options);
@@ -248,7 +249,7 @@ for (const kind of [undefined, 'kill', 'power cut'] as const) {
 test('a power cut loses what was not synced', async (t) => {
   const broker = await started(t, { seed: 3 });
   await broker.publish('Orders', 'a');
-  broker.disk!.settle();
+  diskOf(broker).settle();
   await broker.publish('Orders', 'b');
   await broker.restart('power cut');
   assert.ok((await broker.messages('Orders')).length <= 2);

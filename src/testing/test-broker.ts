@@ -2,7 +2,7 @@
 
 // Represents a running test broker. It has its addresses, and helpers for messages, progress, time, faults and crashes.
 
-import type { Broker } from '../broker/index.ts';
+import type { Broker, EmbeddedBroker } from '../broker/index.ts';
 import type { NameServer } from '../cluster/namesrv/index.ts';
 import {
   type Clock,
@@ -16,7 +16,7 @@ import {
   type Warn,
   WorkQueue,
 } from '../common/index.ts';
-import type { MemoryFileSystem } from '../io/index.ts';
+import type { MemoryDisk, MemoryFileSystem } from '../io/index.ts';
 import { type GrpcProxy, localBrokers } from '../proxy/index.ts';
 import { CRASH_KIND, type CrashKind, crashDisk } from './crash.ts';
 import { FaultSwitches, type Faults } from './faults.ts';
@@ -77,12 +77,12 @@ export class TestBroker extends TestHelpers {
   }
 
   /** The current broker. `restart` replaces it. */
-  get broker(): Broker {
+  get broker(): EmbeddedBroker {
     return this.#broker;
   }
 
   /** The in-memory disk, or undefined if a folder is used. `restart` replaces it. */
-  get disk(): MemoryFileSystem | undefined {
+  get disk(): MemoryDisk | undefined {
     return this.#disk;
   }
 
@@ -115,7 +115,7 @@ export class TestBroker extends TestHelpers {
    * Simulates a kill or power failure of broker and name server; needs an in-memory disk. Returns a disk with the
    * surviving data, for `startBroker({ disk })`.
    */
-  async crash(kind: CrashKind, seed?: number): Promise<MemoryFileSystem> {
+  async crash(kind: CrashKind, seed?: number): Promise<MemoryDisk> {
     if (seed !== undefined) checkArgument('seed', seed, is.number());
     const survivor = await this.#turns.run(() =>
       this.#end(kind, seed === undefined ? this.#deps.random : new SeededRandom(seed)),

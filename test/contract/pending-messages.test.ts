@@ -11,6 +11,7 @@ import { type ReceivedMessage, RetryLaterError, Worker } from '../../src/entry/c
 import { serve } from '../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { defaultMetricsConfig, Monitoring } from '../../src/monitoring/metrics/index.ts';
 import { startBroker, startCluster } from '../../src/testing/index.ts';
+import { brokerOf } from '../../src/testing/whole.test.support.ts';
 import { Gantry } from '../monitoring/gantry.ts';
 import { Scrape } from '../monitoring/scrape.ts';
 import { FAULTS } from './rows.ts';
@@ -26,14 +27,14 @@ async function start(fault: (typeof FAULTS)[number]) {
   if (fault === 'a failover') {
     const mq = await startCluster({ replicas: 3, topics: [topic] });
     const strike = async () => {
-      await until(() => new Set(mq.members.map(({ broker }) => progressOf(broker))).size === 1);
+      await until(() => new Set(mq.members.map(brokerOf).map(progressOf)).size === 1);
       await mq.failover();
     };
-    return { mq, master: () => mq.master().broker, strike };
+    return { mq, master: () => brokerOf(mq.master()), strike };
   }
   const mq = await startBroker({ topics: [topic] });
   const strike = async () => fault === 'nothing' || mq.restart(fault === 'a kill' ? 'kill' : undefined);
-  return { mq, master: () => mq.broker, strike };
+  return { mq, master: () => brokerOf(mq), strike };
 }
 
 /** Describes the offsets and the keys of the groups, which replicas get a moment after the log. */

@@ -7,6 +7,7 @@ import { until } from '../../src/common/until.test.support.ts';
 import { readWhole } from '../../src/io/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { FakeClock, startBroker, type TestBroker } from '../../src/testing/index.ts';
+import { diskOf } from '../../src/testing/whole.test.support.ts';
 import { type Fields, sendFields, WirePeer } from './wire-peer.ts';
 
 interface Fixture {
@@ -64,7 +65,7 @@ test('a deleted topic’s folders do not keep everything else from being made du
     await ask(RequestCode.SEND_MESSAGE_V2, send('Lasting', 0), 'x');
   });
   assert.deepEqual([...lines!.texts('warn'), ...lines!.texts('error')], []);
-  assert.equal(disk!.stat('/gantry/store/abort'), undefined, 'the stop was not clean');
+  assert.equal(diskOf({ disk }).stat('/gantry/store/abort'), undefined, 'the stop was not clean');
 });
 
 test('topics with names that JavaScript knows are topics like all others', async () => {
@@ -81,7 +82,7 @@ test('topics with names that JavaScript knows are topics like all others', async
       () => server.broker.internals.store.watermarks.dispatched === server.broker.internals.store.watermarks.wrote,
     );
     const bounds = (): string =>
-      Buffer.from(readWhole(disk!, '/gantry/store/gantry/queue-bounds.json') ?? '').toString('utf8');
+      Buffer.from(readWhole(diskOf({ disk }), '/gantry/store/gantry/queue-bounds.json') ?? '').toString('utf8');
     await until(() => {
       clock.advance(100);
       return bounds().includes('hasOwnProperty');
@@ -106,7 +107,7 @@ test('a group’s progress on a deleted topic does not come back after a kill: i
       assert.equal(await ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic }), 0);
       assert.equal(await ask(RequestCode.SEND_MESSAGE_V2, send(topic, 0), 'x'), 0);
       // What a process leaves that is killed now.
-      disk = server.disk!.clone();
+      disk = diskOf(server).clone();
     });
     const again = await startBroker({ disk: disk! });
     const found = [

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { CollectingLogger } from '../../src/common/index.ts';
 import { type MemoryFileSystem, readWhole } from '../../src/io/index.ts';
 import { FakeClock, startBroker } from '../../src/testing/index.ts';
+import { diskOf } from '../../src/testing/whole.test.support.ts';
 import { readBack, runHostile } from './hostile.ts';
 
 const FRAMES = 20_000;
@@ -37,7 +38,7 @@ test(`${FRAMES} hostile frames: all answered or their connections closed with a 
     logger.texts('error').filter((text) => text.startsWith('the handler of request')),
     [],
   );
-  assertReadableByJava(server.disk!);
+  assertReadableByJava(diskOf(server));
 
   const again = await startBroker({ clock, disk: server.disk! });
   assert.deepEqual(await readBack(again.address, OTHERS), report.messages);

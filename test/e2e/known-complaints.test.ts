@@ -169,7 +169,7 @@ test('two members of a group with different topics each go on reading, and the l
       members.every((member) => member.assignment.filter((queue) => !queue.topic.startsWith('%')).length === 1),
     );
     for (let round = 0; round < 3; round++) {
-      for (const member of members) await member.client.heartbeatAll();
+      for (const member of members) await member.instance.heartbeatAll();
       seen.length = 0;
       await withProducer(server, async (producer) => {
         for (const member of members) {

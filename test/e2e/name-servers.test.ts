@@ -14,6 +14,7 @@ import { CollectingLogger, onlyLogging, silentLogger, systemClock } from '../../
 import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { zoneIn } from '../../src/protocol/index.ts';
+import type { Brokers } from '../../src/proxy/brokers/brokers.ts';
 import { localBrokers } from '../../src/proxy/index.ts';
 import { nodeLookupNetwork } from '../../src/remoting/discovery/index.ts';
 import { type ExtFields, RemotingClient, RequestCode, ResponseCode } from '../../src/remoting/index.ts';
@@ -148,7 +149,7 @@ test('after a change of namesrvAddr, the broker and its proxy use the new name s
   const second = await w.nameServer();
   const broker = await w.broker([`namesrvAddr=${first}`], { ownNamesrvAddr: own });
   await w.broker([`namesrvAddr=${second}`, 'brokerName=broker-b']);
-  const proxy = await localBrokers(broker, false, { refreshMs: 1 });
+  const proxy = (await localBrokers(broker, false, { refreshMs: 1 })) as Brokers;
   w.stops.push(() => proxy.close());
   assert.equal(await proxy.topic('broker-b'), undefined);
 

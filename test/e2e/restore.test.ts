@@ -16,6 +16,7 @@ import { checkStore, StoreDirectory } from '../../src/offline/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../../src/testing/index.ts';
 import { TestClock } from '../../src/testing/test-clock.ts';
+import { brokerOf, diskOf } from '../../src/testing/whole.test.support.ts';
 
 const HOUR_MS = 3_600_000;
 /** Rounds run only when a test asks for one. A restored broker would wait as long for an answer of the old one. */
@@ -98,9 +99,9 @@ async function goesOn(t: TestContext, { config, storeConfig }: StartBrokerOption
     await first.advance('20s');
   }
 
-  const disk = await restoredFrom(first.broker, '/gantry/store');
+  const disk = await restoredFrom(brokerOf(first), '/gantry/store');
   assert.deepEqual((await checkStore(new StoreDirectory(disk, '/gantry/store'), { thorough: true })).faults, []);
-  copyTree(first.disk!, disk, '/bucket');
+  copyTree(diskOf(first), disk, '/bucket');
   await first.stop();
   const second = await startBroker({ ...options, config: { ...options.config, gantryBucketTakeOver: 1 }, disk });
   t.after(() => second.stop());

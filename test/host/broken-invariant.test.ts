@@ -68,7 +68,7 @@ test('a client that fails in a timer says so, refuses calls, and can be closed',
   const producer = new Producer({ namesrvAddr: server.namesrvAddress, group: 'PG', logger });
   await producer.start();
   await producer.send({ topic: 'T', body: 'before' });
-  const { client } = producer;
+  const client = producer.instance;
   client.clock.soon(() => assertInvariant(false, 'two and two are five'));
   await new Promise((resolve) => client.failStop.onFailure(resolve));
 

@@ -79,7 +79,7 @@ test('after three months with churn, findings, counters and routes are those of 
   clock.advance(HOUR_MS);
   const old = await look(counts);
   assert.deepEqual(old.findings, ['consumers-behind billing', 'groups-abandoned 12']);
-  const { routes } = producer.client;
+  const { routes } = producer.instance;
   for (const topic of routes.topics()) await routes.refresh(topic);
   clientClock.advance(2 * HOUR_MS);
   await until(() => [...routes.topics()].join() === 'jobs');

@@ -8,6 +8,7 @@ import { SimpleConsumer } from '../../src/client/index.ts';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
+import { brokerOf } from '../../src/testing/whole.test.support.ts';
 import { goldenFiles, goldenManifest, packed, unpack } from '../compat/golden.ts';
 import { until } from '../interop/wait.ts';
 import { everyday } from './everyday.ts';
@@ -56,8 +57,8 @@ test('a replayed dead letter reaches a group that pops', async () => {
     await next(1000);
     await broker.advance('20s');
     const giveUp = { group, offset: (await next(3_600_000)).physicalOffset, delayLevel: -1, maxReconsumeTimes: 0 };
-    await consumer.client.invokeBroker(broker.address, RequestCode.CONSUMER_SEND_MSG_BACK, giveUp);
-    await broker.broker.registration.registerAll();
+    await consumer.instance.invokeBroker(broker.address, RequestCode.CONSUMER_SEND_MSG_BACK, giveUp);
+    await brokerOf(broker).registration.registerAll();
     await gantry.run(`replay ${group}`);
     const again = await next(3_600_000);
     assert.deepEqual([again.topic, again.text(), again.reconsumeTimes], ['jobs', 'hard', 0]);

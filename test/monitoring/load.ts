@@ -39,7 +39,7 @@ export async function runLoad(namesrvAddr: string): Promise<() => Promise<unknow
   await popper.subscribe('plain');
   await popper.ack((await popper.receive(3, 3_600_000))[0]!);
   await popper.receive(1, 1000);
-  await producer.client.heartbeatAll();
+  await producer.instance.heartbeatAll();
   return () => Promise.all([admin, producer, pusher, popper].map((client) => client.close()));
 }
 

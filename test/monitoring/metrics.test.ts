@@ -15,6 +15,7 @@ import { defaultMetricsConfig, type MetricsConfig, Monitoring } from '../../src/
 import { SdkProducer } from '../../src/monitoring/metrics/sdk-data.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
+import { brokerOf, diskOf } from '../../src/testing/whole.test.support.ts';
 import { call } from '../interop/probe.ts';
 import { runLoad, settled } from './load.ts';
 import { Scrape } from './scrape.ts';
@@ -39,7 +40,7 @@ async function watched(t: TestContext, settings: Partial<MetricsConfig> = {}) {
   const opened = await open(t, settings);
   const broker = await startBroker();
   t.after(() => broker.stop());
-  await opened.monitoring.watchBroker(broker.broker);
+  await opened.monitoring.watchBroker(brokerOf(broker));
   return { ...opened, broker };
 }
 
@@ -73,7 +74,7 @@ test('counters are there with 0 before their first event', async (t) => {
   const typed = (type: string) => ({ attributes: { 'message.type': type } });
   const broker = await startBroker({ topics: { plain: {}, paid: typed('TRANSACTION'), late: typed('DELAY') } });
   t.after(() => broker.stop());
-  await monitoring.watchBroker(broker.broker);
+  await monitoring.watchBroker(brokerOf(broker));
   broker.broker.internals.groups.findOrCreate('readers');
   broker.broker.internals.offsets.commit('test', 'readers', 'plain', 0, 0);
   const before = await scrape();
@@ -113,7 +114,7 @@ test('what clients do before the start has ended is counted', async (t) => {
 
 test('what is unknown, switched off or deleted is absent', async (t) => {
   const { broker, scrape } = await watched(t, { enablePopMetrics: false });
-  broker.disk!.reportedUsedFraction = -1;
+  diskOf(broker).reportedUsedFraction = -1;
   const { samples } = await scrape();
   assert.deepEqual(
     samples.filter(({ name }) => /storage_size|reserve_time|disk_used|consumer_lag|_pop_|brokeruntime/.test(name)),
@@ -147,7 +148,7 @@ test('a broker is alive from the first moment, and ready between its start and i
   assert.deepEqual(await statuses(), [200, 503, 404]);
   const broker = await startBroker();
   t.after(() => broker.stop());
-  await monitoring.watchBroker(broker.broker);
+  await monitoring.watchBroker(brokerOf(broker));
   assert.deepEqual(await statuses(), [200, 200, 404]);
   await monitoring.unwatch();
   assert.deepEqual(await statuses(), [200, 503, 404]);

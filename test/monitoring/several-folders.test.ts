@@ -8,6 +8,7 @@ import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { defaultMetricsConfig, Monitoring } from '../../src/monitoring/metrics/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
+import { brokerOf } from '../../src/testing/whole.test.support.ts';
 import { call } from '../interop/probe.ts';
 import { Gantry } from './gantry.ts';
 import { Scrape } from './scrape.ts';
@@ -45,7 +46,7 @@ test('status, doctor, capacity, metrics and runtime info know each disk', async 
   const monitoring = new Monitoring(config, systemClock, silentLogger);
   t.after(() => monitoring.close());
   await monitoring.listen('127.0.0.1');
-  await monitoring.watchBroker(broker.broker);
+  await monitoring.watchBroker(brokerOf(broker));
   const scrape = await Scrape.of(monitoring.urls.metrics!);
   assert.equal(scrape.sum('gantry_log_folder_used_ratio', { folder: '/b' }), 0.95);
   assert.equal(scrape.sum('gantry_log_folder_partition_bytes', { folder: '/c' }), 1000e9);

@@ -9,6 +9,7 @@ import { CollectingLogger, silentLogger } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { world } from '../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import { brokerOf } from '../../src/testing/whole.test.support.ts';
 import { Gantry } from '../monitoring/gantry.ts';
 import { ConfiguredCluster, ok } from '../security/configured-cluster.ts';
 
@@ -76,7 +77,7 @@ test('a reset counts only what the filter wants, and every message on a broker t
     (await gantry.json(`reset ${group} ${topic} --to end`)).skipped,
   ];
   assert.deepEqual(await counts(), [1, 1]);
-  mq.broker.server.register(RequestCode.GANTRY_PREVIEW_RESET, (request) =>
+  brokerOf(mq).server.register(RequestCode.GANTRY_PREVIEW_RESET, (request) =>
     request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED),
   );
   assert.deepEqual(await counts(), [2, 3]);

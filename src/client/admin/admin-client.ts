@@ -106,14 +106,14 @@ export class AdminClient extends Closable {
   #running = false;
   /** A time limit of 0 means that the time limit of the client's settings applies. */
   readonly #requests = new AdminRequests(async (address, code, ext, body, timeoutMs) => {
-    const response = await this.client.invokeBroker(address, code, ext, body, timeoutMs || undefined);
+    const response = await this.instance.invokeBroker(address, code, ext, body, timeoutMs || undefined);
     if (response.code === ResponseCode.SUCCESS && response.remark?.includes(NOT_REPLICATED)) {
-      this.client.logger.warn(`${address}: ${response.remark}`);
+      this.instance.logger.warn(`${address}: ${response.remark}`);
     }
     return response;
   }, 0);
-  readonly #view = viewOf(this.client, this.#requests);
-  readonly #finder = new BrokerFinder(this.client, this.#requests, this.#view, () => this.clusterInfo());
+  readonly #view = viewOf(this.instance, this.#requests);
+  readonly #finder = new BrokerFinder(this.instance, this.#requests, this.#view, () => this.clusterInfo());
 
   /** @throws GantryError CONFIG_VALUE */
   constructor(options: AdminClientOptions = {}) {
@@ -125,7 +125,7 @@ export class AdminClient extends Closable {
     if (this.#running) return;
     this.noteStart();
     this.#running = true;
-    this.client.acquire();
+    this.instance.acquire();
   }
 
   /** Closes the connections. It may be called twice. */
@@ -133,7 +133,7 @@ export class AdminClient extends Closable {
     if (!this.#running) return;
     this.#running = false;
     this.noteClose();
-    await this.client.release();
+    await this.instance.release();
   }
 
   /**
@@ -157,8 +157,8 @@ export class AdminClient extends Closable {
 
   /** Returns the queues that a topic's consumers read. @throws GantryError NO_ROUTE, and as `clusterInfo` */
   async topicQueues(topic: string): Promise<readonly MessageQueue[]> {
-    await this.client.routes.require(checkArgument('topic', topic, is.text));
-    return this.client.routes.subscribeQueues(topic);
+    await this.instance.routes.require(checkArgument('topic', topic, is.text));
+    return this.instance.routes.subscribeQueues(topic);
   }
 
   /**
@@ -174,7 +174,7 @@ export class AdminClient extends Closable {
       await this.#finder.scope(settings),
       topic,
       desired,
-      this.client.clock.now(),
+      this.instance.clock.now(),
     );
     this.#warnOf(risks);
     for (const change of changes) await applyTopic(this.#requests, change);
@@ -186,7 +186,7 @@ export class AdminClient extends Closable {
     const target = this.#check('the target', where, TARGET_RULES);
     const plan = await planTopicDeletion(await this.#finder.scope(target), this.#view, topic, target.cluster);
     this.#warnOf(plan.risks);
-    await applyTopicDeletion(this.#requests, plan, { warn: this.client.warn });
+    await applyTopicDeletion(this.#requests, plan, { warn: this.instance.warn });
   }
 
   /**
@@ -258,12 +258,12 @@ export class AdminClient extends Closable {
 
   /** Returns the first offset that a queue holds. @throws GantryError NO_ROUTE, REMOTING_...; BrokerError */
   minOffset(queue: MessageQueue): Promise<number> {
-    return minOffset(this.client, queue);
+    return minOffset(this.instance, queue);
   }
 
   /** Returns the offset that the next message of a queue will get. @throws as `minOffset` */
   maxOffset(queue: MessageQueue): Promise<number> {
-    return maxOffset(this.client, queue);
+    return maxOffset(this.instance, queue);
   }
 
   /**
@@ -271,7 +271,7 @@ export class AdminClient extends Closable {
    * @throws as `minOffset`
    */
   offsetByTime(queue: MessageQueue, timestamp: number, boundary: Boundary = 'LOWER'): Promise<number> {
-    return offsetByTime(this.client, queue, timestamp, boundary);
+    return offsetByTime(this.instance, queue, timestamp, boundary);
   }
 
   /** Returns the first offset, the next offset and the last store time of each queue. @throws as `topicQueues` */
@@ -418,14 +418,16 @@ export class AdminClient extends Closable {
     dropsRetries = false,
   ): Promise<Array<[MessageQueue, number]>> {
     checkArgument('group', group, is.text);
-    const spec = { group, topic, to: checkArgument('timestamp', timestamp, is.number(), this.client.warn) };
-    const isForce = checkArgument('force', force ?? true, TRUTHY, this.client.warn);
-    const isDryRun = checkArgument('dryRun', dryRun, TRUTHY, this.client.warn);
-    if (spec.to > this.client.clock.now() + MAX_CLOCK_SKEW_MS) {
-      this.client.warn(`the reset of ${group} to ${timeText(spec.to)}, which is in the future, skips all that waits`);
+    const spec = { group, topic, to: checkArgument('timestamp', timestamp, is.number(), this.instance.warn) };
+    const isForce = checkArgument('force', force ?? true, TRUTHY, this.instance.warn);
+    const isDryRun = checkArgument('dryRun', dryRun, TRUTHY, this.instance.warn);
+    if (spec.to > this.instance.clock.now() + MAX_CLOCK_SKEW_MS) {
+      this.instance.warn(`the reset of ${group} to ${timeText(spec.to)}, which is in the future, skips all that waits`);
     }
     if ((await this.#finder.route(topic)).logicQueues.length > 0) {
-      this.client.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
+      this.instance.warn(
+        `${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`,
+      );
     }
     const masters = await this.#finder.masters(topic);
     const warnOfRetries = (steps: readonly QueueReset[]): void =>
@@ -449,9 +451,9 @@ export class AdminClient extends Closable {
   /** Sets one offset of a group. @throws as `minOffset` */
   async updateConsumerOffset(group: string, given: MessageQueue, offset: number): Promise<void> {
     checkArgument('group', group, is.text);
-    const queue = checkArgument('queue', given, QUEUE, this.client.warn);
-    const commitOffset = checkArgument('offset', offset, is.whole(-1), this.client.warn);
-    const address = await this.client.masterAddress(queue);
+    const queue = checkArgument('queue', given, QUEUE, this.instance.warn);
+    const commitOffset = checkArgument('offset', offset, is.whole(-1), this.instance.warn);
+    const address = await this.instance.masterAddress(queue);
     const { brokerName, queueId, topic } = queue;
     await saveOffset(this.#requests, group, { address, brokerName, queueId, topic }, commitOffset);
   }
@@ -478,7 +480,7 @@ export class AdminClient extends Closable {
 
   /** Finds messages by one of their keys, with each broker's newest messages first. @throws as `topicQueues` */
   async queryMessage(topic: string, wanted: string, given: QueryOptions = {}): Promise<ReceivedMessage[]> {
-    const key = checkArgument('key', wanted, NAME, this.client.warn);
+    const key = checkArgument('key', wanted, NAME, this.instance.warn);
     const options = this.#check('the options of a query', given, QUERY_RULES);
     const messages = await this.#query(topic, key, options, false);
     if (options.indexType === 'T') {
@@ -525,7 +527,7 @@ export class AdminClient extends Closable {
   }
 
   #check<T extends object>(what: string, given: T, rules: Rules<T>): T {
-    const { warn } = this.client;
+    const { warn } = this.instance;
     // `names.map(admin.createTopic, admin)` passes an index and the array. Another value, such as the name of a
     // cluster, is refused, because the call would change all clusters without it.
     const rule = typeof given === 'number' || Array.isArray(given) ? is.harmless(is.object) : is.orUnset(is.object);
@@ -556,7 +558,7 @@ export class AdminClient extends Closable {
       // A Java broker doesn't tell its limit, so the default is assumed.
       const limit = Math.min(Number(response.ext['gantryLimit'] ?? QUERY_LIMIT), header.maxNum);
       if (found.length === limit && limit !== options.maxNum) {
-        this.client.warn(
+        this.instance.warn(
           `${brokerName} may have more messages of ${topic} with this key than the ${limit} that it returns; narrow the search with begin and end`,
         );
       }
@@ -566,7 +568,7 @@ export class AdminClient extends Closable {
   }
 
   #warnOf(risks: readonly string[]): void {
-    for (const risk of risks) this.client.logger.warn(risk);
+    for (const risk of risks) this.instance.logger.warn(risk);
   }
 
   async #broker(what: string, address: string, request: Request, ext: ExtFields | null): Promise<RemotingResponse> {

@@ -60,14 +60,14 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
     consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
     autoCommit: false,
   });
-  const sender = new ReplaySender(consumer.client, group);
+  const sender = new ReplaySender(consumer.instance, group);
   await consumer.start();
   try {
     const queues = await consumer.fetchMessageQueues(deadLetterTopic(group));
     const ends = new Map<string, number>();
     const settled = new Map<string, Awaited<ReturnType<ReplaySender['settledIn']>>>();
     // From now on the brokers know of this replay, and let actions on the same letters wait.
-    await consumer.client.heartbeatAll();
+    await consumer.instance.heartbeatAll();
     let there = 0;
     for (const queue of queues) {
       const end = await consumer.maxOffset(queue);

@@ -22,7 +22,7 @@ import {
   systemClock,
   systemRandom,
 } from '../../common/index.ts';
-import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import { type Disk, type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { type Zone, zoneIn } from '../../protocol/index.ts';
 import type { Network } from '../../remoting/index.ts';
 import { NAME } from '../message/validators.ts';
@@ -82,7 +82,7 @@ export interface ClientOptions extends SecurityOptions {
   /** Tests can pass a source of random numbers. The default is the system's. */
   random?: Random;
   /** Local offsets and TLS files are read through this file system. The default is the real disk. */
-  fs?: FileSystem;
+  fs?: Disk;
   /** @internal */
   network?: Network;
 }
@@ -143,6 +143,7 @@ export function clientOptionsIn(options: ClientOptions): ClientOptions {
 type Converted = keyof SecurityOptions | keyof Zone | 'namesrvAddr' | 'instanceName' | 'network';
 
 export interface ClientSettings extends ClientSecurity, Zone, Required<Omit<ClientOptions, Converted>> {
+  readonly fs: FileSystem;
   /** @internal */
   readonly findings: Findings;
   /** @internal */
@@ -209,7 +210,7 @@ export function clientSettings(given: ClientOptions, hasList = false): ClientSet
     failStop,
     clock: guardedClock(failStop, options.clock ?? systemClock),
     random: options.random ?? systemRandom,
-    fs: options.fs ?? nodeFileSystem,
+    fs: (options.fs as FileSystem | undefined) ?? nodeFileSystem,
     network: options.network,
     ...clientSecurity(options),
   };

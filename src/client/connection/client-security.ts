@@ -2,7 +2,7 @@
 
 import type { ConnectionOptions } from 'node:tls';
 import { checkArgument, GantryError, is, isRecord, type Rules } from '../../common/index.ts';
-import { type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
+import { type Disk, type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
 import type { Credentials, TlsDialer } from '../../remoting/index.ts';
 
 /** These options say how a client signs and encrypts its requests. */
@@ -46,7 +46,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * @throws GantryError CONFIG_VALUE
  */
 export function clientSecurity(
-  options: SecurityOptions & { fs?: FileSystem } = {},
+  options: SecurityOptions & { fs?: Disk } = {},
   environment: Environment = process.env,
 ): ClientSecurity {
   checkArgument('the options of clientSecurity', options, is.object);
@@ -58,7 +58,7 @@ export function clientSecurity(
     const names = options.credentials ? 'accessKey and secretKey' : 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';
     throw new GantryError('CONFIG_VALUE', `credentials need both ${names}`);
   }
-  const tls = options.tls ?? tlsIn(environment, options.fs ?? nodeFileSystem);
+  const tls = options.tls ?? tlsIn(environment, (options.fs as FileSystem | undefined) ?? nodeFileSystem);
   if (tls === false) return { credentials, tls: undefined };
   const given = tls === true ? {} : tls;
   return { credentials, tls: 'clientOptions' in given ? given : { clientOptions: () => given } };

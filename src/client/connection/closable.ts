@@ -16,6 +16,7 @@ import {
   type ReadinessNeeds,
   type ReadinessOptions,
 } from './readiness.ts';
+import type { SharedClient } from './shared-client.ts';
 
 /** While `readiness` waits, it checks at this interval. */
 const READINESS_RETRY_MS = 200;
@@ -25,7 +26,7 @@ export interface ClosableOptions extends ClientOptions {
   /**
    * Several clients can share the connections of this instance. If it is given, all other ClientOptions are ignored.
    */
-  client?: ClientInstance;
+  client?: SharedClient;
   /** When this signal is aborted, the client is closed. */
   signal?: AbortSignalLike | undefined;
   /**
@@ -60,21 +61,23 @@ export function checkOptions<T extends ClosableOptions>(owner: string, options: 
 export abstract class Closable<Own extends EventName = never> {
   /** @internal */
   protected readonly clientEvents: Events;
-  readonly #client: ClientInstance;
+  /** @internal This is `client`, with all its members. */
+  readonly instance: ClientInstance;
   readonly #signal: AbortSignalLike | undefined;
   /** While the client runs, these functions remove its listeners from the signal and the instance. */
   #removers: Array<() => void> | undefined;
 
   /** The caller must have checked the options. @internal */
   protected constructor(options: ClosableOptions, defaults: InstanceDefaults = {}, events: readonly Own[] = []) {
-    this.#client = options.client ?? new ClientInstance(clientOptionsIn(options), defaults);
+    this.instance =
+      (options.client as ClientInstance | undefined) ?? new ClientInstance(clientOptionsIn(options), defaults);
     this.#signal = options.signal;
-    this.clientEvents = new Events(this.#client.logger, events);
+    this.clientEvents = new Events(this.instance.logger, events);
   }
 
   /** The instance behind this client. Its `clientId` is what brokers list. */
-  get client(): ClientInstance {
-    return this.#client;
+  get client(): SharedClient {
+    return this.instance;
   }
 
   abstract close(): Promise<void>;
@@ -100,20 +103,20 @@ export abstract class Closable<Own extends EventName = never> {
    * @example response.statusCode = (await consumer.readiness()).ready ? 200 : 503;
    */
   async readiness(options: ReadinessOptions = {}): Promise<Readiness> {
-    const check = { what: 'the options of readiness', warn: this.#client.warn };
+    const check = { what: 'the options of readiness', warn: this.instance.warn };
     const { timeoutMs = READINESS_TIMEOUT_MS, waitMs = 0 } = checkFields(options, READINESS_RULES, check);
     let result: Readiness | undefined;
     const isDecided = async (): Promise<boolean> => {
-      const failure = this.#client.failStop.failure;
+      const failure = this.instance.failStop.failure;
       if (this.#removers === undefined || failure !== undefined) {
         const text = failure?.message ?? 'the client is not started, or is closed';
         result = { ready: false, problems: [{ code: 'not-running', text }] };
         return true;
       }
-      result = await new ReadinessCheck(this.#client, timeoutMs).run(this.readinessNeeds());
+      result = await new ReadinessCheck(this.instance, timeoutMs).run(this.readinessNeeds());
       return result.ready && this.#removers !== undefined;
     };
-    await waitFor(this.#client.clock, isDecided, { limitMs: waitMs, everyMs: READINESS_RETRY_MS });
+    await waitFor(this.instance.clock, isDecided, { limitMs: waitMs, everyMs: READINESS_RETRY_MS });
     return result!;
   }
 
@@ -132,10 +135,10 @@ export abstract class Closable<Own extends EventName = never> {
     throwIfAborted(this.#signal);
     this.#removers ??= [
       onAbort(this.#signal, () => {
-        this.close().catch((error) => this.#client.logger.error(`a client could not be closed: ${errorText(error)}`));
+        this.close().catch((error) => this.instance.logger.error(`a client could not be closed: ${errorText(error)}`));
       }),
       ...(['connected', 'disconnected'] as const).map((name) =>
-        this.#client.events.on(name, (event) => this.clientEvents.emit(name, event)),
+        this.instance.events.on(name, (event) => this.clientEvents.emit(name, event)),
       ),
     ];
   }

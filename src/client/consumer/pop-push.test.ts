@@ -230,7 +230,7 @@ test('what the broker assigns for pulls is pulled, and the pop retry topic with 
   broker.offsets.set('G@%RETRY%G_T@0', 0);
   broker.offsets.set('G@T@1', 0);
   broker.append('T', 1, 'pulled', { tags: 'A' });
-  await consumer.client.rebalanceNow();
+  await consumer.instance.rebalanceNow();
   await cluster.until('both came', () => got.length === 2);
   assert.deepEqual(got.sort(), ['T popped before', 'T pulled']);
   assert.deepEqual(consumer.assignment.map(({ topic, queueId }) => `${topic} ${queueId}`).sort(), [
@@ -238,8 +238,8 @@ test('what the broker assigns for pulls is pulled, and the pop retry topic with 
     'T 1',
   ]);
   assigned.set('T', { mode: 'POP', queueIds: [0, 1] });
-  await consumer.client.rebalanceNow();
-  await consumer.client.rebalanceNow();
+  await consumer.instance.rebalanceNow();
+  await consumer.instance.rebalanceNow();
   assert.deepEqual(consumer.assignment.map(({ topic, queueId }) => `${topic} ${queueId}`).sort(), ['T 0', 'T 1']);
   await cluster.until(
     'both are popped',
@@ -251,10 +251,10 @@ test('an assignment that no broker knows yet changes nothing', async (t) => {
   const { cluster, assigned, consumer } = await rig(t, {});
   assert.equal(consumer.assignment.length, 1);
   assigned.set('T', undefined);
-  await consumer.client.rebalanceNow();
+  await consumer.instance.rebalanceNow();
   assert.equal(consumer.assignment.length, 1);
   assigned.set('T', { mode: 'POP', queueIds: [] });
-  await consumer.client.rebalanceNow();
+  await consumer.instance.rebalanceNow();
   assert.equal(consumer.assignment.length, 0);
   assert.match(cluster.logger.texts().join('\n'), /no broker says yet what G has of T/);
 });

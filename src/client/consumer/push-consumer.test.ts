@@ -531,7 +531,7 @@ test('offsets out of order fail the consumer, which then saves nothing, and thro
   await cluster.until('both run', () => open.size === 2, 100);
   t.mock.getter(ProcessQueue.prototype, 'firstOffset', () => 99);
   release();
-  await cluster.until('it has failed', () => consumer.client.failStop.failure !== undefined);
+  await cluster.until('it has failed', () => consumer.instance.failStop.failure !== undefined);
   await consumer.close();
   assert.match(cluster.logger.texts('error').join(), /broken invariant: the offsets that a consumer holds/);
   assert.equal(cluster.broker.offsets.get('G@T@0') ?? 0, 0);

@@ -174,12 +174,12 @@ export class PushConsumer extends Closable<'rebalanced' | 'handlerFailed' | 'sta
     ]);
     this.group = options.group;
     if ((checked.listener ?? checked.orderlyListener) && (checked.handler ?? checked.orderlyHandler)) {
-      this.client.warn('a handler in the options of a PushConsumer is ignored, since they have a listener too');
+      this.instance.warn('a handler in the options of a PushConsumer is ignored, since they have a listener too');
     }
-    this.#member = new PushMember(this.client, options, this.clientEvents);
+    this.#member = new PushMember(this.instance, options, this.clientEvents);
     this.#isAwaitedByListener = markListener(
       (options.listener ?? options.orderlyListener)!,
-      this.client.nextMessageId(),
+      this.instance.nextMessageId(),
     );
   }
 

@@ -99,8 +99,8 @@ export class Worker extends Closable<'handlerFailed' | 'stalled'> {
     super(options, {}, ['handlerFailed', 'stalled']);
     this.group = options.group;
     const listener = listenerOf(options.handler as MessageHandler, 'CONSUME_SUCCESS', 'RECONSUME_LATER');
-    this.#member = new WorkerMember(this.client, options, listener, this.clientEvents);
-    this.#isAwaitedByHandler = markListener(listener, this.client.nextMessageId());
+    this.#member = new WorkerMember(this.instance, options, listener, this.clientEvents);
+    this.#isAwaitedByHandler = markListener(listener, this.instance.nextMessageId());
   }
 
   /**

@@ -37,7 +37,7 @@ async function producing(t: TestContext, options = {}): Promise<{ cluster: FakeC
 
 test('notes are dropped with a warning while too many trace messages are unanswered', async (t) => {
   const { cluster, producer } = await producing(t);
-  const trace = MessageTrace.of(producer.client, 'PID', 'PRODUCE', { enableMsgTrace: true })!;
+  const trace = MessageTrace.of(producer.instance, 'PID', 'PRODUCE', { enableMsgTrace: true })!;
   const message = { topic: 'T', msgId: 'id', tags: undefined, keys: undefined };
   // No answer can come during this loop. Ten notes make one trace message.
   for (let i = 0; i < 20_500; i++) trace.ended(message, 'broker', 'id', 'COMMIT_MESSAGE', false);

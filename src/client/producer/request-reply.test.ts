@@ -58,7 +58,7 @@ test('a request carries who asks and for how long, after the brokers have heard 
   assert.equal(reply.msgId, 'REPLY-ID');
   assert.equal(reply.properties.get('mood'), 'good');
   assert.equal(reply.properties.get('ARRIVE_TIME'), String(cluster.clock.now()));
-  assert.equal(producer.client.replies.size, 0);
+  assert.equal(producer.instance.replies.size, 0);
 });
 
 test('replies find their requests, whatever their order', async (t) => {
@@ -92,7 +92,7 @@ test('a request that cannot be sent fails at once; one that waits fails when the
   await assert.rejects(producer.request({ topic: 'T', body: 'x' }), { code: 'RESPONSE' });
   cluster.broker.answer = () => undefined;
   const asked = assert.rejects(producer.request({ topic: 'T', body: 'x' }), { code: 'CLIENT_STATE' });
-  await cluster.until('the request', () => producer.client.replies.size === 1);
+  await cluster.until('the request', () => producer.instance.replies.size === 1);
   await producer.close();
   await asked;
 });

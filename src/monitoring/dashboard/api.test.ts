@@ -7,6 +7,7 @@ import { MemoryFileSystem } from '../../io/index.ts';
 import { createOffsetMessageId } from '../../message/index.ts';
 import { RemotingClient, RequestCode } from '../../remoting/index.ts';
 import type { TestBroker } from '../../testing/index.ts';
+import { brokerOf } from '../../testing/whole.test.support.ts';
 import type { MessageList } from './api.ts';
 import { position, world } from './dashboard.test.support.ts';
 import { Cached } from './server/cached.ts';
@@ -22,7 +23,7 @@ test('overview and lists show traffic, lag and what is wrong', async (t) => {
   const { mq, api } = await world(t, {}, { clock });
   await api.logIn();
   for (const body of 'abcd') await api.post('send', { topic, body, queue: 0 });
-  position(mq.broker, group, topic, 1);
+  position(brokerOf(mq), group, topic, 1);
   clock.advance(2000);
   await mq.advance('2m');
   const overview = await api.get('overview');
@@ -139,7 +140,7 @@ test('a preview changes nothing, and its reset does not skip later messages', as
   const { mq, api } = await world(t, { clock: new FakeClock() });
   await api.logIn();
   for (const body of 'abc') await api.post('send', { topic, body, queue: 0 });
-  position(mq.broker, group, topic, 1);
+  position(brokerOf(mq), group, topic, 1);
   const preview = await api.post('reset', { group, topic });
   assert.deepEqual(preview.moves, [
     { queue: 0, from: 1, to: 3 },
@@ -168,7 +169,7 @@ test('the reset of a broadcasting group counts from its slowest member, and name
   await member.start();
   t.after(() => member.close());
   for (const body of 'abc') await api.post('send', { topic, body, queue: 0 });
-  await until(() => [...member.client.consumer(group)!.offsets(topic)].some(([, offset]) => offset === 3));
+  await until(() => [...member.instance.consumer(group)!.offsets(topic)].some(([, offset]) => offset === 3));
   const { config, offsets } = mq.broker.internals;
   offsets.starts.noteMember(group, topic, 'away');
   const { broadcasts, moves } = await api.post('reset', { group, topic, queue: 0, time: 0, apply: true });

@@ -9,6 +9,7 @@ import { FakeClock, GantryError, silentLogger, systemClock } from '../../common/
 import { until } from '../../common/until.test.support.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { startCluster } from '../../testing/index.ts';
+import { brokerOf } from '../../testing/whole.test.support.ts';
 import type { Joined, MessageList, Sample } from './api.ts';
 import { PASSWORD, position, serve, serveInFront } from './dashboard.test.support.ts';
 import { serveParts } from './index.ts';
@@ -140,10 +141,7 @@ test('the roles move in a failover, and a copy that is cut off falls behind', as
     config,
     storeConfig: { haMaxTimeSlaveNotCatchup: LONG_MS },
   });
-  withParts(
-    t,
-    cluster.members.map(({ broker }) => broker),
-  );
+  withParts(t, cluster.members.map(brokerOf));
   const api = await serveInFront(t, cluster.namesrvAddress);
   t.after(() => cluster.stop());
   const copies = async () => (await api.get('cluster')).groups[0]!.copies;

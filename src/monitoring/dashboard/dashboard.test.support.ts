@@ -9,6 +9,7 @@ import { FakeClock, onlyLogging, SeededRandom, silentLogger, systemClock } from 
 import { MemoryFileSystem } from '../../io/index.ts';
 import { RemotingClient, RequestCode, Tls } from '../../remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../../testing/index.ts';
+import { brokerOf } from '../../testing/whole.test.support.ts';
 import type { ProgressLine, Reads, Writes } from './api.ts';
 import { type ClusterReach, Dashboard, type PortOptions } from './server/dashboard.ts';
 
@@ -94,7 +95,7 @@ export async function world(
   dashboard: Partial<PortOptions> = {},
 ): Promise<{ mq: TestBroker; api: ApiClient }> {
   const mq = await startBroker({ topics: { orders: { readQueueNums: 2, writeQueueNums: 2 } }, ...options });
-  const api = await serve(t, { broker: mq.broker, ...dashboard });
+  const api = await serve(t, { broker: brokerOf(mq), ...dashboard });
   t.after(() => mq.stop());
   return { mq, api };
 }

@@ -4,6 +4,7 @@ import { replayDeadLetters, Worker } from '../../client/index.ts';
 import { silentLogger } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { storeLetters } from '../../testing/dead-letters.test.support.ts';
+import { brokerOf } from '../../testing/whole.test.support.ts';
 import { guardedDashboard, PASSWORD, position, world } from './dashboard.test.support.ts';
 
 const name = 'billing';
@@ -56,7 +57,7 @@ for (const order of [undefined, 'key'] as const) {
 
 test('the page finds and replays dead letters behind thousands of others, and drops a single letter', async (t) => {
   const { mq, api } = await world(t);
-  position(mq.broker, name, 'orders', 0);
+  position(brokerOf(mq), name, 'orders', 0);
   const errors = [...Array(2100).fill('poison'), ...Array(400).fill('away'), ''];
   await storeLetters(mq.broker.internals, { group: name, topic: 'orders' }, errors);
   const { brokers, kinds, pages, read, rows, total } = await api.get('deadLetters', { name, kind: 'away', page: 8 });
@@ -82,7 +83,7 @@ test('the page finds and replays dead letters behind thousands of others, and dr
 
 test('a replay says so if the broker refuses one letter, and replays the others', async (t) => {
   const { mq, api } = await world(t);
-  position(mq.broker, name, 'orders', 0);
+  position(brokerOf(mq), name, 'orders', 0);
   await storeLetters(mq.broker.internals, { group: name, topic: 'orders' }, ['away']);
   await storeLetters(mq.broker.internals, { group: name, topic: '' }, ['away']);
   await api.logIn();
@@ -94,7 +95,7 @@ test('a replay says so if the broker refuses one letter, and replays the others'
 test('a blocking message is moved to the dead letters, and delayed ones are cancelled', async (t) => {
   const { mq, api } = await world(t, { topics: { orders: { readQueueNums: 1, writeQueueNums: 1 } } });
   await mq.publish('orders', 'poison');
-  position(mq.broker, name, 'orders', 0);
+  position(brokerOf(mq), name, 'orders', 0);
   await api.logIn();
   await api.post('move', { group: name, topic: 'orders', queue: 0, offset: 0 });
   assert.equal((await api.get('deadLetters', { name })).rows[0]!.preview, 'poison');

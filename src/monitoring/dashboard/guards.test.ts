@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import { test } from 'node:test';
 import { FakeClock, SeededRandom, systemClock } from '../../common/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
+import { brokerOf } from '../../testing/whole.test.support.ts';
 import { guardedDashboard, PASSWORD, position, serve, world } from './dashboard.test.support.ts';
 
 const MESSAGE = { topic: 'orders', body: 'hello' };
@@ -65,7 +66,7 @@ test('broken requests get a reason, and only the files of the page are served', 
   for (const bytes of ['', '\0\0\0\0', '\x16\x03\x01', 'GET / HT']) {
     await once(connect(port, '127.0.0.1').end(bytes).resume(), 'close').catch(() => {});
   }
-  await assert.rejects(serve(t, { broker: mq.broker, port }), { code: 'PORT_TAKEN' });
+  await assert.rejects(serve(t, { broker: brokerOf(mq), port }), { code: 'PORT_TAKEN' });
   assert.match(await api.raw({ path: '/' }), /<title>Gantry/);
 });
 
@@ -73,7 +74,7 @@ test('odd values are answered or refused, but never fail inside', async (t) => {
   const { mq, api } = await world(t, {}, { clock: systemClock });
   await api.logIn();
   const { offsetId } = await api.post('send', { ...MESSAGE, queue: 0 });
-  position(mq.broker, 'orders', 'orders', 0);
+  position(brokerOf(mq), 'orders', 'orders', 0);
   const random = new SeededRandom(1);
   const pick = <T>(choices: readonly T[]): T => choices[random.int(choices.length)]!;
   const odd = [

@@ -8,6 +8,7 @@ import { until } from '../../common/until.test.support.ts';
 import { RetryLaterError, Worker } from '../../entry/client.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { startCluster } from '../../testing/index.ts';
+import { brokerOf } from '../../testing/whole.test.support.ts';
 import { type ApiClient, guardedDashboard, PASSWORD, serveInFront, world } from './dashboard.test.support.ts';
 import { serveParts } from './index.ts';
 import { Input } from './server/input.ts';
@@ -232,8 +233,8 @@ test('the answer says why there is no list: the group pulls, or the broker still
 
 test('the answer says why there is no list: the broker does not know the request', async (t) => {
   const { api, mq } = await outage(t, 1);
-  const connect = mq.broker.connectLoopback.bind(mq.broker);
-  t.mock.method(mq.broker, 'connectLoopback', (...peer: Parameters<typeof connect>) => {
+  const connect = brokerOf(mq).connectLoopback.bind(brokerOf(mq));
+  t.mock.method(brokerOf(mq), 'connectLoopback', (...peer: Parameters<typeof connect>) => {
     const channel = connect(...peer);
     const ask = channel.ask.bind(channel);
     channel.ask = async (code, ...rest) => {
@@ -270,7 +271,7 @@ test('in front of a cluster, the jobs of all masters are listed and changed, and
   const cluster = await startCluster({ brokers: 2, topics: { orders: { readQueueNums: 1, writeQueueNums: 1 } } });
   const api = await serveInFront(t, cluster.namesrvAddress);
   t.after(() => cluster.stop());
-  for (const { broker } of cluster.members) t.after(serveParts(broker, new FakeClock()));
+  for (const broker of cluster.members.map(brokerOf)) t.after(serveParts(broker, new FakeClock()));
   const worker = failingWorker(cluster.namesrvAddress);
   await start(worker);
   await api.logIn();

@@ -6,13 +6,14 @@ import { QuotaTable } from '../../broker/state/quota/quota-table.ts';
 import { AdminClient, Producer } from '../../client/index.ts';
 import { FakeClock, silentLogger } from '../../common/index.ts';
 import { startCluster } from '../../testing/index.ts';
+import { brokerOf } from '../../testing/whole.test.support.ts';
 import { serveInFront } from './dashboard.test.support.ts';
 import { serveParts } from './index.ts';
 
 test('quotas are set on all masters, summed over them, and survive a failover', async (t) => {
   const cluster = await startCluster({ brokers: 2, replicas: 3, topics: ['orders'] });
   t.after(() => cluster.stop());
-  for (const { broker } of cluster.members) t.after(serveParts(broker, new FakeClock()));
+  for (const broker of cluster.members.map(brokerOf)) t.after(serveParts(broker, new FakeClock()));
   const options = { namesrvAddr: cluster.namesrvAddress, logger: silentLogger };
   const admin = new AdminClient(options);
   const producer = new Producer({ ...options, group: 'p', sendTimeoutMs: 60_000 });

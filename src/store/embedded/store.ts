@@ -15,7 +15,7 @@ import {
   type Warn,
   warningLogger,
 } from '../../common/index.ts';
-import { nodeFileSystem } from '../../io/index.ts';
+import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import {
   decodeMessages,
   decodeOffsetMessageId,
@@ -134,14 +134,18 @@ export class Store {
   static async open(
     directory: string,
     settings: Partial<Omit<MessageStoreConfig, 'storePathRootDir'>> = {},
-    deps: Pick<StoreDependencies, 'clock' | 'fs' | 'logger'> = {},
+    deps: StoreDependencies = {},
   ): Promise<Store> {
     checkArgument('the directory', directory, is.text);
     const given = Object.entries(checkArgument('the settings', settings, is.object));
     const set = Object.fromEntries(given.filter(([, value]) => value !== undefined && value !== null));
     const logger = guardedLogger(deps.logger ?? warningLogger);
-    refuseHalfChangedStore(deps.fs ?? nodeFileSystem, directory);
-    const store = await MessageStore.open({ ...DEFAULTS, ...set, storePathRootDir: directory }, { ...deps, logger });
+    const fs = (deps.fs as FileSystem | undefined) ?? nodeFileSystem;
+    refuseHalfChangedStore(fs, directory);
+    const store = await MessageStore.open(
+      { ...DEFAULTS, ...set, storePathRootDir: directory },
+      { ...deps, fs, logger },
+    );
     return new Store(store, new Appender(store, deps.clock ?? systemClock), logger.warn);
   }
 

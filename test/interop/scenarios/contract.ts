@@ -46,7 +46,10 @@ async function onBrokers(
   const admin = new AdminClient(clientOptions());
   await admin.start();
   try {
-    const requests = new AdminRequests((...request) => admin.client.invokeBroker(...request), PATIENT.requestTimeoutMs);
+    const requests = new AdminRequests(
+      (...request) => admin.instance.invokeBroker(...request),
+      PATIENT.requestTimeoutMs,
+    );
     const brokers = all.map(({ brokerAddr: address, brokerName }) => ({ address, brokerName }));
     const nameServers = [namesrvAddr];
     await use(

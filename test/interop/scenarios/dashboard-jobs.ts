@@ -9,6 +9,7 @@ import { RetryLaterError } from '../../../src/entry/client.ts';
 import { PASSWORD, serveInFront, world } from '../../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { serveParts } from '../../../src/monitoring/dashboard/index.ts';
 import { startCluster } from '../../../src/testing/index.ts';
+import { brokerOf } from '../../../src/testing/whole.test.support.ts';
 import type { Scenario } from '../runner.ts';
 import { until } from '../wait.ts';
 import { button, checkLayout, inBrowser, LOOKS, logIn, see, type Visit } from './dashboard-visit.ts';
@@ -102,7 +103,7 @@ async function endIncident(visit: Visit, use: (control: Locator) => Promise<void
 async function firstScreen(visit: Visit): Promise<void> {
   const cluster = await startCluster({ brokers: 2, topics: [topic] });
   visit.after(() => cluster.stop());
-  for (const { broker } of cluster.members) visit.after(serveParts(broker, systemClock));
+  for (const broker of cluster.members.map(brokerOf)) visit.after(serveParts(broker, systemClock));
   const api = await serveInFront(visit, cluster.namesrvAddress);
   const services = ['bank', 'stock', 'tax', 'courier', 'customs', 'ledger', 'printer'];
   const worker = new Worker({
@@ -160,7 +161,7 @@ async function firstScreen(visit: Visit): Promise<void> {
 async function deadLettersOfTwoBrokers(visit: Visit): Promise<void> {
   const cluster = await startCluster({ brokers: 2, topics: [topic] });
   visit.after(() => cluster.stop());
-  for (const { broker } of cluster.members) visit.after(serveParts(broker, systemClock));
+  for (const broker of cluster.members.map(brokerOf)) visit.after(serveParts(broker, systemClock));
   const api = await serveInFront(visit, cluster.namesrvAddress);
   const group = 'eu|billing';
   const handler = () => Promise.reject(new Error('no card'));

@@ -19,6 +19,7 @@ import {
   world,
 } from '../../../src/monitoring/dashboard/dashboard.test.support.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
+import { brokerOf } from '../../../src/testing/whole.test.support.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
 import { Child } from '../child.ts';
 import type { Env, Suite } from '../runner.ts';
@@ -66,7 +67,7 @@ async function everyPage(visit: Visit): Promise<void> {
     'order-1',
   );
   await mq.publish('long'.repeat(31), 'x');
-  position(mq.broker, 'billing', topic, 0);
+  position(brokerOf(mq), 'billing', topic, 0);
   for (const [look, options] of Object.entries(LOOKS)) {
     const page = await visit.open(api.url, options);
     for (const route of ['cluster', 'messages', ...PAGES]) {
@@ -93,7 +94,7 @@ async function plantNight(visit: Visit): Promise<ApiClient> {
   const own = { namesrvAddr: mq.namesrvAddress, logger: silentLogger };
   const gantry = new Gantry(mq.namesrvAddress);
   const { findings, store } = mq.broker.internals;
-  position(mq.broker, 'archive', 'logs', 0);
+  position(brokerOf(mq), 'archive', 'logs', 0);
   for (let i = 0; i < 40; i++) await mq.publish('logs', 'x'.repeat(3000));
   await mq.advance('80h');
   await until('old files are removed', () => {
@@ -118,11 +119,11 @@ async function plantNight(visit: Visit): Promise<ApiClient> {
   visit.after(release);
   for (let i = 0; i < 8; i++) await mq.publish(topic, { body: `order ${i}`, keys: [`order-${i}`] });
   await until('two groups have committed', () => {
-    mq.broker.answerPulls(topic);
+    brokerOf(mq).answerPulls(topic);
     return mq.lag('billing', topic) + mq.lag('mailer', topic) === 0;
   });
   const { msgId } = await mq.publish(topic, { body: 'reminder', delayLevel: 18 });
-  position(mq.broker, 'audit', topic, 0);
+  position(brokerOf(mq), 'audit', topic, 0);
   for (const words of [`cancel orders ${msgId} --yes`, 'reset audit orders --offset 2 --queue 0 --yes']) {
     await gantry.run(words);
   }
@@ -264,7 +265,7 @@ async function repairConsumer(visit: Visit): Promise<void> {
     topics: { orders: { readQueueNums: 1, writeQueueNums: 1 }, '%RETRY%billing': {} },
   });
   for (const body of ['poison', 'unlucky']) await mq.publish(topic, body);
-  position(mq.broker, 'billing', topic, 0);
+  position(brokerOf(mq), 'billing', topic, 0);
   await mq.advance('2m');
   const page = await visit.open(api.url);
   await page.locator('.notice').getByRole('link', { name: 'billing' }).click();

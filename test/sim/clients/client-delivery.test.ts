@@ -15,6 +15,7 @@ import { CollectingLogger } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { startBroker } from '../../../src/testing/index.ts';
+import { brokerOf } from '../../../src/testing/whole.test.support.ts';
 import { test } from './simulated-process.ts';
 
 const WAIT = { timeoutMs: 20_000 };
@@ -47,7 +48,7 @@ async function start(t: TestContext, count: number, config: object = {}) {
     send: (body: string, queueId = 0, topic = 'T') => producer.send({ topic, body }, { queue: queue(queueId, topic) }),
     async setQueues(topic: string, number: number): Promise<void> {
       await admin.createTopic(topic, queues(number));
-      await broker.broker.registration.registerAll();
+      await brokerOf(broker).registration.registerAll();
     },
     async member(options: Partial<PushConsumerOptions> = {}, topics = ['T']) {
       const got: string[] = [];
@@ -69,8 +70,8 @@ test('a broadcasting member gets the first messages of new queues and topics, al
   const first = await member(BROADCAST, ['T', 'U', 'V']);
   await Promise.all([setQueues('T', 2), setQueues('U', 1)]);
   await Promise.all([send('new queue', 1), send('new topic', 0, 'U')]);
-  await Promise.all(['T', 'U'].map((topic) => first.consumer.client.routes.refresh(topic)));
-  await first.consumer.client.rebalanceNow();
+  await Promise.all(['T', 'U'].map((topic) => first.consumer.instance.routes.refresh(topic)));
+  await first.consumer.instance.rebalanceNow();
   await Promise.all([first.has('new queue'), first.has('new topic')]);
   await first.consumer.close();
   await Promise.all([setQueues('T', 3), setQueues('V', 1)]);
@@ -110,7 +111,7 @@ for (const bodies of ['a', 'ab', 'abc']) {
 test('as in RocketMQ, a filter does not see the messages inside a batch that is stored as one record', async (t) => {
   const { admin, base, broker, producer, started } = await start(t, 1);
   await admin.createTopic('B', { ...queues(1), attributes: { 'queue.type': 'BatchCQ' } });
-  await broker.broker.registration.registerAll();
+  await brokerOf(broker).registration.registerAll();
   const got: string[] = [];
   const handler = (one: { text(): string }) => got.push(one.text());
   const consumer = new PushConsumer({ ...base, group: 'G', consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', handler });
@@ -132,7 +133,7 @@ test('two broadcasting workers with one client id keep their own offsets', async
   await second.consumer.close();
   await send('missed');
   await first.has('missed');
-  await first.consumer.client.consumer('G')!.persistOffsets(true);
+  await first.consumer.instance.consumer('G')!.persistOffsets(true);
   await (await member(BROADCAST)).has('missed');
 });
 

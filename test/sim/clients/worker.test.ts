@@ -209,8 +209,8 @@ for (const kind of ['handler', 'orderlyHandler'] as const) {
     const second = await w.started(w.consumer({ [kind]: w.handler, instanceName: 'z' }));
     await w.add('next 0', 'other 1');
     await w.count(2);
-    await until(() => first.client.consumer('G') === undefined, POLL);
-    await second.client.rebalanceNow();
+    await until(() => first.instance.consumer('G') === undefined, POLL);
+    await second.instance.rebalanceNow();
     assert.deepEqual(w.texts(), ['long 0', 'other 1']);
     w.finish();
     await closing;

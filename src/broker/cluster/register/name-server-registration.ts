@@ -156,10 +156,7 @@ export class NameServerRegistration {
     this.setNameServers(options.nameServers);
   }
 
-  /**
-   * Calls `listener` whenever a name server tells this slave its master's address for clients and its address for
-   * replication.
-   */
+  /** See `RegistrationView`. */
   whenMasterNamed(listener: (masterAddr: string, haServerAddr: string) => void): void {
     this.#masterListeners.push(listener);
   }

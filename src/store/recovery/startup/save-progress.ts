@@ -11,7 +11,7 @@ import { type BoundsByQueue, eachBound, raiseBound, saveQueueBounds } from '../.
 import { cutToLog } from '../truncation/index.ts';
 import type { FoundStore } from './survey.ts';
 
-/** The default of `StoreDependencies.recoverySaveMs`. */
+/** The default of `LoadDependencies.recoverySaveMs`. */
 export const SAVE_EVERY_MS = 1000;
 /** The scan runs at least this many times as long as the last save took. */
 const REST_FACTOR = 4;

@@ -34,7 +34,7 @@ export interface StartDependencies extends DiskDependencies {
   /** Notes how to close something that was opened, in case the start fails. */
   readonly onFailure: (close: () => unknown) => void;
   readonly onDamagedDatabase: () => void;
-  /** See `StoreDependencies.repair`. */
+  /** See `LoadDependencies.repair`. */
   readonly repair: { readonly sources?: FindSources | undefined } | undefined;
 }
 

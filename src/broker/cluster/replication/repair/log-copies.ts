@@ -6,7 +6,7 @@ import { errorText, type Findings, splitEntries } from '../../../../common/index
 import { type LookupNetwork, NameServerList } from '../../../../remoting/discovery/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
 import { addressText } from '../../../../remoting/index.ts';
-import type { LogSource, StoreDependencies } from '../../../../store/index.ts';
+import type { LoadDependencies, LogSource } from '../../../../store/index.ts';
 import { nameServerEntries } from '../../register/find-name-servers.ts';
 import type { Member } from '../role/member.ts';
 import { registeredMembers } from '../role/registered-members.ts';
@@ -45,7 +45,7 @@ export class LogCopies {
     this.#deps = deps;
   }
 
-  get forStore(): StoreDependencies['repair'] {
+  get forStore(): LoadDependencies['repair'] {
     const { config, hasReplicas } = this.#deps;
     const bucket = config.gantryBucket === '' ? [] : [bucketSource(() => this.#bucketLog())];
     const find = async (): Promise<LogSource[]> => [...(hasReplicas ? await this.#replicas() : []), ...bucket];
