@@ -425,9 +425,7 @@ export class AdminClient extends Closable {
       this.instance.warn(`the reset of ${group} to ${timeText(spec.to)}, which is in the future, skips all that waits`);
     }
     if ((await this.#finder.route(topic)).logicQueues.length > 0) {
-      this.instance.warn(
-        `${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`,
-      );
+      this.instance.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
     }
     const masters = await this.#finder.masters(topic);
     const warnOfRetries = (steps: readonly QueueReset[]): void =>
@@ -528,10 +526,7 @@ export class AdminClient extends Closable {
 
   #check<T extends object>(what: string, given: T, rules: Rules<T>): T {
     const { warn } = this.instance;
-    // `names.map(admin.createTopic, admin)` passes an index and the array. Another value, such as the name of a
-    // cluster, is refused, because the call would change all clusters without it.
-    const rule = typeof given === 'number' || Array.isArray(given) ? is.harmless(is.object) : is.orUnset(is.object);
-    return checkFields(checkArgument(what, given, rule, warn) ?? ({} as T), rules, { what, warn });
+    return checkFields(checkArgument(what, given, is.orUnset(is.object), warn) ?? ({} as T), rules, { what, warn });
   }
 
   async #query(topic: string, key: string, options: QueryOptions, unique: boolean): Promise<ReceivedMessage[]> {

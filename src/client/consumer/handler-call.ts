@@ -70,9 +70,4 @@ export class CallContext {
   get signal(): HandlerSignal {
     return this.#call.signal;
   }
-
-  /** A program that was written before the context had a signal may store its own value in this field. */
-  set signal(value: HandlerSignal) {
-    Object.defineProperty(this, 'signal', { value, writable: true, enumerable: true, configurable: true });
-  }
 }

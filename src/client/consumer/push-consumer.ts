@@ -125,8 +125,8 @@ const rulesFor = (options: unknown): Rules<PushConsumerOptions> => ({
   ...HANDLER_RULES,
   ...PULL_RULES,
   ...queueMemberRules(options),
-  handler: is.harmless(is.function),
-  orderlyHandler: is.harmless(is.function),
+  handler: is.orUnset(is.function),
+  orderlyHandler: is.orUnset(is.function),
   listener: is.function,
   orderlyListener: is.function,
   clientRebalance: is.boolean,
@@ -173,9 +173,6 @@ export class PushConsumer extends Closable<'rebalanced' | 'handlerFailed' | 'sta
       'stalled',
     ]);
     this.group = options.group;
-    if ((checked.listener ?? checked.orderlyListener) && (checked.handler ?? checked.orderlyHandler)) {
-      this.instance.warn('a handler in the options of a PushConsumer is ignored, since they have a listener too');
-    }
     this.#member = new PushMember(this.instance, options, this.clientEvents);
     this.#isAwaitedByListener = markListener(
       (options.listener ?? options.orderlyListener)!,
@@ -251,13 +248,12 @@ export class PushConsumer extends Closable<'rebalanced' | 'handlerFailed' | 'sta
 
 /**
  * Returns the options with a listener of our own that wraps the program's function. `markListener` can then rename the
- * wrapper. If a listener is given too, the option `handler` is assumed to be the program's own field, and is ignored.
+ * wrapper.
  * @throws GantryError CONFIG_VALUE
  */
 function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptions): PushConsumerOptions {
   const { listener, orderlyListener } = options;
-  const rivals = (listener ?? orderlyListener) ? [listener, orderlyListener] : [handler, orderlyHandler];
-  if (rivals.filter(Boolean).length !== 1) {
+  if ([handler, orderlyHandler, listener, orderlyListener].filter(Boolean).length !== 1) {
     throw new GantryError(
       'CONFIG_VALUE',
       'exactly one of handler, orderlyHandler, listener and orderlyListener is needed',

@@ -24,7 +24,7 @@ const LEVEL_SECONDS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540,
 
 /** Returns the topic of messages that a group has given up on. */
 export function deadLetterTopic(group: string): string {
-  return dlqTopic(checkArgument('group', group, is.either(is.text, is.finite)));
+  return dlqTopic(checkArgument('group', group, is.text));
 }
 
 export class SendBack {

@@ -89,10 +89,9 @@ const RULES: Rules<OutgoingMessage> = {
   bodyBase64: {
     allowed: 'a string in Base64',
     passes: (value) => typeof value === 'string' && !/[^\w+/=-]/.test(value),
-    isHarmless: true,
   },
   tags: TAG,
-  tag: is.harmless(TAG),
+  tag: TAG,
   keys: {
     ...is.either(is.text, is.listOf(is.text)),
     correct: (value) =>
@@ -113,31 +112,27 @@ const RULES: Rules<OutgoingMessage> = {
   flag: is.orUnset(is.whole(-INT_MAX - 1, INT_MAX)),
   delayLevel: is.whole(0),
   delayMs: is.whole(0),
-  delay: is.harmless(is.whole(0)),
+  delay: is.whole(0),
   delaySeconds: is.whole(0),
   deliverAt: TIME,
-  deliveryTimestamp: is.harmless(TIME),
+  deliveryTimestamp: TIME,
   shardingKey: is.text,
   messageGroup: {
     allowed: 'a string that is not empty',
     passes: (value) => is.text.passes(value) && value !== '',
-    isHarmless: true,
+    mayBeUnset: true,
   },
   priority: is.whole(0, INT_MAX),
   waitStoreMsgOK: is.boolean,
 };
 
-/**
- * Pairs the official gRPC client's names with ours. A program written before we took these names may use them for
- * fields of its own, so one that can't take effect is ignored with a warning.
- */
+/** Pairs the official gRPC client's names with ours. */
 const OTHER_NAMES = [
   ['tag', 'tags'],
   ['delay', 'delayMs'],
   ['deliveryTimestamp', 'deliverAt'],
   ['messageGroup', 'shardingKey'],
 ] as const;
-const DELAYS = ['delayLevel', 'delayMs', 'delaySeconds', 'deliverAt'] as const;
 const CONVERTED_FIELDS: ReadonlySet<string> = new Set([
   'topic',
   'body',
@@ -161,10 +156,10 @@ const RECEIVED_FIELDS: ReadonlySet<string> = new Set(
 );
 
 /**
- * Returns a checked copy of a message, with the active trace context. `mayBeDelayed` is false in a batch or transaction.
+ * Returns a checked copy of a message, with the active trace context.
  * @throws GantryError MESSAGE
  */
-export function checkMessage(given: OutgoingMessage, warn: Warn, mayBeDelayed = true): Message {
+export function checkMessage(given: OutgoingMessage, warn: Warn): Message {
   const isReceived = isRecord(given) && 'offsetMsgId' in given;
   const check = { what: 'the message', warn, code: 'MESSAGE' } as const;
   const fields = checkFields(isReceived ? contentOf(given) : given, RULES, check) as unknown as Record<
@@ -174,15 +169,10 @@ export function checkMessage(given: OutgoingMessage, warn: Warn, mayBeDelayed = 
     OutgoingMessage;
   for (const [theirs, ours] of OTHER_NAMES) {
     if (fields[theirs] === undefined) continue;
-    const isDelay = ours === 'delayMs' || ours === 'deliverAt';
-    const rival = (isDelay ? DELAYS : [ours]).find((name) => fields[name] !== undefined);
-    if (isDelay && !mayBeDelayed) {
-      warn(`${theirs} in the message is ignored, since a batch or transaction cannot be delayed`);
-    } else if (rival === undefined) {
-      (fields as Record<string, unknown>)[ours] = fields[theirs];
-    } else if (fields[rival] !== fields[theirs]) {
-      warn(`${theirs} in the message is ignored, since it has ${rival} too`);
+    if (fields[ours] !== undefined && fields[ours] !== fields[theirs]) {
+      throw new GantryError('MESSAGE', `the message has different values for ${theirs} and ${ours}; give only one`);
     }
+    (fields as Record<string, unknown>)[ours] = fields[theirs];
     delete fields[theirs];
   }
   // With spread syntax, V8 would give each message a hidden class of its own, which slows down all that reads it.
@@ -282,16 +272,13 @@ function copyProperties(
       warn(`the property ${shown(name)} is ${shown(given)}; it must be a string, and is taken as its text`);
     }
     if (typeof name !== 'string' || typeof value !== 'string') {
-      const complaint = `the property ${shown(name)} is ${shown(value)}; names and values must be strings`;
-      // For backward compatibility, a bad entry in a Map causes only a warning.
-      if (!isMap) throw new GantryError('MESSAGE', complaint);
-      warn(`${complaint}, and this one is ignored`);
-    } else if ((isReceived || ofReceived) && DELIVERY_PROPERTIES.has(name)) {
-      if (name === PropertyName.SHARDING_KEY) message.shardingKey ??= value;
-    } else if (isMap && (RESERVED_PROPERTIES.has(name) || name === '' || value === '')) {
-      warn(
-        `the property ${shown(name)} is ignored, since it is ${RESERVED_PROPERTIES.has(name) ? 'reserved by RocketMQ' : 'empty'}`,
+      throw new GantryError(
+        'MESSAGE',
+        `the property ${shown(name)} is ${shown(value)}; names and values must be strings`,
       );
+    }
+    if ((isReceived || ofReceived) && DELIVERY_PROPERTIES.has(name)) {
+      if (name === PropertyName.SHARDING_KEY) message.shardingKey ??= value;
     } else setOwn(own, name, value);
   }
   if (trace === undefined) message.properties = own;
