@@ -93,8 +93,8 @@ test('drain shows a preview, names what it waits for, says when the broker may g
   await group.pull(broker, 0);
   await commit(0);
   assert.match(await run('handover --yes', 1), /the settings of broker-a fix its master/);
-  assert.match(await run('drain broker-a'), /group +G +1 +not consumed in T; no consumer.*Nothing was changed/s);
-  assert.match(await run('drain broker-a --yes', 1), /sends to T, Unread would fail/);
+  assert.match(await run('drain -b broker-a'), /group +G +1 +not consumed in T; no consumer.*Nothing was changed/s);
+  assert.match(await run('drain -b broker-a --yes', 1), /sends to T, Unread would fail/);
   assert.ok(!broker.internals.drain.isOn);
 
   const drain = start('drain -b broker-a --yes --force --grace 0 --ignore Unread');
@@ -102,8 +102,8 @@ test('drain shows a preview, names what it waits for, says when the broker may g
   await commit(1);
   assert.equal(await drain.end(), 0);
   assert.match(drain.stdout, /broker-a is drained, and may go\. It still holds Unread \(1\)\.\n$/);
-  assert.match(await run('drain broker-a --yes --timeout 0', 1), /the drain continues, and waits for: Unread/);
-  assert.equal(JSON.parse(await run(`drain ${broker.address} --undo --json`)).isDraining, false);
+  assert.match(await run('drain -b broker-a --yes --timeout 0', 1), /the drain continues, and waits for: Unread/);
+  assert.equal(JSON.parse(await run(`drain -b ${broker.address} --undo --json`)).isDraining, false);
   assert.equal(await group.send(broker), 0);
 });
 

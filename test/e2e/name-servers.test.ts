@@ -281,5 +281,5 @@ test('commands that change name servers find them through an address server', as
   const gantry = new Gantry(`http://${await w.addressServer(() => nameServer)}/rocketmq/east`);
   assert.deepEqual(await gantry.json('kv set space key value'), { changed: [nameServer], failed: [] });
   assert.match(await gantry.run('config get clusterTest --namesrv'), /clusterTest +false/);
-  assert.match(await gantry.run('writes stop nobody', 1), /no route to a broker named nobody/);
+  assert.match(await gantry.run('writes stop -b nobody', 1), /no route to a broker named nobody/);
 });

@@ -65,12 +65,12 @@ test('values, settings and write permissions of name servers are changed', async
   await until(perm);
   await gantry.run('writes stop -b a');
   assert.equal(await perm(), 4);
-  await gantry.run('writes resume a');
+  await gantry.run('writes resume -b a');
   assert.equal(await perm(), 6);
   await gantry.run(`writes stop -b ${a.address}`);
   assert.equal(await perm(), 4);
   assert.match(await gantry.run('writes stop', 2), /--broker/);
-  assert.match(await gantry.run('writes stop c', 1), /no route to a broker named c/);
+  assert.match(await gantry.run('writes stop -b c', 1), /no route to a broker named c/);
   await gantry.run('kv set space key a:4;b:4');
   assert.match(await gantry.run('kv get space'), /^key +a:4;b:4 +all$/m);
   await gantry.run('kv delete space key');
@@ -87,7 +87,7 @@ test('modes and attributes of groups, figures, traces and maintenance reach the 
   assert.match(Buffer.from(modes.body).toString(), /"mode":\s*"POP",\s*"popShareQueueNum":\s*2/);
   await gantry.run('groups set chat --attributes +lite.bind.topic=orders');
   assert.equal(b.internals.groups.find('chat')!.attributes.get('lite.bind.topic'), 'orders');
-  assert.match(await gantry.run('figures commitlogmaxoffset -b a'), / commitLogMaxOffset +\d+\n$/);
+  assert.match(await gantry.run('stats commitlogmaxoffset -b a'), / commitLogMaxOffset +\d+\n$/);
   assert.match(await gantry.run('maintain timer-engine rocksdb -b a', 1), /timerRocksDBEnable/);
   assert.deepEqual((await gantry.json('maintain export-tables')).changed, [a.address, b.address]);
 
@@ -107,16 +107,17 @@ test('replicas are listed, elected and forgotten through the controller', async 
   const gantry = new Gantry(controller.address);
   const at = `-a ${controller.address}`;
   assert.match(
-    await gantry.run(`replicas show b ${at}`),
+    await gantry.run(`replicas show -b b ${at}`),
     /^b +1 +\S+ +master +yes +yes +1\n.*\nb +3 +\S+ +slave +no /m,
   );
-  assert.match(await gantry.run(`replicas elect b 3 ${at}`, 1), /not both alive and in sync/);
+  assert.match(await gantry.run(`replicas elect -b b 3 ${at}`, 1), /not both alive and in sync/);
   assert.equal((await gantry.json(`replicas elect -b b 2 ${at}`)).masterEpoch, 2);
   assert.equal(await world.master(controller), '2@2');
-  assert.match(await gantry.run(`replicas delete b 3 ${at}`, 1), /still alive/);
+  assert.match(await gantry.run(`replicas delete -b b 3 ${at}`, 1), /still alive/);
   await third.exit();
+  assert.match(await gantry.run(`replicas delete b 3 ${at}`, 2), /^gantry: required option '-b, [^\n]*\n$/);
   await gantry.run(`replicas delete -b b 3 ${at}`);
-  assert.match(await gantry.run(`replicas delete b 3 ${at}`, 1), /has no replica 3, only 1, 2/);
+  assert.match(await gantry.run(`replicas delete -b b 3 ${at}`, 1), /has no replica 3, only 1, 2/);
   assert.match(await gantry.run(`controllers ${at}`), /^\S+ +n0 +\S+ +leader$/m);
   assert.match(await gantry.run(`controllers delete n0 ${at}`, 1), /the only controller/);
 });

@@ -59,7 +59,7 @@ test('a replayed dead letter reaches a group that pops', async () => {
     const giveUp = { group, offset: (await next(3_600_000)).physicalOffset, delayLevel: -1, maxReconsumeTimes: 0 };
     await consumer.instance.invokeBroker(broker.address, RequestCode.CONSUMER_SEND_MSG_BACK, giveUp);
     await brokerOf(broker).registration.registerAll();
-    await gantry.run(`replay ${group}`);
+    await gantry.run(`dead-letters replay ${group}`);
     const again = await next(3_600_000);
     assert.deepEqual([again.topic, again.text(), again.reconsumeTimes], ['jobs', 'hard', 0]);
     assert.equal(broker.broker.internals.groups.has('workers_jobs'), false);
@@ -85,7 +85,7 @@ test('capacity counts on gantryLocalReservedBytes if the log reaches it before i
   await gantry.run(`config set gantryLocalReservedBytes ${100 * 1024 ** 3}`);
   t.after(() => gantry.run('config set gantryLocalReservedBytes 0'));
   assert.match(await gantry.run('capacity --rate 10MB'), /to keep 100\.0 GiB of the log .*\nfull +never/s);
-  assert.match(await gantry.run('capacity --rate 1KB --hours 72'), /to keep 72 hours/);
+  assert.match(await gantry.run('capacity --rate 1KB --keep 72h'), /to keep 72 hours/);
 });
 
 test('wrong input is refused in one line', async () => {

@@ -28,36 +28,30 @@ export function clusterCommand(
     .option('--cluster <name>', 'only the brokers of this cluster');
 }
 
-/**
- * Makes `-b` the required target of a command, for `onBroker`. Releases took the broker as the first argument, which
- * still works but is not shown. `ids` is the usage of the replica ids that may follow.
- */
-export function withTarget(of: Command, ids?: string): Command {
+/** Makes `-b` the required target of a command. `argumentsUsage` describes the arguments that may follow. */
+export function withTarget(of: Command, argumentsUsage?: string): Command {
   const description = 'the broker: its name, or host:port';
   const option = of.options.find(({ short }) => short === '-b');
-  if (option === undefined) of.option('-b, --broker <broker>', description);
-  else option.description = description;
-  of.argument('[broker]').usage(['-b <broker> [options]', ids ?? []].flat().join(' '));
-  return ids === undefined ? of : of.argument(ids.includes('...') ? '[ids...]' : '[id]');
+  if (option === undefined) of.requiredOption('-b, --broker <broker>', description);
+  else option.makeOptionMandatory().description = description;
+  return of.usage(['-b <broker> [options]', argumentsUsage ?? []].flat().join(' '));
 }
 
-/** Wraps the action of a command `withTarget`, so that it gets the name of the broker and the other arguments. */
-export function onBroker<Options>(
-  act: (cluster: Cluster, name: string, options: Options, ids: string[]) => Promise<void>,
+/**
+ * Wraps the action of a command `withTarget`, so that it gets the cluster and the name of the broker, followed by the
+ * arguments and options.
+ */
+export function onBroker<Args extends unknown[]>(
+  act: (cluster: Cluster, name: string, ...args: Args) => Promise<void>,
 ) {
-  return async function (this: Command): Promise<void> {
+  return async function (this: Command, ...args: Args): Promise<void> {
     const { Cluster } = await import('../cluster.ts');
-    const options: ClusterOptions = this.opts();
+    const options: ClusterOptions & { broker: string } = this.opts();
     const { broker, ...anywhere } = options;
-    const [first, ...rest] = this.args;
-    const run = (where: ClusterOptions, name: string, ids: string[]): Promise<void> =>
-      Cluster.use(where, (cluster) => act(cluster, name, options as Options, ids));
-    if (first !== undefined && (broker === undefined || !/^\d+$/.test(first))) return run(options, first, rest);
-    if (broker === undefined) return this.error("required option '-b, --broker <broker>' not specified");
     const settings = broker.includes(':') ? await Cluster.use(options, (one) => one.settings(broker)) : undefined;
     const name = settings?.get('brokerName') ?? broker;
     // A broker that is down must be found through the others, so a name does not narrow the search.
-    return run(name === broker ? anywhere : options, name, first === name ? rest : this.args);
+    await Cluster.use(name === broker ? anywhere : options, (cluster) => act(cluster, name, ...args));
   };
 }
 

@@ -36,10 +36,9 @@ export function addDrain(cluster: Command): void {
     .addOption(ignoreOption())
     .option('--timeout <duration>', 'wait at most this long; the drain continues', timeSpan)
     .option('--no-wait', 'return as soon as the drain has begun')
-    .action(async (released: string | undefined, { broker, ...options }: DrainOptions & ClusterOptions) => {
+    .action(async ({ broker, ...options }: DrainOptions & ClusterOptions & { broker: string }) => {
       // An address stays as it is: it must be that of the master, and needs no name server.
-      const target = released ?? broker ?? drain.error("required option '-b, --broker <broker>' not specified");
       const { Cluster } = await import('../cluster.ts');
-      await Cluster.use(options, async (brokers) => (await import('../drain.ts')).drain(brokers, target, options));
+      await Cluster.use(options, async (brokers) => (await import('../drain.ts')).drain(brokers, broker, options));
     });
 }

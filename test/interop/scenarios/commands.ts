@@ -30,7 +30,7 @@ async function run(env: Env): Promise<void> {
     assert.notEqual((await send(a.brokerAddr)).code, 0);
 
     await gantry.run('groups mode shop ledger pop');
-    await gantry.run('writes stop b');
+    await gantry.run('writes stop -b b');
     await gantry.run('kv set space key value');
     assert.match(await gantry.run('kv get space'), /^key +value +all$/m);
     await gantry.run('acl delete shop Group:shop');

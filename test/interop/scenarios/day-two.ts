@@ -143,7 +143,10 @@ const drained: Scenario = {
     const leaving = await env.startBroker('gantry', { namesrvAddr, brokerName: 'leaving', smallFiles: true });
     await underLoad(env, staying, async () => {
       const gantry = new Gantry(namesrvAddr);
-      assert.match(await gantry.run('cluster drain leaving --yes --timeout 4m'), /leaving is drained, and may go\.\n$/);
+      assert.match(
+        await gantry.run('cluster drain -b leaving --yes --timeout 4m'),
+        /leaving is drained, and may go\.\n$/,
+      );
       await leaving.stop();
     });
   },
@@ -160,7 +163,7 @@ const withJava: Scenario = {
     const gantry = new Gantry(namesrvAddr);
     assert.match(await gantry.run(`cluster handover -b ${first!.addr} --yes`, 1), /no: it is RocketMQ's broker/);
     assert.match(await gantry.run(`cluster handover -b ${java.addr} --yes`, 1), /cannot hold and forward sends/);
-    assert.match(await gantry.run(`cluster drain ${java.addr}`, 1), /cannot be drained/);
+    assert.match(await gantry.run(`cluster drain -b ${java.addr}`, 1), /cannot be drained/);
 
     const [second] = await startMembers(env, namesrvAddr, [conf]);
     await untilInSync(controllerAddr, NAME, 3);
