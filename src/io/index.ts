@@ -16,7 +16,6 @@ export { gather, gatherCached, gatheredBytes } from './gather.ts';
 export { withHomeFolder } from './home-path.ts';
 export { findSaved, loadSaved } from './json-file.ts';
 export { lockStore } from './lock/store-lock.ts';
-export { SimulatedEngine } from './memory-database/simulated-engine.ts';
 export type { FaultRule, Hold, InjectedFault, Operation } from './memory-faults.ts';
 export { MemoryFileSystem } from './memory-file-system.ts';
 export { ANY_NAME, foldName, holdsAnyName, type NameRules, nameFault, whyForbidden } from './name-rules.ts';

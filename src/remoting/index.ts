@@ -1,14 +1,6 @@
 // Most bodies are JSON, so the JSON functions are exported here too.
 
-export {
-  type JsonObject,
-  type JsonValue,
-  type ParseJsonOptions,
-  parseJson,
-  SlabPool,
-  toJson,
-  toJsonBytes,
-} from '../common/index.ts';
+export { type JsonObject, type JsonValue, parseJson, SlabPool, toJson, toJsonBytes } from '../common/index.ts';
 export { addressText, hostBytes, ipBytes, plainIp, splitAddress } from './address.ts';
 export { MAX_TABLE_FRAME_BYTES } from './answer-limit.ts';
 export {
@@ -21,18 +13,14 @@ export {
   MAX_ANSWER_BYTES,
   ROOM_BYTES,
 } from './answer-memory.ts';
-export { decodeBinaryHeader, encodeBinaryHeader } from './binary-header.ts';
 export { refuseBody, withBodyLimit } from './body-limit.ts';
 export { BrokerError } from './broker-error.ts';
 export { selfSignedCertificate } from './certificate.ts';
 export { expiryFields, expiryFinding, watchCertificates } from './certificate-expiry.ts';
-export { COPY_LIMIT } from './channel-output.ts';
 export {
   FLAG_ONEWAY,
   FLAG_RESPONSE,
-  FRAME_LIMIT,
   isPopTooLate,
-  LANGUAGE_NAMES,
   LanguageCode,
   MQ_VERSION,
   NO_MESSAGES,
@@ -42,17 +30,15 @@ export {
   ResponseCode,
   SerializeType,
 } from './codes.ts';
-export { type ConnectionLimits, DEFAULT_LIMITS } from './connection-hub.ts';
 export { DescriptorReserve } from './descriptor-reserve.ts';
 export { type Dial, dial, keepAlive, type Network, systemNetwork } from './dial.ts';
 export { decodeFrame } from './frame.ts';
 export { FrameWriter } from './frame-writer.ts';
 export { waitForClientsToLeave } from './graceful-stop.ts';
 export { type HeaderLayout, HeaderLayouts } from './header-layouts.ts';
-export { decodeJsonHeader } from './header-scanner.ts';
 export { booleanOf, HeaderView, missingText, notANumberText } from './header-view.ts';
 export { InputTurns } from './input-turns.ts';
-export { unescapeInto, unescapeText } from './json-unescape.ts';
+export { unescapeInto } from './json-unescape.ts';
 export { KeptBody } from './kept-body.ts';
 export { PROBE_FIELD } from './link-watch.ts';
 export { type AnswerListener, LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';

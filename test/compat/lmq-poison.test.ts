@@ -43,7 +43,7 @@ test('one multi-dispatch message stops every topic', async () => {
   assert.equal(first.store.watermarks.dispatched, manifest.endOfData);
   const odd = await assertDispatched(first.store);
   assert.ok(odd > 10);
-  assert.equal(first.store.oddities, odd);
+  assert.equal(first.store.ignoredProperties, odd);
   assert.equal(first.store.maxOffsetInQueue('notlmq', 0), 0);
   const [warning, ...more] = first.logger.texts('warn').filter((text) => text.includes('notlmq'));
   assert.match(

@@ -209,16 +209,6 @@ export class RuntimeConfig {
     return { changes, remark: remark || `several brokers share ${settings.file.path}, so make the change there too` };
   }
 
-  /**
-   * Saves settings that only a start reads. `accept` is called with all values that would then be saved for the next
-   * start. It may throw to refuse the change.
-   * @throws GantryError as `change` does.
-   */
-  saveForNextStart(changes: ReadonlyArray<{ key: string; value: string }>, accept: (values: object) => void): void {
-    const body = changes.reduce((before, { key, value }) => editProperties(before, key, value), '');
-    this.change(Buffer.from(body), 'a request', this.dataVersion.timestamp, (_, values) => accept(values));
-  }
-
   #requireAllowed(changes: ReadonlyArray<{ key: string }>): void {
     const blackList = this.#options.blackList.split(';');
     if (changes.some(({ key }) => blackList.includes(key))) {

@@ -33,9 +33,7 @@ export async function isYoungQueue(store: MessageStore, topic: string, queueId: 
   return first.status === GetMessageStatus.FOUND && !first.suggestPullingFromSlave;
 }
 
-/**
- * Copies selected records like `MessageStore.copyRecords`, loading data from disk if necessary. Rejects if that fails.
- */
+/** Copies selected records like `Cursor.copy`, loading data from disk if necessary. Rejects if that fails. */
 export async function copyLater(store: MessageStore, result: GetResult, target: Uint8Array): Promise<void> {
   await store.cursor(result).copy(target, 0);
 }

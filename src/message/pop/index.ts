@@ -40,7 +40,6 @@ export {
   encodeAckMsg,
   encodeBatchAckMsg,
   encodeCheckPoint,
-  indexOfAck,
   mergeKey,
   offsetByIndex,
   type PopCheckPoint,

@@ -64,17 +64,6 @@ export function reviveTimeOf(ck: PopCheckPoint): number {
   return ck.popTime + ck.invisibleTimeMs;
 }
 
-/**
- * Returns the index of an offset among the messages of a check point, or -1 if it is not among them. RocketMQ calls
- * this indexOfAck.
- */
-export function indexOfAck(ck: PopCheckPoint, ackOffset: number): number {
-  const diff = ackOffset - ck.startOffset;
-  if (diff < 0) return -1;
-  if (ck.offsetDiffs.length === 0) return diff < ck.num ? diff : -1;
-  return ck.offsetDiffs.indexOf(diff);
-}
-
 /** Returns the queue offset of the message at `index`. RocketMQ calls this ackOffsetByIndex. */
 export function offsetByIndex(ck: PopCheckPoint, index: number): number {
   return ck.startOffset + (ck.offsetDiffs.length === 0 ? index : ck.offsetDiffs[index]!);

@@ -63,20 +63,16 @@ test('what is no check point and no acknowledgement is said to be none', () => {
   for (const json of [...odd, '{"t":"T","c":"G","aol":{}}']) assert.equal(pop.decodeBatchAckMsg(json), undefined, json);
 });
 
-test('the place of an acknowledgement goes by the offsets, which a filter may have torn apart', () => {
+test('a check point gives the offset of each message, also if a filter has left gaps between them', () => {
   const ck = { ...pop.decodeCheckPoint(CHECK_POINT)!, startOffset: 10, offsetDiffs: [0, 4, 9], num: 3 };
-  assert.deepEqual(
-    [9, 10, 11, 14, 19, 20].map((offset) => pop.indexOfAck(ck, offset)),
-    [-1, 0, -1, 1, 2, -1],
-  );
   assert.deepEqual(
     [0, 1, 2].map((index) => pop.offsetByIndex(ck, index)),
     [10, 14, 19],
   );
   const old = { ...ck, offsetDiffs: [] };
   assert.deepEqual(
-    [9, 10, 12, 13].map((offset) => pop.indexOfAck(old, offset)),
-    [-1, 0, 2, -1],
+    [0, 1, 2].map((index) => pop.offsetByIndex(old, index)),
+    [10, 11, 12],
   );
 });
 

@@ -3,18 +3,14 @@
 export { readCopy, writeTable } from './copies.ts';
 export {
   BROADCAST_SUFFIX,
-  type DamagedRow,
   ENTRY_FIELDS,
   groupAt,
   layoutOf,
   layoutsIn,
   TABLE_LAYOUTS,
   TABLE_NAMES,
-  type TableCopy,
-  type TableDependencies,
   type TableLayout,
   type TableName,
-  type TableSettings,
   tableFileName,
   tablePaths,
 } from './layouts.ts';

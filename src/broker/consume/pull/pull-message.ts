@@ -1,6 +1,6 @@
 // Answers PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361). RocketMQ calls this PullMessageProcessor.
 //
-//   checks ─► select (positions) ─► answer's header ─► copyRecords, straight into the answer
+//   checks ─► select (positions) ─► answer's header ─► copy, straight into the answer
 //                │ nothing there, and the client may wait ─► held until a message arrives or time is up (longpolling/)
 //                └ bytes must come from disk first ─► the pull runs again once they are read
 //

@@ -42,7 +42,7 @@ test('one multi-dispatch message with odd names: its own queue and the valid lig
   const ends = ['%LMQ%a', '%LMQ%b', long, 'Other'].map((queue) => Number(store.maxOffsetInQueue(queue, 0)));
   assert.deepEqual(ends, [1, 2, 0, 0]);
   assert.equal(store.maxOffsetInQueue('P', 0), 3);
-  assert.equal(store.oddities, 3);
+  assert.equal(store.ignoredProperties, 3);
   await store.close();
   const { fs } = world.broker;
   assert.equal(fs.stat('/store/abort'), undefined, 'all of it is on disk');

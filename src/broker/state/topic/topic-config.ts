@@ -46,8 +46,6 @@ const NO_ATTRIBUTES: ReadonlyMap<string, string> = new Map();
 
 export class TopicConfig {
   readonly topicName: string;
-  /** The name in UTF-8, as records store it. */
-  readonly nameBytes: Uint8Array;
   readonly readQueueNums: number;
   readonly writeQueueNums: number;
   readonly perm: number;
@@ -70,7 +68,6 @@ export class TopicConfig {
 
   constructor(topicName: string, fields: TopicConfigFields = {}) {
     this.topicName = topicName;
-    this.nameBytes = Buffer.from(topicName, 'utf8');
     this.readQueueNums = fields.readQueueNums ?? 16;
     this.writeQueueNums = fields.writeQueueNums ?? 16;
     this.perm = fields.perm ?? Perm.READ | Perm.WRITE;
