@@ -30,7 +30,7 @@ const SUBJECT_TYPE_USER = 1;
 export class AccountStore implements Accounts {
   /** The users that the settings name, and that a start creates if they have never existed. */
   readonly fromSettings: Set<string> = new Set();
-  /** @internal The users that a request had deleted before this start. */
+  /** The users that a request had deleted before this start. */
   readonly deletedAtStart: Set<string> = new Set();
   /** Whether this broker is a slave, which gets the changes of its master too. */
   isCopy: () => boolean = () => false;

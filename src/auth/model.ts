@@ -43,9 +43,9 @@ export interface Need {
   readonly actions: readonly Action[];
   /** True for very frequent requests. The audit log names them only if they are refused. */
   readonly isRoutine?: boolean;
-  /** True for a read of one of the broker's own topics, which holds messages or errors of all other topics. @internal */
+  /** True for a read of one of the broker's own topics, which holds messages or errors of all other topics. */
   readonly showsOtherTopics?: boolean;
-  /** True if it is granted unless an entry denies it. @internal */
+  /** True if it is granted unless an entry denies it. */
   readonly isImplied?: boolean;
 }
 

@@ -13,7 +13,7 @@ const PROBE_MS = 5000;
 
 export interface CountedConnection {
   readonly isOpen: boolean;
-  /** Asks the peer for any answer. The result tells whether the peer has been silent since. @internal */
+  /** Asks the peer for any answer. The result tells whether the peer has been silent since. */
   probe?(): () => boolean;
   close(reason: string): void;
   onClose?(listener: () => void): void;

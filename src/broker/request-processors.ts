@@ -74,7 +74,7 @@ export interface ProcessorServices {
 export interface Processors {
   readonly hold: PullRequestHold;
   readonly routes: TopicRoutes;
-  /** @internal Only a broker whose group elects its master has this. */
+  /** Only a broker whose group elects its master has this. */
   readonly departure: Departure | undefined;
   /** The server must call this at the end of each turn. */
   readonly endTurn: (isEarly: boolean) => void;

@@ -227,7 +227,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** @internal Returns a function that is true at most once in each interval, and not in the first. It paces progress lines. */
+/** Returns a function that is true at most once in each interval, and not in the first. It paces progress lines. */
 export function onceEvery(clock: Pick<Clock, 'monotonic'>, intervalMs: number): () => boolean {
   let last = clock.monotonic();
   return () => {

@@ -36,7 +36,7 @@ export const ErrorCode = {
 
 export type ErrorCode = keyof typeof ErrorCode;
 
-/** Tells failures apart that share a code, so that no branch has to read the message. @internal */
+/** Tells failures apart that share a code, so that no branch has to read the message. */
 export type ErrorDetail =
   | 'connect-failed'
   | 'connect-timeout'
@@ -47,7 +47,7 @@ export type ErrorDetail =
   | 'jobs-unsupported'
   | 'group-pulls';
 
-/** Gives an error its detail, which is not enumerable. @internal */
+/** Gives an error its detail, which is not enumerable. */
 export function withDetail(error: GantryError, detail: ErrorDetail | undefined): GantryError {
   return Object.defineProperty(error, 'detail', { value: detail });
 }

@@ -50,7 +50,6 @@ export class MemoryFileHandle implements FileHandle {
     );
   }
 
-  /** @internal */
   readCached(target: Uint8Array, targetStart: number, length: number, position: number): number {
     const isUsable = this.#open && this.#epoch === this.#disk.epoch && !this.#disk.isDown;
     if (!isUsable || !blocksOf(position, length).every((block) => this.#cached?.has(block))) return 0;

@@ -121,7 +121,7 @@ export class PropertyTable {
     else this.#append(pair, name.hash, 0, nameLength, nameLength + 1, end);
   }
 
-  /** Removes a property if it is there. @internal */
+  /** Removes a property if it is there. */
   removeNamed(name: NameBytes): void {
     const index = this.find(name);
     if (index >= 0) this.remove(index);

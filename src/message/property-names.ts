@@ -55,11 +55,11 @@ export const PropertyName = {
   CRC32: '__CRC32#',
   /** Gantry's own: what the handler threw at the last delivery of a retry or dead letter. */
   LAST_ERROR: 'GANTRY_LAST_ERROR',
-  /** Gantry's own: the message's id, while its retry waits in the timer under an id of its own. @internal */
+  /** Gantry's own: the message's id, while its retry waits in the timer under an id of its own. */
   REAL_UNIQ_KEY: 'GANTRY_REAL_UNIQ_KEY',
-  /** Gantry's own: the id that a retry had in the timer. @internal */
+  /** Gantry's own: the id that a retry had in the timer. */
   TIMER_ID: 'GANTRY_TIMER_ID',
-  /** Gantry's own: the pop whose failure has put a retry into the timer. @internal */
+  /** Gantry's own: the pop whose failure has put a retry into the timer. */
   FAILED_POP: 'GANTRY_FAILED_POP',
 } as const;
 

@@ -126,10 +126,7 @@ export function isWaitingTopic(topic: string): boolean {
   return isHalfTopic(topic) || [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC].includes(topic);
 }
 
-/**
- * Returns whether the broker keeps messages of other topics in a topic, or the errors with which they have failed.
- * @internal
- */
+/** Returns whether the broker keeps messages of other topics in a topic, or the errors with which they have failed. */
 export function holdsOtherTopics(topic: string): boolean {
   return isWaitingTopic(topic) || isReviveTopic(topic);
 }
@@ -207,7 +204,6 @@ export function topicNameFault(topic: string): string | undefined {
 /**
  * Returns whether a message that has waited in the timer or at a delay level may be stored in a topic of this name. With
  * enableRetryTopicV2, the broker names a retry topic `%RETRY%group+topic`, although no client may create such a topic.
- * @internal
  */
 export function isDeliverableTopicName(topic: string): boolean {
   return topicNameFault(isRetryTopic(topic) ? topic.replace('+', '_') : topic) === undefined;
@@ -272,7 +268,6 @@ export function replyTopic(cluster: string): string {
 
 /**
  * Returns whether a topic holds the records of pops. Its name ends with that of the cluster, which may have changed.
- * @internal
  */
 export function isReviveTopic(topic: string): boolean {
   return topic.startsWith(REVIVE_TOPIC_PREFIX);

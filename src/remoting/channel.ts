@@ -112,7 +112,6 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   #activeAt: number;
 
   inFlight = 0;
-  /** @internal */
   readonly requests: OutgoingRequests;
   readonly #closeListeners: Array<() => void> = [];
   readonly #sink: FrameSink = (buffer, start, end) => this.#frame(buffer, start, end);
@@ -602,12 +601,10 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.requests.request(code, ext, body, timeoutMs, done);
   }
 
-  /** @internal */
   get isUnreachable(): boolean {
     return this.requests.isUnreachable;
   }
 
-  /** @internal */
   onReplaced(fn: ReplacedListener): void {
     this.requests.replacedListeners.push(fn);
   }

@@ -281,7 +281,7 @@ export class FrameDispatcher {
     this.#fallback = handler;
   }
 
-  /** Handles the copy that `Request.hold` has made. @internal */
+  /** Handles the copy that `Request.hold` has made. */
   handleHeld(channel: ServedChannel, frame: Buffer): void {
     this.#heldHeader ??= new HeaderView();
     const header = this.#heldHeader;

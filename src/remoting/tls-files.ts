@@ -97,7 +97,6 @@ export class TlsFiles {
   /**
    * A chain ends with its first certificate to expire. A trust file may hold authorities that nobody uses, so only those
    * count that have signed one of `own`, if there are any, and of them the last.
-   * @internal
    */
   expiries(own: readonly X509Certificate[]): Expiry[] {
     const { certPath, trustCertPath } = this.#paths;

@@ -92,7 +92,7 @@ export class Tls implements TlsDialer {
     return client?.trustCertPath === undefined ? options : { ...options, checkServerIdentity: () => undefined };
   }
 
-  /** @internal Returns when each file of certificates that is in use expires, the earliest first. */
+  /** Returns when each file of certificates that is in use expires, the earliest first. */
   expiries(): Expiry[] {
     const sides = [this.#serverFiles, this.#clientFiles].filter((files) => files !== undefined);
     const own = sides.flatMap((files) => certificatesIn(String(files.current().given.cert)));

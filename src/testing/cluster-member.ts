@@ -31,7 +31,6 @@ export interface TestMember {
   readonly disk: MemoryDisk;
 }
 
-/** @internal */
 export interface MemberDependencies {
   readonly clock: Clock;
   readonly random: Random;
@@ -52,7 +51,6 @@ const NOTICES: ReadonlySet<number> = new Set([
   RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE,
 ]);
 
-/** @internal */
 export class Member implements TestMember {
   readonly name: string;
   readonly brokerName: string;

@@ -9,10 +9,9 @@ import type { MemoryFileSystem } from '../io/index.ts';
  */
 export type CrashKind = 'kill' | 'power cut';
 
-/** @internal */
 export const CRASH_KIND: Rule = is.oneOf('kill', 'power cut');
 
-/** @internal Returns a disk with what has survived. */
+/** Returns a disk with what has survived. */
 export function crashDisk(disk: MemoryFileSystem, kind: CrashKind, random: Random): MemoryFileSystem {
   if (kind === 'kill') disk.kill(random);
   else disk.powerCut(random);

@@ -24,7 +24,6 @@ export interface Faults {
   dropAnswers: boolean;
 }
 
-/** @internal */
 export const FAULT_RULES: Rules<Faults> = {
   slow: is.harmless(is.number()),
   busy: is.boolean,

@@ -25,7 +25,6 @@ import { Publisher } from './publisher.ts';
 import { makeTopicsReady } from './ready-topics.ts';
 import { TestHelpers } from './test-helpers.ts';
 
-/** @internal */
 export interface TestBrokerDependencies {
   readonly broker: Broker;
   readonly proxy: GrpcProxy;

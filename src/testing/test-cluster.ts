@@ -21,7 +21,6 @@ import { type Faults, faultsOfAll } from './faults.ts';
 import { committedOffset, jobsCounted } from './progress.ts';
 import { type TestHelperDependencies, TestHelpers } from './test-helpers.ts';
 
-/** @internal */
 export interface TestClusterDependencies extends Omit<TestHelperDependencies, 'masters' | 'elected'> {
   /** Holds the members of each group, by the group's name. */
   readonly groups: ReadonlyMap<string, readonly Member[]>;

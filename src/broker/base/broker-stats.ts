@@ -61,7 +61,7 @@ export class BrokerStats {
   putRefused = 0;
   /** Counts the repeated sends that were recognised and not stored again. */
   putDuplicates = 0;
-  /** With send de-duplication, it returns how far back sends are recognised. @internal */
+  /** With send de-duplication, it returns how far back sends are recognised. */
   deduplicationReachMs: (() => number) | undefined = undefined;
   /** These count pulls with and without messages, and delivered messages. */
   getFound = 0;

@@ -43,11 +43,8 @@ import { ChangeFile, type ChangingTable, markOf } from './change-file.ts';
 import { asIoError, type Save, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
 export interface ConfigDependencies extends DiskDependencies {
-  /** @internal */
   readonly findings: Findings;
-  /** @internal */
   readonly failStop: FailStop;
-  /** @internal */
   readonly recordEvent: RecordEvent;
   /** This is `<storePathRootDir>/config`. It is created if it is missing. */
   readonly folder: string;
@@ -142,7 +139,7 @@ export abstract class ConfigManager {
     return this.#changes !== this.#saved;
   }
 
-  /** Whether the last save in the background has failed. @internal */
+  /** Whether the last save in the background has failed. */
   get hasFailed(): boolean {
     return this.#hasFailed;
   }

@@ -24,7 +24,6 @@ export abstract class KeyedManager extends ConfigManager {
 
   /**
    * Reports an entry that a request has named without changing it. The request may repeat one that was not replicated.
-   * @internal
    */
   entryNamed(key: string): void {
     for (const listener of this.#listeners) listener(key);

@@ -31,7 +31,7 @@ export interface InternalMessage {
   properties: Map<string, string>;
   /** If false, the response doesn't wait for a flush. */
   waitStoreMsgOK: boolean;
-  /** Set if a client has just sent the message. The store's limits for new messages apply only then. @internal */
+  /** Set if a client has just sent the message. The store's limits for new messages apply only then. */
   isNew?: boolean;
 }
 

@@ -66,7 +66,7 @@ export class RuntimeConfig {
     for (const table of options.tables) options.settings.follow(table);
   }
 
-  /** Whether this release has a setting of this name. @internal */
+  /** Whether this release has a setting of this name. */
   knows(name: string): boolean {
     return this.#options.settings.knows(name);
   }
@@ -129,7 +129,7 @@ export class RuntimeConfig {
     return this.#options.settings.file?.isTemporary === true;
   }
 
-  /** Whether a deployment may undo the changes that are saved in the file. @internal */
+  /** Whether a deployment may undo the changes that are saved in the file. */
   get mayFileBeReset(): boolean {
     return this.#options.settings.file?.mayBeReset === true;
   }

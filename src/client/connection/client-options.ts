@@ -105,7 +105,6 @@ function completeLogger(value: unknown): Logger | undefined {
   return methods.length > 0 ? { ...silentLogger, ...Object.fromEntries(methods) } : undefined;
 }
 
-/** @internal */
 export const CLIENT_RULES: Rules<ClientOptions> = {
   ...SECURITY_RULES,
   namesrvAddr: { ...is.text, allowed: 'a string such as "host:port;host:port"' },
@@ -144,14 +143,11 @@ type Converted = keyof SecurityOptions | keyof Zone | 'namesrvAddr' | 'instanceN
 
 export interface ClientSettings extends ClientSecurity, Zone, Required<Omit<ClientOptions, Converted>> {
   readonly fs: FileSystem;
-  /** @internal */
   readonly findings: Findings;
-  /** @internal */
   readonly failStop: FailStop;
   /** The entries of `namesrvAddr`. Some may still have to be looked up. */
   namesrvAddrs: string[];
   instanceName: string | undefined;
-  /** @internal */
   network: Network | undefined;
 }
 

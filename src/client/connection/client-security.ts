@@ -19,7 +19,6 @@ export interface SecurityOptions {
   tls?: boolean | ConnectionOptions | TlsDialer | undefined;
 }
 
-/** @internal */
 export const SECURITY_RULES: Rules<SecurityOptions> = {
   credentials: {
     allowed: 'null, or an object with the strings accessKey and secretKey',

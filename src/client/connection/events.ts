@@ -77,7 +77,6 @@ export interface ClientEvents {
 export type EventName = keyof ClientEvents;
 export type EventListener<Name extends EventName> = (event: ClientEvents[Name]) => unknown;
 
-/** @internal */
 export class Events {
   readonly #logger: Logger;
   readonly #names: readonly EventName[];

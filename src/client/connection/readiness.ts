@@ -35,10 +35,10 @@ export interface Readiness {
   readonly problems: readonly ReadinessProblem[];
 }
 
-/** @internal Something that the client itself knows to be wrong. With a fatal problem it is not ready. */
+/** Something that the client itself knows to be wrong. With a fatal problem it is not ready. */
 export type OwnProblem = ReadinessProblem & { readonly isFatal: boolean };
 
-/** @internal What a client needs in order to be ready. */
+/** What a client needs in order to be ready. */
 export interface ReadinessNeeds {
   /** Without topics, a producer or consumer needs any master. An admin client, which has no list, needs none. */
   readonly topics?: readonly string[];
@@ -49,12 +49,11 @@ export interface ReadinessNeeds {
   own?(): OwnProblem[];
 }
 
-/** @internal */
 export const READINESS_RULES: Rules<ReadinessOptions> = { timeoutMs: is.number(1), waitMs: is.number(0) };
-/** Kubernetes gives a probe one second by default. @internal */
+/** Kubernetes gives a probe one second by default. */
 export const READINESS_TIMEOUT_MS = 900;
 
-/** One check. All its requests share one deadline. @internal */
+/** One check. All its requests share one deadline. */
 export class ReadinessCheck {
   readonly #client: ClientInstance;
   readonly #timeoutMs: number;

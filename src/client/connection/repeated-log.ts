@@ -42,7 +42,7 @@ export class RepeatedLog {
     this.#warnings.warn(subject, `${text}${more}`);
   }
 
-  /** Warns of a mistake in the program, which would be the same each time. @internal */
+  /** Warns of a mistake in the program, which would be the same each time. */
   once(subject: string, text: string): void {
     if (this.#saidOnce.has(subject) || this.#saidOnce.size >= MAX_SUBJECTS) return;
     this.#saidOnce.add(subject);

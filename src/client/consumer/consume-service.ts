@@ -93,7 +93,7 @@ export class ConsumeService {
     return this.#pool.stop();
   }
 
-  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. @internal */
+  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. */
   async consumeDirectly(messages: ReceivedMessage[], call: HandlerCall): Promise<ConsumeStatus | undefined> {
     return await this.#options.listener(messages, new ConcurrentContext(call));
   }
@@ -161,13 +161,12 @@ export class ConsumeService {
   }
 }
 
-/** @internal */
 export class ConcurrentContext extends CallContext implements ConsumeContext {
   delayLevelWhenNextConsume = 0;
   ackIndex: number = Number.MAX_SAFE_INTEGER;
 }
 
-/** Returns how many of its `count` messages a listener that has succeeded has consumed. @internal */
+/** Returns how many of its `count` messages a listener that has succeeded has consumed. */
 export function doneCount({ ackIndex }: ConsumeContext, count: number): number {
   return Math.trunc(Math.min(Math.max(ackIndex, -1), count - 1) + 1) || 0;
 }

@@ -8,7 +8,6 @@ export type HandlerSignal = typeof globalThis extends { AbortSignal: { prototype
   ? Signal
   : AbortSignalLike;
 
-/** @internal */
 export class HandlerCall {
   readonly queue: MessageQueue;
   /** The id of its first message. */
@@ -57,7 +56,7 @@ export class HandlerCall {
   }
 }
 
-/** What a handler sees of its call. @internal */
+/** What a handler sees of its call. */
 export class CallContext {
   readonly queue: MessageQueue;
   readonly #call: HandlerCall;

@@ -26,7 +26,7 @@ export interface ListenerOptions extends BaseDependencies {
   telemetry: Telemetry;
   retries: RetryPlanner;
   stalls: StallWatch;
-  /** The calls that the consumer waits for, the oldest first. @internal */
+  /** The calls that the consumer waits for, the oldest first. */
   running: Set<HandlerCall>;
 }
 
@@ -56,7 +56,7 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
     this.#options = options;
   }
 
-  /** Returns undefined if the listener has succeeded. Failures are logged. @internal */
+  /** Returns undefined if the listener has succeeded. Failures are logged. */
   call(messages: readonly ReceivedMessage[], context: C, call: HandlerCall): Promise<Failure | undefined> {
     const { clock, running, timeoutMs } = this.#options;
     call.beganAt = clock.monotonic();

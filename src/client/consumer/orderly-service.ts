@@ -122,7 +122,7 @@ export class OrderlyService {
     this.#pool.add(taken);
   }
 
-  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. @internal */
+  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. */
   async consumeDirectly(messages: ReceivedMessage[], call: HandlerCall): Promise<OrderlyStatus | undefined> {
     return await this.#options.listener(messages, new OrderedContext(call));
   }

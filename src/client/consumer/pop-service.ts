@@ -45,7 +45,6 @@ export interface PopLimits {
   popThresholdForQueue?: number;
 }
 
-/** @internal */
 export interface PopServiceOptions extends PopLimits, ListenerOptions {
   listener: MessageListener;
   /** False for a listener, which may fail by returning a status. */
@@ -96,7 +95,6 @@ interface Task {
   readonly poppedAt: number;
 }
 
-/** @internal */
 export class PopService {
   readonly calls: ListenerCalls<ConsumeContext, ConsumeStatus>;
   readonly sources: PopSources;

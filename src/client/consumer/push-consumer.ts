@@ -99,7 +99,7 @@ export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLim
   closeTimeoutMs?: number;
 }
 
-/** The rules for the options that a Worker has too. @internal */
+/** The rules for the options that a Worker has too. */
 export const HANDLER_RULES: Rules<
   ClosableOptions &
     PopLimits &
@@ -271,7 +271,6 @@ function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptio
 /**
  * If a handler returns a listener's failure status, such as RECONSUME_LATER, that counts as a failure, and the message
  * is not acknowledged.
- * @internal
  */
 export function listenerOf<C, const S>(handler: MessageHandler<C>, success: S, failure: S) {
   return async ([message]: readonly ReceivedMessage[], context: C): Promise<S> =>

@@ -55,7 +55,7 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   readonly #events: Events;
   readonly #timestamp: number;
   readonly #pullLoop: PullLoop;
-  /** @internal The same object as `store`, if the member broadcasts. */
+  /** The same object as `store`, if the member broadcasts. */
   readonly localOffsets: LocalOffsetStore | undefined;
   /** The topics that a broadcasting member reads for the first time, until their first rebalance has ended. */
   readonly #newTopics = new Set<string>();

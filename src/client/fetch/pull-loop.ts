@@ -29,7 +29,6 @@ export interface PullLimits {
   consumeConcurrentlyMaxSpan?: number;
 }
 
-/** @internal */
 export const PULL_RULES: Rules<PullLimits> = {
   pullBatchSize: is.whole(1),
   pullThresholdForQueue: is.whole(1),

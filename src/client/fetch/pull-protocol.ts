@@ -26,7 +26,7 @@ export interface PullResult {
   minOffset: number;
   maxOffset: number;
   messages: ReceivedMessage[];
-  /** @internal The queue has lost its messages from `nextBeginOffset` on. Unlike a reset, that skips no earlier ones. */
+  /** The queue has lost its messages from `nextBeginOffset` on. Unlike a reset, that skips no earlier ones. */
   isAfterLoss?: true;
 }
 

@@ -8,7 +8,6 @@ const DECISION = Symbol.for('gantry.retryDecision');
 /** A retry waits at most this long, which is the longest time that a timer of Node takes: almost 25 days. */
 export const MAX_RETRY_DELAY_MS = 0x7fff_ffff;
 
-/** @internal */
 export interface RetryDecision {
   readonly givesUp?: boolean;
   readonly delayMs?: number;
@@ -16,7 +15,6 @@ export interface RetryDecision {
   readonly only?: object | undefined;
 }
 
-/** @internal */
 export function decisionIn(error: unknown): RetryDecision | undefined {
   return (error as Record<symbol, RetryDecision | undefined> | null | undefined)?.[DECISION];
 }

@@ -318,11 +318,11 @@ export class ReceivedMessage {
   }
 }
 
-/** @internal Accepts a received message, its JSON, or the fields of it that a program has kept. */
+/** Accepts a received message, its JSON, or the fields of it that a program has kept. */
 export const RECEIVED: Rule = {
   allowed: 'a message that a consumer has received',
   passes: (value) => isRecord(value) && is.text.passes(value['topic']) && is.text.passes(value['msgId'] ?? ''),
 };
 
-/** @internal Accepts a received message, but not a copy of one. */
+/** Accepts a received message, but not a copy of one. */
 export const RECEIVED_ITSELF: Rule = { ...RECEIVED, passes: is.having('', 'renew').passes };

@@ -227,7 +227,7 @@ function bodyOf({ body, json, bodyBase64 }: MessageContent, warn: Warn): Message
   );
 }
 
-/** @throws GantryError MESSAGE @internal */
+/** @throws GantryError MESSAGE */
 export function jsonText(json: unknown): string {
   let text: string | undefined;
   try {

@@ -26,7 +26,7 @@ export interface StandardSchema<Input = unknown, Output = Input> {
   };
 }
 
-/** @internal A schema may be a function, as those of ArkType are. */
+/** A schema may be a function, as those of ArkType are. */
 export const SCHEMA: Rule = {
   allowed: 'a Standard Schema, such as one of Zod, Valibot or ArkType',
   passes: (value) => typeof (value as StandardSchema | null)?.['~standard']?.validate === 'function',
@@ -35,7 +35,6 @@ export const SCHEMA: Rule = {
 /**
  * Returns what the schema makes of a value. An error that the validator itself throws is passed on as it is.
  * @throws InvalidBodyError
- * @internal
  */
 export async function validated<Output>(
   schema: StandardSchema<unknown, Output>,

@@ -33,21 +33,17 @@ export function runInTraceContext<T>(properties: ReadonlyMap<string, string>, wo
   return otel === undefined ? work() : runIn(otel, contextIn(otel, properties), work);
 }
 
-/** Runs the handler of a message in its context. @internal */
+/** Runs the handler of a message in its context. */
 export function runAsHandler<T>(message: { readonly properties: ReadonlyMap<string, string> }, work: () => T): T {
   const otel = registry();
   return otel === undefined ? work() : runIn(otel, contextOfHandler(otel, message.properties), work);
 }
 
-/**
- * Returns the context for a handler. The active baggage is that of whoever started the consumer, and is left out.
- * @internal
- */
+/** Returns the context for a handler. The active baggage is that of whoever started the consumer, and is left out. */
 export function contextOfHandler(otel: Registry, properties: ReadonlyMap<string, string>): Context {
   return contextIn(otel, properties, withoutBaggage(activeContext(otel)));
 }
 
-/** @internal */
 export function propertiesOf({ propagation }: Registry, context: Context): Record<string, string> | undefined {
   const properties: Record<string, string> = {};
   propagation?.inject(context, properties, SETTER);
@@ -61,7 +57,7 @@ export function propertiesOf({ propagation }: Registry, context: Context): Recor
   return filled.length === 0 ? undefined : Object.fromEntries(filled);
 }
 
-/** Returns `around`, with the span that the properties name in place of its own. @internal */
+/** Returns `around`, with the span that the properties name in place of its own. */
 export function contextIn(
   otel: Registry,
   properties: ReadonlyMap<string, string>,

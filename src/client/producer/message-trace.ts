@@ -25,7 +25,6 @@ export interface TraceOptions {
   customizedTraceTopic?: string;
 }
 
-/** @internal */
 export const TRACE_RULES: Rules<TraceOptions> = {
   enableMsgTrace: is.boolean,
   customizedTraceTopic: is.harmless(is.text),

@@ -65,7 +65,6 @@ export interface ControllerOptions {
     readonly logger: Logger;
     readonly random: Random;
   };
-  /** @internal */
   readonly network?: Network | undefined;
 }
 

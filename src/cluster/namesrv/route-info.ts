@@ -326,7 +326,7 @@ export class RouteInfo {
     this.deleteQueues(topic, this.#clusters.get(clusterName) ?? []);
   }
 
-  /** Takes these brokers out of a topic's route. @internal */
+  /** Takes these brokers out of a topic's route. */
   deleteQueues(topic: string, brokerNames: Iterable<string>): void {
     for (const brokerName of brokerNames) this.#removeQueues(topic, brokerName);
   }

@@ -18,11 +18,11 @@ export interface SettingsFile {
   readonly encoding?: 'utf8' | 'latin1';
   /** Whether several brokers read this file. None of them may then save its changes in it. */
   readonly isShared?: boolean;
-  /** @internal Whether the next container gets a new file, without the changes that were saved in this one. */
+  /** Whether the next container gets a new file, without the changes that were saved in this one. */
   readonly isTemporary?: boolean;
-  /** @internal Whether the file is mounted by itself. It can't be renamed then, so changes are written in place. */
+  /** Whether the file is mounted by itself. It can't be renamed then, so changes are written in place. */
   readonly isMounted?: boolean;
-  /** @internal Whether changes are saved in the file, but a deployment may put its original text back. */
+  /** Whether changes are saved in the file, but a deployment may put its original text back. */
   readonly mayBeReset?: boolean;
   /** Replaces a ~ at the start of a path with the home folder. */
   readonly expandHome?: (path: string) => string;

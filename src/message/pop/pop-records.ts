@@ -32,11 +32,11 @@ export interface PopCheckPoint {
   isLease?: boolean;
   /** Why the message has failed. It is empty if the consumer has given no reason. */
   lastError?: string | undefined;
-  /** Marks a failure that has no `lastError`. @internal */
+  /** Marks a failure that has no `lastError`. */
   isFailed?: boolean;
   /**
    * Says that each offset names one member of a batch record. Without it, as in the check points of RocketMQ and of
-   * release 0.9, the first offset of a batch names the whole batch. @internal
+   * release 0.9, the first offset of a batch names the whole batch.
    */
   namesMembers?: boolean;
 }

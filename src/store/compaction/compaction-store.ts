@@ -305,7 +305,7 @@ export class CompactionStore implements RetentionFloor {
     entry.timer = clock.every(period, () => void this.#compact(entry));
   }
 
-  /** @internal Works like `Cursor.select`, for a topic for which `has` is true. */
+  /** Works like `Cursor.select`, for a topic for which `has` is true. */
   *selectSteps(request: GetRequest, result: GetResult): Steps {
     emptyResult(result);
     const { topic, queueId } = request;
@@ -325,7 +325,6 @@ export class CompactionStore implements RetentionFloor {
    * Replaces the log of a queue with the records of another copy's, durably. Later messages are copied from the
    * CommitLog as usual.
    * @throws GantryError as `seedCompactionLog` and `chunks` do: the log may lack messages then.
-   * @internal
    */
   async seed(topic: string, queueId: number, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const { config, fs } = this.#options;

@@ -38,7 +38,6 @@ export interface Appended {
   readonly storeTimestamp: number;
 }
 
-/** @internal */
 export const MAX_QUEUE_ID = 65_535;
 /** Appends are refused while this many bytes wait for the disk. */
 const MAX_WAITING_BYTES = 256 * 1024 * 1024;
@@ -78,7 +77,6 @@ class Call<T> implements AckTarget {
   }
 }
 
-/** @internal */
 export class Appender {
   readonly #store: MessageStore;
   readonly #clock: Clock;

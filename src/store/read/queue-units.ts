@@ -14,8 +14,7 @@ export class QueueUnits {
   readonly positions: Float64Array = new Float64Array(MAX_UNITS);
   /** The whole tagsCode, or NaN if the unit has the address of an extended unit instead. */
   readonly tags: Float64Array = new Float64Array(MAX_UNITS);
-  /** @internal The read's own buffer. */
+  /** The read's own buffer. */
   readonly bytes: Uint8Array = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
-  /** @internal */
   readonly view: DataView = viewOf(this.bytes);
 }

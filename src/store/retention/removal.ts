@@ -41,7 +41,7 @@ export interface RetentionFloor {
    * It must not throw.
    */
   needed(removal: Removal): number;
-  /** Called after `needed` has kept a file, for an owner that can move what it needs elsewhere. @internal */
+  /** Called after `needed` has kept a file, for an owner that can move what it needs elsewhere. */
   moveOutOf?(removal: Removal): void;
 }
 

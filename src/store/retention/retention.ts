@@ -78,7 +78,7 @@ export class Retention {
   readonly counts: RetentionCounts = { files: 0, forcedFiles: 0, queueFiles: 0, indexFiles: 0, lost: new Map() };
   /** Why the last try left an expired file of the log on disk. */
   obstacle: string | undefined;
-  /** Whether `obstacle` says that the file is still needed. Otherwise its removal has failed. @internal */
+  /** Whether `obstacle` says that the file is still needed. Otherwise its removal has failed. */
   isStillNeeded = false;
   readonly grace: DiskGrace;
   readonly #deps: RetentionDependencies;

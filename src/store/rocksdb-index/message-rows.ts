@@ -104,7 +104,7 @@ export class MessageRows {
     return { records, indexLastUpdateTimestamp: lastTime, indexLastUpdatePhyoffset: Math.max(0, lastOffset) };
   }
 
-  /** @internal Returns the offsets of all dispatched records that may have a key, newest first. @throws GantryError */
+  /** Returns the offsets of all dispatched records that may have a key, newest first. @throws GantryError */
   async allCandidates(topic: string, key: string, type: 'K' | 'U' = 'K'): Promise<number[]> {
     if (!(await this.index.follower.catchUp())) throw new GantryError('IO', 'the index may lack keys: it is paused');
     const query = { ...ANY_TIME, topic, key, type };
@@ -113,7 +113,7 @@ export class MessageRows {
     return [...offsets].sort((a, b) => b - a);
   }
 
-  /** @internal Returns the newest records with a key, oldest first, as the index files do. @throws GantryError */
+  /** Returns the newest records with a key, oldest first, as the index files do. @throws GantryError */
   async newest(topic: string, key: string, maxCount: number): Promise<Uint8Array[]> {
     const query = { ...ANY_TIME, topic, key };
     const records = await this.#find(query, maxCount, await this.allCandidates(topic, key));

@@ -63,7 +63,6 @@ export class DeletedTopics {
     return new DeletedTopics(fs, root, logger);
   }
 
-  /** @internal */
   get path(): string {
     return this.#file.path;
   }

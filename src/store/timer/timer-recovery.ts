@@ -56,7 +56,7 @@ export interface RecoveredTimer {
   readonly queueOffset: number;
   /** Messages before this one were handled by an earlier run, if they were due before `readMs`. */
   readonly knownOffset: number;
-  /** Names the messages that are delivered although they are due at `readMs` or later. @internal */
+  /** Names the messages that are delivered although they are due at `readMs` or later. */
   readonly earlier: EarlierProgress;
   /**
    * Messages from `queueOffset` up to this one have their units already. That happens when a replica starts with an

@@ -123,7 +123,7 @@ export class TimerWheel {
     this.#onDisk = false;
   }
 
-  /** Forgets everything, and durably removes the file and its snapshots. @throws GantryError IO. @internal */
+  /** Forgets everything, and durably removes the file and its snapshots. @throws GantryError IO. */
   remove(): void {
     this.clear();
     this.isFileNewest = false;
@@ -136,7 +136,6 @@ export class TimerWheel {
   /**
    * Returns whether a slot was written with another precision. A slot holds its time divided by the precision, and two
    * precisions differ by a factor of two or more. So such a slot seems to lie decades away from `recentMs`.
-   * @internal
    */
   hasOtherPrecision(recentMs: number): boolean {
     const recentTick = recentMs / this.precisionMs;

@@ -98,7 +98,7 @@ export class ScheduleMessageService implements RetentionFloor {
     });
   }
 
-  /** When the first of the sleeping levels wakes, or Infinity. @internal */
+  /** When the first of the sleeping levels wakes, or Infinity. */
   get nextDueMs(): number {
     return Math.min(...this.#levels.filter(({ timer }) => timer !== undefined).map(({ wakeMs }) => wakeMs));
   }
@@ -107,7 +107,7 @@ export class ScheduleMessageService implements RetentionFloor {
     return this.#delays.length;
   }
 
-  /** Returns the offset of a level's first message that is not delivered, durably or not. @internal */
+  /** Returns the offset of a level's first message that is not delivered, durably or not. */
   nextOffset(level: number): number {
     return this.#levels[level - 1]?.offset ?? this.offsets.of(level);
   }

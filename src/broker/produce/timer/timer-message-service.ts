@@ -157,10 +157,7 @@ export class TimerMessageService implements RetentionFloor {
     });
   }
 
-  /**
-   * Returns the time at which the timer next has messages to deliver, or `limitMs` if that is earlier.
-   * @internal
-   */
+  /** Returns the time at which the timer next has messages to deliver, or `limitMs` if that is earlier. */
   nextDueMs(limitMs: number): number {
     const slotMs = this.#work?.state.next(this.#work.state.readMs, limitMs) ?? -1;
     return slotMs < 0 ? limitMs : Math.min(limitMs, slotMs + this.precisionMs);
@@ -169,7 +166,6 @@ export class TimerMessageService implements RetentionFloor {
   /**
    * Yields the messages for some topics that the timer has yet to deliver (see `undeliveredMessages`). Yields nothing
    * if the timer is switched off.
-   * @internal
    */
   async *pending(topics: TopicChoice): AsyncGenerator<StoredMessage[]> {
     if (this.#work !== undefined) yield* undeliveredMessages(this.#work, topics);
@@ -178,7 +174,6 @@ export class TimerMessageService implements RetentionFloor {
 
   /**
    * Counts the messages that wait for each of some topics (see `waitingCounts`).
-   * @internal
    * @throws GantryError IO
    */
   async countWaiting(topics: TopicChoice): Promise<Map<string, WaitingCount>> {
@@ -202,7 +197,6 @@ export class TimerMessageService implements RetentionFloor {
   /**
    * A slave that keeps long-delayed messages reports a progress that stays before them. This returns the time before
    * which it has delivered all due messages, if that is later.
-   * @internal
    */
   get deliveredPastKeptMs(): number | undefined {
     const state = this.#work?.state;
@@ -213,7 +207,6 @@ export class TimerMessageService implements RetentionFloor {
 
   /**
    * Keeps a returning master from repeating what its slave has delivered beyond the progress in `checkpoint`.
-   * @internal
    * @throws GantryError RESPONSE.
    */
   skipDeliveredBySlave(checkpoint: Uint8Array, deliveredMs: number): void {
@@ -369,7 +362,6 @@ export class TimerMessageService implements RetentionFloor {
   /**
    * Checks how much of its master's timer progress a slave can safely adopt (roll-check.ts). Returns false if a
    * truncation or a change of role during the check has made that progress invalid.
-   * @internal
    * @throws GantryError RESPONSE.
    */
   async checkRolls(checkpoint: Uint8Array): Promise<boolean> {
@@ -574,22 +566,18 @@ export class TimerMessageService implements RetentionFloor {
   /**
    * Returns whether a message in this slot of the timer wheel can still be cancelled, which is true until the delivery
    * of the slot begins.
-   * @internal
    */
   mayRecall(slotMs: number): boolean {
     return this.#work !== undefined && slotMs >= this.#work.state.openFrom;
   }
 
-  /**
-   * Makes a cancellation that has been appended to the log take effect immediately, before the timer has read it.
-   * @internal
-   */
+  /** Makes a cancellation that has been appended to the log take effect immediately, before the timer has read it. */
   recalled(slotMs: number, key: string): void {
     if (this.mayRecall(slotMs)) this.#work!.cancellations.note(slotMs, key, this.#deps.store.watermarks.wrote);
     this.noted();
   }
 
-  /** Whether a cancellation for this key is known to wait in a slot of the timer wheel. @internal */
+  /** Whether a cancellation for this key is known to wait in a slot of the timer wheel. */
   isRecalled(slotMs: number, key: string): boolean {
     return this.#work?.cancellations.cancelledIn(slotMs)?.has(key) ?? false;
   }
@@ -598,7 +586,6 @@ export class TimerMessageService implements RetentionFloor {
    * Lets the timer drop the records of a pop whose messages are all acknowledged. The check point is due at `dueMs`,
    * and the acknowledgements a second later. `checkPointEnd` and `ackEnds` say where the records end in this broker's
    * log.
-   * @internal
    */
   popFinished(
     dueMs: number,
@@ -612,7 +599,7 @@ export class TimerMessageService implements RetentionFloor {
     this.#finished.add(slotOf(dueMs, this.precisionMs), state.openFrom, checkPointEnd, ackEnds, owner, reviveQueueId);
   }
 
-  /** Forgets the cancellations that a truncation has removed. Call this after every truncation of the log. @internal */
+  /** Forgets the cancellations that a truncation has removed. Call this after every truncation of the log. */
   forgetRecallsAbove(logEnd: number): void {
     this.#work?.cancellations.logCut(logEnd);
   }

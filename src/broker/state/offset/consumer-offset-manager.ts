@@ -239,7 +239,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     return this.find(group, topic)?.pulled.get(queueId) ?? this.query(group, topic, queueId);
   }
 
-  /** Reports the last commit as an administrative change. The journal leaves out ordinary commits. @internal */
+  /** Reports the last commit as an administrative change. The journal leaves out ordinary commits. */
   reportAsChange(group: string, topic: string): void {
     const offsets = this.find(group, topic);
     if (offsets === undefined) return;

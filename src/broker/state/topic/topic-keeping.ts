@@ -94,7 +94,7 @@ export class TopicKeeping {
     return this.#last;
   }
 
-  /** Works like `look`, but also works out the limits that are recent, because `firstNeeded` has changed. @internal */
+  /** Works like `look`, but also works out the limits that are recent, because `firstNeeded` has changed. */
   checkAgain(): Promise<void> {
     this.#outdated = new Set(this.#limits.keys());
     return this.check();

@@ -121,7 +121,7 @@ export class ConsumeQueueExt {
     queue.retag((high + TWO_31) | 0, (position - high * TWO_32) | 0);
   }
 
-  /** @internal Reads the ext unit at `position`. Returns false if there is none, or it is damaged. */
+  /** Reads the ext unit at `position`. Returns false if there is none, or it is damaged. */
   *fetch(queue: ConsumeQueue, position: number, unit: ExtUnit): Steps<boolean> {
     const stream = queue.ext;
     if (stream === undefined || position < stream.start) return this.#missing(queue, position);

@@ -59,7 +59,7 @@ export interface ConsumeQueueStoreOptions extends DiskDependencies {
   /** The length of one file, which is rounded up to a multiple of 20. */
   fileSize: number;
   ranges: RangeReader;
-  /** @internal With this path for a note, truncations are durable only after `syncCuts`. */
+  /** With this path for a note, truncations are durable only after `syncCuts`. */
   cutsNote?: string | undefined;
 }
 
@@ -213,7 +213,6 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     else this.#unsynced.sync(files, this.syncLanes, done);
   }
 
-  /** @internal */
   *fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number> {
     const span = this.#inFile(queue, queueOffset, count);
     if (span === undefined) return readTail(queue, queueOffset, count, target);
@@ -314,7 +313,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     this.#endAt(queue, queueOffset, maxPhysicalEnd);
   }
 
-  /** @internal Removes what a crash has left past the end of a queue, where pages may be missing in between. */
+  /** Removes what a crash has left past the end of a queue, where pages may be missing in between. */
   cutStrayBytes(queue: ConsumeQueue): void {
     const byte = queue.maxOffset * CQ_UNIT_BYTES;
     const file = segmentAt(queue.files, byte);
@@ -342,7 +341,6 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     if (this.#cuts === undefined) handle.syncSync();
   }
 
-  /** @internal */
   async syncCuts(): Promise<void> {
     await this.#cuts?.sync();
   }

@@ -80,7 +80,7 @@ export interface QueueStore {
 
   // --- Reading. Each copies up to `count` units of CQ_UNIT_BYTES to `target`, and returns their number.
 
-  /** @internal This is the read for consumers. @throws GantryError IO, STORE_DAMAGED. */
+  /** This is the read for consumers. @throws GantryError IO, STORE_DAMAGED. */
   fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number>;
   /** May block on the disk. */
   readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number;

@@ -55,7 +55,7 @@ export class SegmentedFile {
   tailView: DataView = EMPTY_VIEW;
   /** Whether the store's list of streams to write has this one. */
   listed = false;
-  /** @internal Counts the times that bytes were removed from the end. */
+  /** Counts the times that bytes were removed from the end. */
   cuts = 0;
 
   constructor(topic: string, queueId: number, folder: string) {

@@ -174,7 +174,7 @@ export class IndexService {
     return this.#search({ hash: queryHash(topic, key, type), begin, end }, false);
   }
 
-  /** @internal Yields the offsets of all times. @throws GantryError IO, STORE_DAMAGED if some may be missing. */
+  /** Yields the offsets of all times. @throws GantryError IO, STORE_DAMAGED if some may be missing. */
   async *allCandidates(topic: string, key: string): AsyncGenerator<number, void, void> {
     const query = { hash: queryHash(topic, key, 'K'), begin: 0, end: Number.MAX_SAFE_INTEGER };
     for await (const unit of unitsOf(this.#search(query, true))) yield unit.physicalOffset;

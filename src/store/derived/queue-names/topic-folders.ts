@@ -92,7 +92,6 @@ export class TopicFolders implements FileSystem {
   syncDirectory: FileSystem['syncDirectory'] = (path) => this.#fs.syncDirectory(this.#real(path));
   syncDirectoryLater: FileSystem['syncDirectoryLater'] = (path, done) =>
     this.#fs.syncDirectoryLater(this.#real(path), done);
-  /** @internal */
   syncMany: NonNullable<FileSystem['syncMany']> = (paths, onSynced, done) =>
     this.#fs.syncMany?.(
       paths.map((path) => this.#real(path)),
@@ -105,9 +104,7 @@ export class TopicFolders implements FileSystem {
   bootId: FileSystem['bootId'] = () => this.#fs.bootId();
   openLimit: FileSystem['openLimit'] = () => this.#fs.openLimit();
   openSyncLane: FileSystem['openSyncLane'] = (logger) => this.#fs.openSyncLane(logger);
-  /** @internal */
   openCopyLane: FileSystem['openCopyLane'] = (logger) => this.#fs.openCopyLane(logger);
-  /** @internal */
   openReadThread: FileSystem['openReadThread'] = (logger) => this.#fs.openReadThread(logger);
   refusesCachedReads: FileSystem['refusesCachedReads'] = (path) => this.#fs.refusesCachedReads(this.#real(path));
   usedFraction: FileSystem['usedFraction'] = (path) => this.#fs.usedFraction(path);

@@ -169,7 +169,6 @@ export class CombinedQueues implements QueueStore {
     return this.#leading.storedBytes + this.#following.storedBytes;
   }
 
-  /** @internal */
   fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number> {
     const { copy } = queue;
     return this.reader === this.follower && copy?.maxOffset === queue.maxOffset

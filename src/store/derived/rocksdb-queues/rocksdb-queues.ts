@@ -245,7 +245,6 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
 
   // --- Reading
 
-  /** @internal */
   *fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number> {
     const rows = rowsAt(queue, queueOffset, count);
     if (rows === 0) return readTail(queue, queueOffset, count, target);

@@ -92,7 +92,7 @@ export class DurableMark {
     return mark;
   }
 
-  /** Whether no mark has ever been saved in this store. @internal */
+  /** Whether no mark has ever been saved in this store. */
   get isAbsent(): boolean {
     return this.#sequence === 0;
   }

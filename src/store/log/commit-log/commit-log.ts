@@ -63,7 +63,7 @@ export class CommitLog {
   readonly fileSize: number;
   readonly files: SegmentFile[];
   readonly reads: LogReads;
-  /** @internal Knows whether the disk is slow. */
+  /** Knows whether the disk is slow. */
   readonly writeTiming: WriteTiming;
   readonly #deps: CommitLogDependencies;
   readonly #clock: Clock;
@@ -394,7 +394,7 @@ export class CommitLog {
     finish();
   }
 
-  /** @internal Closes a log to which nothing was appended, without a write or a sync. */
+  /** Closes a log to which nothing was appended, without a write or a sync. */
   abandon(): void {
     this.#end(() => {}, undefined);
   }
@@ -464,12 +464,11 @@ export class CommitLog {
     return this.#sync.isUnderWay;
   }
 
-  /** Returns for how long the present sync has been running, or 0. @internal */
+  /** Returns for how long the present sync has been running, or 0. */
   get syncingMs(): number {
     return this.#sync.isUnderWay ? this.#clock.monotonic() - this.#sync.startedAt : 0;
   }
 
-  /** @internal */
   get syncTimes(): Latencies {
     return this.#sync.times;
   }

@@ -17,7 +17,7 @@ export interface CommitLogDependencies extends SegmentAllocatorDependencies, Log
   lane?: SyncLane | undefined;
   /** Returns the lane for writes to a slow disk. Without it, they share that pool too. */
   writeLane?: () => SyncLane;
-  /** @internal Takes long writes while the loop is busy. */
+  /** Takes long writes while the loop is busy. */
   copyLane?: CopyLane | undefined;
   /** Holds appended bytes until they are written. The default is the memory of the process. */
   memory?: SegmentMemory;

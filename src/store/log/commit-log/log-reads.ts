@@ -38,7 +38,7 @@ export interface LogReadsDependencies {
 
 /** Lets self-repair check and repair what is read from the disk (../../recovery/repair/read-guard.ts). */
 export interface ReadGuard {
-  /** @internal Verifies whole blocks. If one is corrupt, it returns a promise of the end of its repair. */
+  /** Verifies whole blocks. If one is corrupt, it returns a promise of the end of its repair. */
   loaded?(start: number, bytes: Uint8Array): Promise<unknown> | undefined;
   /** Tries to repair a record that has failed its check. Resolves with whether it is worth reading again. */
   repairRecord(offset: number, size: number): Promise<boolean>;
@@ -76,31 +76,29 @@ export class LogReads {
     this.#blocks = new BlockLoads({ clock, lane: reads, reader: this.#reader, log, reads: this, readsAhead });
   }
 
-  /** @internal Bytes from here on are hot: this process wrote them recently, so they have not come from the disk. */
+  /** Bytes from here on are hot: this process wrote them recently, so they have not come from the disk. */
   get hotFrom(): number {
     const log = this.#log;
     return Math.max(log.ownFrom, log.committed - this.#inMemoryBytes());
   }
 
-  /** @internal Whether a thread is reading from the log, a queue or the index, which share the lanes. */
+  /** Whether a thread is reading from the log, a queue or the index, which share the lanes. */
   get isBusy(): boolean {
     return this.#paced.inFlight + this.#paced.unpaced.inFlight > 0;
   }
 
-  /** @internal */
   fileAt(offset: number): SegmentFile {
     const file = segmentAt(this.#log.files, offset);
     if (file === undefined) throw removed(offset);
     return file;
   }
 
-  /** @internal */
   chunkAt(offset: number): Chunk | undefined {
     return this.#log.chunkAt(offset);
   }
 
   /**
-   * @internal Works like `RangeReader.read`, for a consumer's records, and follows read-plan.ts. Returns whether any
+   * Works like `RangeReader.read`, for a consumer's records, and follows read-plan.ts. Returns whether any
    * bytes may have come from the disk.
    */
   *records(read: RangeRead): Steps<boolean> {
@@ -113,7 +111,7 @@ export class LogReads {
   }
 
   /**
-   * @internal Works like `records`, for the candidates of a filter. Only the checksums of blocks cover the properties
+   * Works like `records`, for the candidates of a filter. Only the checksums of blocks cover the properties
    * by which it drops a message for good. The disk is asked for a few candidates at a time, and the read ends early
    * once the limit is reached. `read.next` then says how far it has come, which is at least one range.
    */
@@ -172,7 +170,7 @@ export class LogReads {
     }
   }
 
-  /** @internal Reads one range for a look-up. It must be within a chunk, or else committed and within one file. */
+  /** Reads one range for a look-up. It must be within a chunk, or else committed and within one file. */
   *range(offset: number, length: number, target: Uint8Array): Steps {
     const chunk = this.#log.chunkAt(offset);
     if (chunk !== undefined && offset + length <= chunk.start + chunk.used) {
@@ -183,7 +181,7 @@ export class LogReads {
     yield* this.#reader.readOne(file, offset - file.base, length, target, offset >= this.hotFrom);
   }
 
-  /** @internal Works like `range`, if the page cache has the bytes. Returns whether it has. */
+  /** Works like `range`, if the page cache has the bytes. Returns whether it has. */
   rangeAtOnce(offset: number, length: number, target: Uint8Array): boolean {
     if (this.#reader.isTurnSpent || this.#log.chunkAt(offset) !== undefined) return false;
     const file = this.fileAt(offset);

@@ -51,7 +51,6 @@ export class ReadScheduler {
   readonly #deps: ReadSchedulerDependencies;
   readonly #buffers = new SlabPool(KEPT_BUFFER_BYTES);
   #unpaced: ReadScheduler | undefined;
-  /** @internal */
   isClosed = false;
   readonly rate: ReadRate;
   /** This many bytes may be read now. It is negative after a read that was longer. */
@@ -87,14 +86,14 @@ export class ReadScheduler {
     return this.waiting === 0 && !this.#yielding && !this.#resting && this.inFlight < this.#maxBytes;
   }
 
-  /** @internal A second lane without a rate limit, for readers that must keep up with the senders. */
+  /** A second lane without a rate limit, for readers that must keep up with the senders. */
   get unpaced(): ReadScheduler {
     this.#unpaced ??= new ReadScheduler({ ...this.#deps, maxBytes: UNPACED_BYTES, bytesPerSecond: 0 });
     return this.#unpaced;
   }
 
   /**
-   * @internal Reads ranges of a file (io/gather.ts), which is kept open until `done`. That never runs before this
+   * Reads ranges of a file (io/gather.ts), which is kept open until `done`. That never runs before this
    * returns. Without a target, the bytes are valid only during `done`.
    */
   gather(file: SegmentFile, ranges: readonly number[], target: Uint8Array | undefined, done: Gathered): void {
@@ -123,7 +122,7 @@ export class ReadScheduler {
     this.#pump();
   }
 
-  /** @internal Ends the thread. Reads that are still under way go on without it, and leave no file open. */
+  /** Ends the thread. Reads that are still under way go on without it, and leave no file open. */
   close(): Promise<void> | undefined {
     this.isClosed = true;
     this.unpaced.isClosed = true;

@@ -91,7 +91,7 @@ export class SegmentFile {
     this.onFree?.();
   }
 
-  /** @internal Runs a read or sync with the file pinned. @throws GantryError IO at once, if it can't be opened. */
+  /** Runs a read or sync with the file pinned. @throws GantryError IO at once, if it can't be opened. */
   pinned<T = void>(start: (handle: FileHandle, done: (error?: Error, value?: T) => void) => void): Promise<T> {
     const handle = this.handle();
     this.pin();

@@ -83,7 +83,7 @@ export class Stopwatch {
   }
 }
 
-/** @internal Returns a function to call for each queue of a phase. It logs their number if the phase is long. */
+/** Returns a function to call for each queue of a phase. It logs their number if the phase is long. */
 export function queueProgress({ clock, logger }: Pick<BaseDependencies, 'clock' | 'logger'>, done: string): () => void {
   let count = 0;
   const isDue = onceEvery(clock, PROGRESS_EVERY_MS);
@@ -93,7 +93,7 @@ export function queueProgress({ clock, logger }: Pick<BaseDependencies, 'clock' 
   };
 }
 
-/** @internal Logs that a phase without countable steps is still running. */
+/** Logs that a phase without countable steps is still running. */
 export async function withProgress<T>(
   { clock, logger }: Pick<BaseDependencies, 'clock' | 'logger'>,
   what: string,

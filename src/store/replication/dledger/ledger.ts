@@ -135,7 +135,6 @@ export class Ledger {
   /**
    * Tells whether this member has the plain log from before an upgrade in place, which DLedger does not replicate. It
    * is undefined if there was none, or if it has expired.
-   * @internal
    */
   get plainLog(): 'present' | 'missing' | undefined {
     return this.#plain.state(() => this.beginIndex);

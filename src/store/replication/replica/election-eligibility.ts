@@ -42,7 +42,7 @@ export class ElectionEligibility {
   readonly copyId: string | undefined;
   /** Set from when the log begins again until the state that belongs to it has been copied. */
   awaitsSnapshot = false;
-  /** If the only fault at the last look was a disk that hangs: for how long it had stored nothing. @internal */
+  /** If the only fault at the last look was a disk that hangs: for how long it had stored nothing. */
   stalledMs: number | undefined;
   readonly #deps: EligibilityDependencies;
   readonly #file: ReplicaIdentity;
@@ -208,7 +208,7 @@ export class ElectionEligibility {
     });
   }
 
-  /** Call this regularly on a DLedger member. @internal */
+  /** Call this regularly on a DLedger member. */
   sayAwaitsOldLog(isWaiting: boolean): void {
     if (isWaiting === this.#saidAwaitsOldLog) return;
     this.#saidAwaitsOldLog = isWaiting;

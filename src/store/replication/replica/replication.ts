@@ -43,9 +43,7 @@ export type ReplicationDependencies = EligibilityDependencies &
   };
 
 export class Replication {
-  /** @internal */
   readonly queues: QueueState;
-  /** @internal */
   readonly disk: DiskProgress;
   readonly #deps: ReplicationDependencies;
   #standing: ElectionEligibility | undefined;
@@ -273,7 +271,7 @@ export class Replication {
     });
   }
 
-  /** Truncates the whole log, which must be settled. @throws GantryError IO, DISK_FULL. @internal */
+  /** Truncates the whole log, which must be settled. @throws GantryError IO, DISK_FULL. */
   async truncateAll(): Promise<void> {
     await this.#asTruncation(() => truncate(this.#deps, this.#deps.log.minimum));
   }
@@ -291,7 +289,7 @@ export class Replication {
     });
   }
 
-  /** Waits for the running truncations. The store must not close its files under them. @internal */
+  /** Waits for the running truncations. The store must not close its files under them. */
   async truncationsEnded(): Promise<void> {
     await Promise.allSettled(this.#truncations);
   }
