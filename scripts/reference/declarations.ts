@@ -61,6 +61,11 @@ export function declarationOf(path: string, name: string): Declaration | undefin
   return undefined;
 }
 
+/** Returns each type of a file that is only another name for a type. */
+export function aliasesIn(path: string): Array<[name: string, type: string]> {
+  return Array.from(fileAt(path).text.matchAll(/^export type (\w+) = (\w+);$/gm), ([, name, type]) => [name!, type!]);
+}
+
 /** Returns the declarations that a piece of code in this file names. */
 export function namedIn(path: string, code: string): Declaration[] {
   const names = code.replace(/\/\*[\s\S]*?\*\/|'.*?'/g, '').match(/\b[A-Z]\w+/g);
@@ -77,8 +82,7 @@ export function membersOf(owner: Declaration): Member[] {
   const body = owner.code.split('\n').slice(1, -1).join('\n').replace(/^ {4}/gm, '');
   const own = statementsOf(body).map((member) => ({ ...member, name: MEMBER_NAME.exec(member.code)![1]!, owner }));
   const inherited = inheritedBy(owner).filter(({ name }) => !own.some((member) => member.name === name));
-  const isPublic = ({ code, doc }: Member): boolean =>
-    !/^(#|private |protected )/.test(code) && !/@internal|@deprecated/.test(doc);
+  const isPublic = ({ code }: Member): boolean => !/^(#|private |protected )/.test(code);
   return [...own.filter(isPublic), ...inherited];
 }
 

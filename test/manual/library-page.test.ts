@@ -10,7 +10,10 @@ test('the examples of docs/reference/library.md print what the page says', async
   const dir = mkdtempSync(join(tmpdir(), 'gantry-library-'));
   context.after(() => rmSync(dir, { recursive: true }));
   const examples = Array.from(readFileSync('docs/reference/library.md', 'utf8').matchAll(/```ts\n([\s\S]*?)```/g));
-  const program = examples.map(([, code]) => code!.replace("'./my-store'", JSON.stringify(dir))).join('');
+  const program = examples
+    .map(([, code]) => code!)
+    .join('')
+    .replaceAll("'./my-store", `${JSON.stringify(dir)} + '`);
   const printed = Array.from(program.matchAll(/\/\/ → (.*\n)/g), ([, line]) => line);
   // Within the package's folder, its own name leads to the bundle.
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program]);

@@ -67,7 +67,7 @@ test('the bundle is built for tests that start gantry, import the package or loa
   const needing = [
     'src/server/start-proxy.test.ts',
     'test/runbooks/store.test.ts',
-    'test/repository/entry-points.test.ts',
+    'test/manual/library-page.test.ts',
     'examples/order-service/service.test.ts',
     'src/monitoring/dashboard/cluster.test.ts',
   ];

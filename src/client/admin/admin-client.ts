@@ -425,7 +425,9 @@ export class AdminClient extends Closable {
       this.instance.warn(`the reset of ${group} to ${timeText(spec.to)}, which is in the future, skips all that waits`);
     }
     if ((await this.#finder.route(topic)).logicQueues.length > 0) {
-      this.instance.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
+      this.instance.warn(
+        `${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`,
+      );
     }
     const masters = await this.#finder.masters(topic);
     const warnOfRetries = (steps: readonly QueueReset[]): void =>

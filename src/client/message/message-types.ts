@@ -209,11 +209,6 @@ export class ReceivedMessage {
     return this.properties.get(PropertyName.LAST_ERROR);
   }
 
-  /** A program may keep a value of its own under this name. The broker does not learn of it. */
-  set lastError(value: unknown) {
-    Object.defineProperty(this, 'lastError', { value, writable: true, enumerable: true, configurable: true });
-  }
-
   /** A popped message is acknowledged with this handle (POP_CK). It changes whenever the invisible time is changed. */
   get receiptHandle(): string | undefined {
     return this.#receiptHandle;
