@@ -1,40 +1,57 @@
-// Scripts that worked with a release must work today. Its commands, flags and settings must still exist, and a session
+// Scripts that worked with the last release must work today. Its commands, flags and settings must still exist, and a session
 // with a running broker must end with the same exit codes and have the same JSON fields and metrics.
 
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command } from 'commander';
+import type { Command } from 'commander';
 import type { Setting, SettingTable } from '../../src/common/config/index.ts';
 import type { Check, Outcome, Subject } from './check.ts';
-import { type Package, RELEASES } from './releases.ts';
+import type { Package } from './releases.ts';
 import { changesBetween, sessionOf } from './session.ts';
 
-/** Returns the tree of commands that a package builds. Not every release exports it, so it is taken before it parses. */
 async function programOf(gantry: Package): Promise<Command> {
-  const path = ['dist/src/cli/cli.js', 'dist/src/tools/cli.js'].find((one) => existsSync(join(gantry.root, one)))!;
-  const { main } = await gantry.load<{ main(args: string[]): Promise<number> }>(path);
-  const { parseAsync } = Command.prototype;
-  let program: Command | undefined;
-  Command.prototype.parseAsync = async function (this: Command) {
-    program = this;
-    return this;
+  const { buildProgram } = await gantry.load<typeof import('../../src/cli/cli.ts')>('dist/src/cli/cli.js');
+  return buildProgram(() => {});
+}
+
+/** Returns the names that the manual lists only in order to replace them. They are not promised where the help hides them. */
+function earlierSpellingsOf(gantry: Package): Set<string> {
+  const [, table = ''] = gantry.read('docs/reference/commands.md').split('## Earlier spellings');
+  const cells = table.match(/^\|[^|]*/gm) ?? [];
+  return new Set(cells.join('').match(/(?<=`)[\w-]+(?=[` ])/g));
+}
+
+/** Returns what the usage line of the help asks for, which leaves out an argument that is an earlier spelling. */
+function usageOf(command: Command): { flags: string[]; count: number; required: number } {
+  const flagWithValue = /(?<![[\w-])(--?[\w-]+) <[^>]*>/g;
+  const rest = command.usage().replaceAll(flagWithValue, '');
+  const taken = rest.match(/<[^>]*>|\[(?!options]|command])[^\]]*]/g) ?? [];
+  return {
+    flags: Array.from(command.usage().matchAll(flagWithValue), ([, flag]) => flag!),
+    count: taken.length,
+    required: taken.filter((one) => one.startsWith('<')).length,
   };
-  const ended = main([]);
-  Command.prototype.parseAsync = parseAsync;
-  await ended;
-  return program!;
 }
 
 /** Yields each promise about a command and its sub-commands, and whether it is kept. */
-function* commandPromises(path: string, old: Command, today: Command | undefined): Generator<[string, boolean]> {
+function* commandPromises(
+  path: string,
+  old: Command,
+  today: Command | undefined,
+  earlier: ReadonlySet<string>,
+): Generator<[string, boolean]> {
   yield [`command ${path}`, today !== undefined];
   if (today === undefined) return;
-  const required = ({ registeredArguments }: Command): number =>
-    registeredArguments.filter((one) => one.required).length;
-  const takesAll = today.registeredArguments.length >= old.registeredArguments.length;
-  yield [`arguments of ${path}`, takesAll && required(today) <= required(old)];
+  const help = old.createHelp();
+  const isPromised = (name: string, shown: string): boolean =>
+    !earlier.has(name) || shown.split(/[ ,|]+/).includes(name);
+  const usage = usageOf(old);
+  const taken = today.registeredArguments;
+  const required = taken.filter((one) => one.required).length;
+  yield [`arguments of ${path}`, taken.length >= usage.count && required <= usage.required];
   for (const before of old.options) {
-    for (const flag of [before.short ?? [], before.long ?? []].flat()) {
+    const shown = before.hidden ? '' : before.flags;
+    for (const flag of [before.short ?? [], before.long ?? []].flat().filter((one) => isPromised(one, shown))) {
       const after = today.options.find(({ long, short }) => flag === long || flag === short);
       yield [`flag ${path} ${flag}`, after !== undefined && after.required === before.required];
       if (after === undefined) continue;
@@ -44,17 +61,17 @@ function* commandPromises(path: string, old: Command, today: Command | undefined
       yield [`default of ${path} ${flag}`, JSON.stringify(before.defaultValue) === JSON.stringify(after.defaultValue)];
     }
   }
-  for (const { flags, long, mandatory } of today.options) {
-    if (mandatory) yield [`mandatory ${path} ${flags}`, old.options.some((one) => one.long === long && one.mandatory)];
+  for (const { flags, long } of today.options.filter(({ mandatory }) => mandatory)) {
+    const before = old.options.find((one) => one.long === long);
+    const isInUsage = usage.flags.some((flag) => flag === before?.long || flag === before?.short);
+    yield [`mandatory ${path} ${flags}`, before?.mandatory === true || isInUsage];
   }
   const namesOf = (command: Command): string[] => [command.name(), ...command.aliases()];
   for (const inner of old.commands) {
-    for (const name of namesOf(inner)) {
-      yield* commandPromises(
-        `${path} ${name}`,
-        inner,
-        today.commands.find((one) => namesOf(one).includes(name)),
-      );
+    const shown = help.visibleCommands(old).includes(inner) ? help.subcommandTerm(inner) : '';
+    for (const name of namesOf(inner).filter((one) => isPromised(one, shown))) {
+      const after = today.commands.find((one) => namesOf(one).includes(name));
+      yield* commandPromises(`${path} ${name}`, inner, after, earlier);
     }
   }
 }
@@ -95,7 +112,7 @@ function* settingPromises(old: Map<string, Setting>, today: Map<string, Setting>
 function metricNamesOf({ root }: Package): Set<string> {
   const files = readdirSync(join(root, 'dist/src'), { recursive: true, encoding: 'utf8' });
   const texts = files
-    .filter((name) => /^(monitoring.)?metrics/.test(name) && name.endsWith('.js') && !name.includes('.test.'))
+    .filter((name) => /^monitoring.metrics/.test(name) && name.endsWith('.js') && !name.includes('.test.'))
     .map((name) => readFileSync(join(root, 'dist/src', name), 'utf8'));
   return new Set(texts.join('').match(/(?<=['`])(rocketmq|gantry)_\w+/g));
 }
@@ -105,11 +122,11 @@ function outcomeOf(promises: Iterable<[string, boolean]>): Outcome {
   return { compared: all.length, breaks: all.filter(([, isKept]) => !isKept).map(([id]) => ({ id })) };
 }
 
-export function commandLine({ current, release, released }: Subject): Check[] {
+export function commandLine({ current, released }: Subject): Check[] {
   const names: Check['run'] = async () => {
     const metrics = metricNamesOf(current);
     return outcomeOf([
-      ...commandPromises('gantry', await programOf(released), await programOf(current)),
+      ...commandPromises('gantry', await programOf(released), await programOf(current), earlierSpellingsOf(released)),
       ...settingPromises(await settingsOf(released), await settingsOf(current)),
       ...[...metricNamesOf(released)].map((name): [string, boolean] => [`metric ${name}`, metrics.has(name)]),
     ]);
@@ -120,7 +137,7 @@ export function commandLine({ current, release, released }: Subject): Check[] {
     return { compared: before.facts.size, breaks: [...changesBetween(before, after), ...after.wrongResults] };
   };
   return [
-    { name: 'commands session', run: session, isSlow: release !== RELEASES.at(-1) },
+    { name: 'exit codes and JSON fields', run: session },
     { name: 'commands, flags, settings and metrics', run: names },
   ];
 }

@@ -1,8 +1,8 @@
 // The ids of findings and events, and the limits of input. No type shows them, but scripts depend on them. So
-// test/surface.txt lists them, and none of a release may be removed or lowered.
+// none of the last release may be removed or lowered.
 
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Check, Subject } from './check.ts';
 import type { Package } from './releases.ts';
@@ -60,45 +60,38 @@ const LIMITS: Readonly<Record<string, string>> = {
   'topic: queues': 'broker/state/topic/topic-config MAX_QUEUES',
 };
 
-function textOf({ root }: Package, path: string): string {
-  return existsSync(join(root, path)) ? readFileSync(join(root, path), 'utf8') : '';
-}
-
-/** A release may be older than the module. */
-async function exportsOf<Module>(gantry: Package, name: string): Promise<Partial<Module>> {
-  const path = `dist/src/${name}.js`;
-  return existsSync(join(gantry.root, path)) ? await gantry.load<Module>(path) : {};
-}
-
 /** Most of the constants are not exported, so their text is evaluated. It must be arithmetic on literals. */
 function limitOf(gantry: Package, place: string): number | undefined {
   const [file = '', name] = place.split(' ');
-  // Releases before 0.7.0 have some folders one level higher.
-  const code = textOf(gantry, `dist/src/${file}.js`) || textOf(gantry, `dist/src/${file.replace(/^\w+\//, '')}.js`);
+  const path = `dist/src/${file}.js`;
+  const code = existsSync(join(gantry.root, path)) ? gantry.read(path) : '';
   const found = new RegExp(`const ${name} = ([-+* ()\\da-fx_]+);`).exec(code);
   return found === null ? undefined : new Function(`return ${found[1]}`)();
 }
 
-async function linesOf(gantry: Package): Promise<string[]> {
-  const { RUNBOOKS = {} } = await exportsOf<typeof import('../../src/common/runbooks.ts')>(gantry, 'common/runbooks');
-  const { EVENT_KINDS = [] } = await exportsOf<typeof import('../../src/common/events.ts')>(gantry, 'common/events');
-  const table = await exportsOf<typeof import('../../src/remoting/request-table.ts')>(gantry, 'remoting/request-table');
-  const limits = new Map(Object.entries(LIMITS).map(([name, place]) => [name, limitOf(gantry, place)]));
-  for (const code of table.requestCodes?.(({ kind }) => kind !== 'unknown') ?? []) {
-    limits.set(`bytes of the body of ${table.requestName!(code)}`, table.requestRow!(code).maxBodyBytes);
-  }
+/**
+ * Returns a line for each id and limit. The next release calls this function in the build of this one, because only
+ * this table knows where the constants are now.
+ * @throws if a constant of LIMITS has moved or can't be read.
+ */
+export async function idsAndLimitsOf(gantry: Package): Promise<string[]> {
+  const missing = Object.values(LIMITS).filter((place) => limitOf(gantry, place) === undefined);
+  assert.deepEqual(missing, [], `LIMITS names constants that the code lacks: ${missing.join(', ')}`);
+  const { RUNBOOKS } = await gantry.load<typeof import('../../src/common/runbooks.ts')>('dist/src/common/runbooks.js');
+  const { EVENT_KINDS } = await gantry.load<typeof import('../../src/common/events.ts')>('dist/src/common/events.js');
+  const table = await gantry.load<typeof import('../../src/remoting/request-table.ts')>(
+    'dist/src/remoting/request-table.js',
+  );
   return [
     ...Object.values(RUNBOOKS).flatMap((ids) => ids.split(/\s+/).map((id) => `(finding) ${id}`)),
     ...EVENT_KINDS.map((kind) => `(event) ${kind}`),
-    ...[...limits].flatMap(([name, value]) => (value === undefined ? [] : `(limit) ${name} = ${value}`)),
+    ...Object.entries(LIMITS).map(([name, place]) => `(limit) ${name} = ${limitOf(gantry, place)}`),
+    ...table
+      .requestCodes(({ kind }) => kind !== 'unknown')
+      .map(
+        (code) => `(limit) bytes of the body of ${table.requestName(code)} = ${table.requestRow(code).maxBodyBytes}`,
+      ),
   ];
-}
-
-/** Returns the lines for test/surface.txt. @throws if a constant of LIMITS has moved or can't be read. */
-export function idsAndLimitsOf(today: Package): Promise<string[]> {
-  const missing = Object.values(LIMITS).filter((place) => limitOf(today, place) === undefined);
-  assert.deepEqual({ missing }, { missing: [] });
-  return linesOf(today);
 }
 
 /** An id has the value 0. */
@@ -108,10 +101,9 @@ function valuesOf(lines: readonly string[]): Map<string, number> {
 
 export function idsAndLimits({ current, released }: Subject): Check[] {
   const run: Check['run'] = async () => {
-    // The release's own list also has the limits whose constants have moved since.
-    const listed = textOf(released, 'test/surface.txt').match(/^\((finding|event|limit)\) .*/gm) ?? [];
-    const before = valuesOf([...(await linesOf(released)), ...listed]);
-    const after = valuesOf(await linesOf(current));
+    const own = await released.load<{ idsAndLimitsOf: typeof idsAndLimitsOf }>('dist/test/promises/ids-and-limits.js');
+    const before = valuesOf(await own.idsAndLimitsOf(released));
+    const after = valuesOf(await idsAndLimitsOf(current));
     const breaks = [...before]
       .filter(([name, value]) => (after.get(name) ?? -1) < value)
       .map(([id, value]) => ({ id, detail: after.has(id) ? `lowered from ${value} to ${after.get(id)}` : 'removed' }));

@@ -8,8 +8,8 @@ export interface Layout {
   readonly name: string;
   /** The first store format that has it. */
   readonly since: number;
-  /** The store formats for which the quick run has it. Together they cover each kind of file at least once. */
-  readonly quickFor: readonly number[];
+  /** Whether the quick run has it for a store format. Together the layouts cover each kind of file at least once. */
+  isQuickFor(storeFormat: number): boolean;
   /** Paths in each broker's store that show that the release has written what the layout is about. */
   readonly paths: readonly string[];
   readonly settings: Settings;
@@ -44,7 +44,7 @@ export const ACCESS_CONTROL: Settings = {
 
 export const FILES: Layout = {
   name: 'files',
-  quickFor: [1, 4, 5, 6, 7, 8, 9, 10],
+  isQuickFor: (format) => format === 1 || format >= 4,
   since: 1,
   paths: ['consumequeue_ext', 'batchconsumequeue', 'compaction', 'index', 'timerlog', 'gantry/deleted-topics.json'],
   settings: { enableConsumeQueueExt: true, enableCalcFilterBitMap: true },
@@ -54,7 +54,7 @@ export const LAYOUTS: readonly Layout[] = [
   FILES,
   {
     name: 'RocksDB',
-    quickFor: [2],
+    isQuickFor: (format) => format === 2,
     since: 2,
     needsRocksDb: true,
     paths: ['consumequeue/CURRENT', 'config/rdb', 'rocksdbstore', 'kvStore'],
@@ -71,7 +71,7 @@ export const LAYOUTS: readonly Layout[] = [
   },
   {
     name: 'controller',
-    quickFor: [5, 6, 7, 8, 9, 10],
+    isQuickFor: (format) => format >= 5,
     since: 2,
     replicas: 'controller',
     paths: ['brokerIdentity', 'epochFileCheckpoint', '../controller/gantry-n0/raft.log'],
@@ -79,7 +79,7 @@ export const LAYOUTS: readonly Layout[] = [
   },
   {
     name: 'DLedger',
-    quickFor: [2],
+    isQuickFor: (format) => format === 2,
     since: 2,
     replicas: 'dledger',
     paths: [],
@@ -87,7 +87,7 @@ export const LAYOUTS: readonly Layout[] = [
   },
   {
     name: 'bucket',
-    quickFor: [3],
+    isQuickFor: (format) => format === 3,
     since: 3,
     replicas: 'fixed',
     hasBucket: true,

@@ -11,7 +11,7 @@ import type { Break, Check, Outcome, Subject } from './check.ts';
 import { BROKER_NAME, type Deployment } from './deployment.ts';
 import { KILLED_JOBS_CONF, rollBackKilledJobs } from './killed-jobs.ts';
 import { ACCESS_CONTROL, deploy, FILES, LAYOUTS, type Layout } from './layouts.ts';
-import { type Package, RELEASES } from './releases.ts';
+import type { Package } from './releases.ts';
 import * as state from './state.ts';
 
 const HOUR_MS = 3_600_000;
@@ -202,13 +202,12 @@ export function stores(subject: Subject): Check[] {
 }
 
 export function rollbacks({ current, release, released }: Subject): Check[] {
-  if (release !== RELEASES.at(-1)) return [];
   return [...checks({ release, released: current, current: released }, true), afterKill(current, released)];
 }
 
 function afterKill(current: Package, released: Package): Check {
   return {
-    name: 'rollback of jobs after a kill',
+    name: 'jobs after a kill',
     async run(folder) {
       const deployment = await deploy(FILES, folder, KILLED_JOBS_CONF);
       try {
@@ -234,8 +233,8 @@ function afterKill(current: Package, released: Package): Check {
 function checks(subject: Subject, isRollback: boolean): Check[] {
   const { storeFormat } = subject.release;
   return LAYOUTS.filter(({ since }) => since <= storeFormat).map((layout) => ({
-    name: `${isRollback ? 'rollback' : 'store'} ${layout.name}`,
-    isSlow: !layout.quickFor.includes(storeFormat),
+    name: layout.name,
+    isSlow: !layout.isQuickFor(storeFormat),
     isEssential: layout === LAYOUTS[0],
     skipped: layout.needsRocksDb && withLibrary().skip ? "RocksDB's library is missing" : undefined,
     async run(folder) {
