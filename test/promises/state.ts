@@ -2,8 +2,8 @@
 //
 // The state includes topics and queues of every kind, a deleted topic, an expired queue, groups, offsets, dead letters,
 // users and ACLs, a live setting, quotas, events, delayed, timed and recalled messages, an open transaction, and pops
-// that are not acknowledged. The layouts are files, RocksDB, a group under a controller, a DLedger group, and a master
-// and a slave with a bucket, a cold tier and a repacked topic. That bucket is a directory, and is also restored.
+// that are not acknowledged. job-state.ts adds order by key, delayed retries and dropped jobs, and timer-progress.ts the
+// timer's earlier progress. layouts.ts has the ways in which a broker keeps all this.
 
 import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';
@@ -16,11 +16,16 @@ import {
   SimpleConsumer,
   TransactionProducer,
 } from '../../src/client/index.ts';
-import { silentLogger } from '../../src/common/index.ts';
+import { HOUR_MS, silentLogger } from '../../src/common/index.ts';
 import { ADMIN, BROKER_NAME, type Deployment } from './deployment.ts';
 
 /** What waits is due after this time. */
 export const WAIT_MS = 300_000;
+/** With its clock this far ahead, a broker finds everything due, including the delayed retries. */
+export const ALL_DUE_MS: number = HOUR_MS + WAIT_MS;
+
+/** The entry point `gantry/client` of some package. */
+export type Client = Pick<typeof import('../../src/entry/client.ts'), 'AdminClient' | 'SimpleConsumer' | 'Worker'>;
 
 /** Topics whose messages stay as they are, with their attributes. */
 const SETTLED: Readonly<Record<string, Record<string, string>>> = {
@@ -37,7 +42,8 @@ const LIGHT_QUEUES = ['%LMQ%device-1', '%LMQ%$chats$room-1'];
 const GROUPS = ['billing', 'barred', 'workers', 'in-order', 'filtered'];
 
 const queueOf = (topic: string) => ({ topic, brokerName: BROKER_NAME, queueId: 0 });
-const textsOf = (messages: ReadonlyArray<{ text(): string }>): string[] => messages.map((one) => one.text()).sort();
+export const textsOf = (messages: ReadonlyArray<{ text(): string }>): string[] =>
+  messages.map((one) => one.text()).sort();
 
 interface Popper {
   readonly consumer: SimpleConsumer;
@@ -76,17 +82,26 @@ export class Clients {
     return this.started(new Producer({ ...this.options, group: 'shop', sendTimeoutMs: 30_000 }));
   }
 
+  admin(): Promise<AdminClient> {
+    return this.started(new AdminClient(this.options));
+  }
+
   async createTopic(topic: string, attributes: Record<string, string> = {}): Promise<void> {
-    const admin = await this.started(new AdminClient(this.options));
+    const admin = await this.admin();
     const deployment = this.#deployment;
     const settings = { brokerAddr: deployment.master, readQueueNums: 1, writeQueueNums: 1, attributes };
     await admin.createTopic(topic, settings);
     await deployment.until(`a route to ${topic}`, () => admin.topicRoute(topic));
   }
 
-  async popper(group: string, topic: string, fifo = false): Promise<Popper> {
+  async popper(
+    group: string,
+    topic: string,
+    fifo = false,
+    client: Pick<Client, 'SimpleConsumer'> = { SimpleConsumer },
+  ): Promise<Popper> {
     const consumeFromWhere = 'CONSUME_FROM_FIRST_OFFSET';
-    const consumer = await this.started(new SimpleConsumer({ ...this.options, group, consumeFromWhere, fifo }));
+    const consumer = await this.started(new client.SimpleConsumer({ ...this.options, group, consumeFromWhere, fifo }));
     await consumer.subscribe(topic);
     const take = async (count: number) => {
       const taken: ReceivedMessage[] = [];
@@ -126,7 +141,7 @@ export async function storeSettled(
   without: readonly string[],
 ): Promise<void> {
   const { master, namesrvAddr } = deployment;
-  const admin = await clients.started(new AdminClient(clients.options));
+  const admin = await clients.admin();
   const producer = await clients.producer();
   const topics = Object.keys(SETTLED).filter((topic) => topic !== 'expired' && !without.includes(topic));
   for (const topic of topics) await clients.createTopic(topic, SETTLED[topic]);
@@ -200,8 +215,8 @@ export async function storeUser(deployment: Deployment, address: string): Promis
 }
 
 /** Stores quotas that nothing reaches. Each change is also an event of the history. */
-export async function storeQuotas(clients: Clients): Promise<void> {
-  const admin = await clients.started(new AdminClient(clients.options));
+export async function storeQuotas(clients: Clients, client: Client): Promise<void> {
+  const admin = await clients.started(new client.AdminClient(clients.options));
   await admin.setQuota('Topic:orders', { sendMessages: 5000, sendBytes: 'unlimited' });
   await admin.setQuota('Group:*', { deliverMessages: 5000 });
 }

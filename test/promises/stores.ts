@@ -6,15 +6,16 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { HOUR_MS } from '../../src/common/index.ts';
 import { withLibrary } from '../../src/io/rocksdb/rows.test.support.ts';
 import type { Break, Check, Outcome, Subject } from './check.ts';
 import { BROKER_NAME, type Deployment } from './deployment.ts';
+import { JobState } from './job-state.ts';
 import { KILLED_JOBS_CONF, rollBackKilledJobs } from './killed-jobs.ts';
 import { ACCESS_CONTROL, deploy, FILES, LAYOUTS, type Layout } from './layouts.ts';
 import type { Package } from './releases.ts';
 import * as state from './state.ts';
-
-const HOUR_MS = 3_600_000;
+import { timerProgress } from './timer-progress.ts';
 
 function differences(what: string, before: state.Facts, after: state.Facts): Break[] {
   return [...before]
@@ -27,6 +28,7 @@ class Upgrade {
   readonly #layout: Layout;
   readonly #deployment: Deployment;
   readonly #clients: state.Clients;
+  readonly #jobs: JobState;
   readonly #hasUsers: boolean;
 
   constructor(subject: Subject, layout: Layout, deployment: Deployment) {
@@ -34,6 +36,7 @@ class Upgrade {
     this.#layout = layout;
     this.#deployment = deployment;
     this.#clients = new state.Clients(deployment);
+    this.#jobs = new JobState(deployment, this.#clients, subject.release.storeFormat);
     this.#hasUsers = subject.release.storeFormat >= 2;
   }
 
@@ -46,7 +49,7 @@ class Upgrade {
       breaks.push(...(await this.#open(before)));
       // Meanwhile the messages that waited were delivered.
       const settled = new Map([...before].filter(([path]) => !/^offsets of (jobs|steps)/.test(path)));
-      if (isRollback) breaks.push(...(await this.#look('second upgrade', settled, 2 * state.WAIT_MS, released)));
+      if (isRollback) breaks.push(...(await this.#look('second upgrade', settled, state.ALL_DUE_MS, released)));
       return { compared: before.size, breaks };
     } finally {
       await this.#clients.close();
@@ -66,8 +69,10 @@ class Upgrade {
       if (this.#hasUsers) await state.storeUser(deployment, address);
       await deployment.ask(address, 'UPDATE_BROKER_CONFIG', {}, 'fileReservedTime=168');
     }
-    if (this.#subject.release.storeFormat >= 5) await state.storeQuotas(clients);
+    const client = await this.#subject.released.load<state.Client>('gantry/client');
+    if (this.#subject.release.storeFormat >= 5) await state.storeQuotas(clients, client);
     if (layout.hasBucket) await this.#moveToColdTier();
+    await this.#jobs.store(client);
     await state.storeWaiting(clients);
     await clients.close();
     await this.#untilReplicasAgree();
@@ -173,10 +178,11 @@ class Upgrade {
     const deployment = this.#deployment;
     const { current } = this.#subject;
     if (this.#layout.hasBucket) await this.#command('restore', '--from', this.#bucketUrl(), 'restored');
-    await deployment.start(current, 2 * state.WAIT_MS);
+    await deployment.start(current, state.ALL_DUE_MS);
     await this.#untilReplicasAgree();
     const breaks = differences('store', before, await this.#facts());
     await state.receiveWaiting(this.#clients);
+    await this.#jobs.receive();
     await this.#clients.close();
     for (const detail of await deployment.stop()) breaks.push({ id: 'store has caused an error', detail });
     for (const { file, store } of deployment.brokers) await this.#command('store', 'verify', store, '-c', file);
@@ -198,11 +204,12 @@ class Upgrade {
 }
 
 export function stores(subject: Subject): Check[] {
-  return checks(subject, false);
+  return [...checks(subject, false), ...timerProgress(subject)];
 }
 
 export function rollbacks({ current, release, released }: Subject): Check[] {
-  return [...checks({ release, released: current, current: released }, true), afterKill(current, released)];
+  const swapped = { release, released: current, current: released };
+  return [afterKill(current, released), ...checks(swapped, true), ...timerProgress(swapped)];
 }
 
 function afterKill(current: Package, released: Package): Check {
