@@ -6,7 +6,7 @@ import type { Package } from './releases.ts';
 
 export const API_FOLDER = 'docs/reference/api';
 
-export interface Block {
+interface Block {
   /** The page, and the number of the block on it. */
   readonly name: string;
   readonly language: string;
