@@ -8,7 +8,7 @@ export function apiReport(current: Package): Check {
   return {
     name: 'api',
     async run() {
-      const run = new Run(process.execPath, ['dist/scripts/package-types.js', '--check'], { cwd: current.root });
+      const run = new Run(process.execPath, ['dist/scripts/api-report.js', '--check'], { cwd: current.root });
       const breaks = (await run.ended) === 0 ? [] : [{ id: 'the report of the API is refused', detail: run.output }];
       return { compared: current.entries.size, breaks };
     },

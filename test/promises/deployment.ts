@@ -146,14 +146,16 @@ export class Deployment {
     return until(attempt, { what: () => what + failure + logs(), everyMs: 100, limitMs: 60_000 });
   }
 
-  request(
+  /** Today's client would not send Gantry's own requests to an old release, so this uses its connection directly. */
+  async request(
     address: string,
     code: keyof typeof RequestCode,
     ext: ExtFields = {},
     body?: object | string,
   ): Promise<RemotingResponse> {
     const bytes = body === undefined ? null : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body));
-    return this.#client.invoke(address, RequestCode[code], ext, bytes, 30_000);
+    const channel = await this.#client.connect(address);
+    return await channel.invoke(RequestCode[code], ext, bytes, 30_000);
   }
 
   /** Works like `request`, and throws if the server refuses. */
@@ -170,12 +172,12 @@ export class Deployment {
   }
 
   /** Starts a command that talks to these servers. */
-  command(gantry: Package, words: readonly string[]): Run {
+  command(gantry: Package, words: readonly string[], user: Credentials = ADMIN): Run {
     const env = {
       HOME: this.folder,
       NAMESRV_ADDR: this.namesrvAddr,
-      ROCKETMQ_ACCESS_KEY: ADMIN.accessKey,
-      ROCKETMQ_SECRET_KEY: ADMIN.secretKey,
+      ROCKETMQ_ACCESS_KEY: user.accessKey,
+      ROCKETMQ_SECRET_KEY: user.secretKey,
     };
     return new Run(process.execPath, [gantry.bin, ...words], { cwd: this.folder, env, timeoutMs: 90_000 });
   }
