@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { AdminRequests } from '../../client/index.ts';
-import { type ErrorDetail, FakeClock, GantryError, withDetail } from '../../common/index.ts';
+import { BUILD, type ErrorDetail, FakeClock, GantryError, withDetail } from '../../common/index.ts';
 import { type Invoke, RequestCode } from '../../remoting/index.ts';
 import { diagnoseCluster } from './diagnose-cluster.ts';
 import { groupFindings } from './group-checks.ts';
@@ -273,7 +273,7 @@ test('a follower gets a moment to find its new leader, but not for ever', async 
     const cluster = new Scripted(LEDGER);
     cluster.reports[B] = () => {
       const replication = { role: 'SLAVE', master: { connected: reports-- <= 0 } };
-      return { broker: { address: B, network: { nameServers: [] }, replication } };
+      return { broker: { address: B, build: BUILD, network: { nameServers: [] }, replication } };
     };
     const { members } = await cluster.survey();
     return members.find(({ address }) => address === B)?.report?.broker.replication.master?.connected;

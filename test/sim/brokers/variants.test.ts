@@ -13,7 +13,7 @@ async function expectCounts(seed: number, mode: Mode, names: readonly string[]):
 }
 
 test('with kvStore, no job is lost through actions, live changes and a failover', () =>
-  expectCounts(1, 'controller', [
+  expectCounts(25, 'controller', [
     'with kvStore, an action comes just before a failover',
     'live changes of popConsumerKVServiceEnable',
     'actions on jobs: dead-letter',

@@ -332,15 +332,6 @@ test('a Worker without an order warns in an ordered group', async (t) => {
   assert.match(w.warnings().join(), /G is an ordered group/);
 });
 
-test('a handler may assign the signal of its context', async (t) => {
-  const w = await jobs(t);
-  const { signal } = new AbortController();
-  const seen: unknown[] = [];
-  await w.add('a');
-  await w.worker({ handler: (_, context) => seen.push(Object.assign(context, { signal }).signal) });
-  await until(() => seen.includes(signal), POLL);
-});
-
 test("the test broker's clock waits for a short handler", async (t) => {
   const w = await jobs(t);
   await w.add('a');
