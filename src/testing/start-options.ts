@@ -73,8 +73,9 @@ export interface StartBrokerOptions {
    */
   disk?: MemoryDisk;
   /**
-   * The broker's clock. The default clock runs in real time, and `TestBroker.advance` moves it ahead. A FakeClock
-   * stands still until the test moves it.
+   * The broker's clock. The default is a new TestClock, which runs in real time, and which `TestBroker.advance` moves
+   * ahead. To keep the moved time for another broker, give both the same TestClock. A FakeClock stands still until the
+   * test moves it.
    */
   clock?: Clock;
   /** Seeds the random choices, such as what survives a power failure. The default is 1, so runs are repeatable. */
