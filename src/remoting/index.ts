@@ -44,7 +44,7 @@ export { PROBE_FIELD } from './link-watch.ts';
 export { type AnswerListener, LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
 export { budgetFor, MemoryBudget, type Reservation } from './memory-budget.ts';
 export { confirmExit } from './peer-exit.ts';
-export { expectCurrentBuild } from './peer-protocol.ts';
+export { expectCurrentBuild, isVersionRefusal } from './peer-protocol.ts';
 export { WithdrawnError } from './pending-calls.ts';
 export { listenOn, localAddressOf, reservePort, type WantedPort } from './ports.ts';
 export { Preamble } from './preamble.ts';

@@ -3,13 +3,14 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { BUILD, silentLogger, systemClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { FRAME_LIMIT, RequestCode, ResponseCode } from './codes.ts';
 import { decodeFrame } from './frame.ts';
 import { FrameReader } from './frame-reader.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { HeaderView } from './header-view.ts';
 import { isOwnRequest } from './peer-protocol.ts';
-import { RawPeer } from './raw-peer.test.support.ts';
+import { RawPeer, requestFrame } from './raw-peer.test.support.ts';
 import { RemotingClient } from './remoting-client.ts';
 import { type RequestName, requestCodes, requestName } from './request-table.ts';
 import { RemotingServer } from './server.ts';
@@ -74,6 +75,14 @@ test('a broker whose protocol number is too low is refused', async (t) => {
   assert.deepEqual(got, ['GANTRY_IS_RELAYING']);
 });
 
+test('a later release that refuses this one fails the request, so that no caller goes on', async (t) => {
+  const { ask } = await fakeBroker(t, {
+    GANTRY_IS_RELAYING: { ext: { gantryProtocol: 14 } },
+    GANTRY_GET_REPLAY_TARGET: { code: VERSION_NOT_SUPPORTED, remark: 'too old' },
+  });
+  await assert.rejects(ask('GANTRY_GET_REPLAY_TARGET'), { responseCode: VERSION_NOT_SUPPORTED, remark: 'too old' });
+});
+
 for (const [peer, answers, questions] of [
   ['0.11.0', ofRelease('0.11.0', 11), ['GANTRY_IS_RELAYING', 'GET_BROKER_RUNTIME_INFO']],
   ['a later release', { GANTRY_IS_RELAYING: { ext: { gantryProtocol: 13 } } }, ['GANTRY_IS_RELAYING']],
@@ -132,7 +141,11 @@ test('a server refuses a sender that is too old before the handler runs, and tak
   assert.equal(await codeOf(GANTRY_DRAIN, { gantryProtocol: 10 }), VERSION_NOT_SUPPORTED);
   assert.equal(await codeOf(GANTRY_CHANGE_JOBS, { key: '42' }), VERSION_NOT_SUPPORTED);
   assert.equal(await codeOf(GANTRY_CHANGE_JOBS, {}, { keys: ['7', '42'] }), VERSION_NOT_SUPPORTED);
-  assert.equal(await codeOf(GANTRY_GET_REPLAY_TARGET, { queueId: 0 }), VERSION_NOT_SUPPORTED);
+  const replay = await RawPeer.open(port);
+  replay.write(requestFrame(GANTRY_GET_REPLAY_TARGET, 1, { queueId: 0 }));
+  await until(() => replay.ended || replay.closed || replay.frames.length > 0);
+  await replay.close();
+  assert.deepEqual(replay.frames, []);
   assert.match(peer.frames[0]!.remark!, TOO_OLD);
   assert.equal(numbers.length, 0);
 

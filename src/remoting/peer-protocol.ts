@@ -5,11 +5,12 @@
 // nothing, so the sender first asks for the server's number, once for each connection. Either way the newer side refuses.
 
 import { attempt, BUILD, type Build, GantryError, parseJson } from '../common/index.ts';
+import { BrokerError } from './broker-error.ts';
 import { RequestCode, ResponseCode } from './codes.ts';
 import { isProbeCode, PROBE_FIELDS } from './link-watch.ts';
 import { requestCodes, requestName, requestRow } from './request-table.ts';
 import type { Channel, ExtFields, RemotingResponse, Request } from './types.ts';
-import { isAnswerBefore011, isRequestBefore011 } from './unnumbered-peers.ts';
+import { ignoresRefusal, isAnswerBefore011, isRequestBefore011 } from './unnumbered-peers.ts';
 
 export const PROTOCOL_FIELD = 'gantryProtocol';
 /** The answer to a probe has these fields too. */
@@ -35,13 +36,19 @@ function tooOld(peer: string, version: string | undefined): GantryError {
   );
 }
 
+/** Tells whether a request has failed because one side is too old for the other. */
+export function isVersionRefusal(error: unknown): boolean {
+  return error instanceof GantryError && error.responseCode === ResponseCode.VERSION_NOT_SUPPORTED;
+}
+
 /** Checks the sender of one of Gantry's own requests. @throws GantryError RESPONSE if it is too old */
 export function expectCurrentSender(request: Request): void {
   const { header } = request;
   const isNumbered = header.get(PROTOCOL_FIELD) !== undefined;
-  if (isNumbered ? header.int(PROTOCOL_FIELD) < OLDEST.protocol : isRequestBefore011(request)) {
-    throw tooOld('the sender of this request', undefined);
-  }
+  if (isNumbered ? header.int(PROTOCOL_FIELD) >= OLDEST.protocol : !isRequestBefore011(request)) return;
+  const error = tooOld('the sender of this request', undefined);
+  if (!isNumbered && ignoresRefusal(request.code)) request.channel.close(error.message);
+  throw error;
 }
 
 /**
@@ -66,7 +73,7 @@ export class OwnRequests {
 
   /**
    * Sends a request to the server at `address`. `leftMs` returns the time that it may still take.
-   * @throws GantryError RESPONSE if the server is too old; as `Channel.invoke`
+   * @throws GantryError RESPONSE if either side is too old for the other; as `Channel.invoke`
    */
   async invoke(
     channel: Channel,
@@ -80,6 +87,8 @@ export class OwnRequests {
     }
     const answer = await channel.invoke(code, { ...ext, ...PROTOCOL_FIELDS }, body, leftMs());
     if (isAnswerBefore011(code, ext, answer)) throw tooOld(address, undefined);
+    // Callers that allow for RocketMQ's refusals must not go on after this one.
+    if (answer.code === ResponseCode.VERSION_NOT_SUPPORTED) throw new BrokerError(requestName(code)!, address, answer);
     return answer;
   }
 }

@@ -2,6 +2,7 @@
 // does not.
 
 import { errorText, GantryError } from '../common/index.ts';
+import { isVersionRefusal } from './peer-protocol.ts';
 import { WithdrawnError } from './pending-calls.ts';
 
 /**
@@ -9,11 +10,13 @@ import { WithdrawnError } from './pending-calls.ts';
  * - `unreachable`: nothing has come back, so its machine is down, or the network to it.
  * - `slow`: it has accepted the connection, and not answered in time.
  * - `refusing`: it has answered, or closed the connection, as for want of credentials or TLS.
+ * - `incompatible`: it runs a release that can't work with this one.
  */
-export type Silence = 'absent' | 'unreachable' | 'slow' | 'refusing';
+export type Silence = 'absent' | 'unreachable' | 'slow' | 'refusing' | 'incompatible';
 
 export function silenceOf(error: unknown): Silence {
   if (namesRefusal(errorText(error))) return 'absent';
+  if (isVersionRefusal(error)) return 'incompatible';
   if (!(error instanceof GantryError)) return 'refusing';
   const { code, detail } = error;
   if (code === 'REMOTING_TIMEOUT' || detail === 'tls-timeout') return 'slow';

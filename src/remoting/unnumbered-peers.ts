@@ -26,6 +26,11 @@ export function isRequestBefore011(request: Request): boolean {
   }
 }
 
+/** A replay before 0.11.0 takes any refusal of this request for "none is settled". Only a closed connection stops it. */
+export function ignoresRefusal(code: number): boolean {
+  return code === RequestCode.GANTRY_GET_REPLAY_TARGET;
+}
+
 export function isAnswerBefore011(code: number, asked: ExtFields | null, answer: RemotingResponse): boolean {
   const lacks = (field: string): boolean =>
     answer.code === ResponseCode.SUCCESS && !hasText(answer.body, `"${field}":`);

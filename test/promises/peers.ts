@@ -73,10 +73,35 @@ function checkOf(name: string, current: Package, peer: Package, isRefused: boole
   return { name, run };
 }
 
+/** The command of an older release would replay a dead letter that an operator has dropped. */
+function olderReplay(current: Package, older: Package): Check {
+  const run: Check['run'] = async (folder) => {
+    const deployment = await deploy(FILES, folder, ACCESS_CONTROL);
+    const clients = new Clients(deployment);
+    try {
+      await deployment.start(current);
+      await failJobs(deployment, clients, await current.load<Client>('gantry/client'));
+      const admin = await clients.admin();
+      await deployment.until('the waiting jobs', async () => (await admin.listJobs('mailer')).waiting === JOBS.length);
+      await admin.deadLetterJobs('mailer');
+      assert.equal((await admin.dropDeadJobs('mailer', { error: 'too large' })).changed, 1);
+      const command = deployment.command(older, ['dead-letters', 'replay', 'mailer']);
+      assert.equal(await command.ended, 1, command.output);
+      assert.equal((await admin.listDeadJobs('mailer')).dead, JOBS.length - 1);
+      return { compared: 1, breaks: [] };
+    } finally {
+      await clients.close();
+      await deployment.close();
+    }
+  };
+  return { name: 'the refusal of an older command', run };
+}
+
 /** `older` is the release before `released`. */
 export function peers(current: Package, released: Package, older: Package): Check[] {
   return [
     checkOf('an action on its broker', current, released, false),
     checkOf('the refusal of an older broker', current, older, true),
+    olderReplay(current, older),
   ];
 }

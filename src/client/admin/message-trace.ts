@@ -11,7 +11,7 @@ import {
   type MessageFinding,
   type MessageTrace,
 } from '../../protocol/index.ts';
-import { type RemotingResponse, ResponseCode, servingAddress } from '../../remoting/index.ts';
+import { isVersionRefusal, type RemotingResponse, ResponseCode, servingAddress } from '../../remoting/index.ts';
 import type { AdminRequests } from '../operations/admin-requests.ts';
 import { clusterInfoOf, downGroups, type Routes } from '../operations/masters.ts';
 
@@ -125,7 +125,8 @@ export async function askForTrace(broker: Asked, key: string, topic?: string): P
       return { brokerName, messages: [], notes: [`${OFFSETS_ONLY} Name the topic to search this broker.`] };
     return { brokerName, messages: await fromOffsets(broker, key, topic), notes: [OFFSETS_ONLY] };
   } catch (error) {
-    return { brokerName, messages: [], notes: [`There is no answer from this broker: ${errorText(error)}`] };
+    const what = isVersionRefusal(error) ? 'This broker is not searched' : 'There is no answer from this broker';
+    return { brokerName, messages: [], notes: [`${what}: ${errorText(error)}`] };
   }
 }
 

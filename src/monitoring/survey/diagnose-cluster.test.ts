@@ -281,6 +281,18 @@ test('a follower gets a moment to find its new leader, but not for ever', async 
   assert.deepEqual([await isConnectedAfter(2), await isConnectedAfter(Infinity)], [true, false]);
 });
 
+test('a broker of too old a release is not taken for one that is down', async () => {
+  const cluster = new Scripted(CONTROLLED);
+  for (const address of [A, B]) {
+    cluster.reports[address] = () => ({ broker: { build: { version: '0.10.0', storeFormat: 10 } } });
+  }
+  const found = diagnoseCluster(await cluster.survey()).flatMap(({ findings }) => findings);
+  const own = found.filter(({ text }) => text.includes('runs Gantry 0.10.0'));
+  assert.equal(own.length, 2);
+  for (const { advice } of own) assert.match(advice!, /upgrade\.md/);
+  assert.ok(!found.some(({ id }) => id === 'no-master' || id === 'member-missing'), JSON.stringify(found));
+});
+
 test('a live setting that only a Java master has is named before a failover changes it', async () => {
   const survey = await new Scripted(CONTROLLED).survey();
   const chosen = { fileReservedTime: '168', transactionCheckMax: '30', syncFlushTimeout: '5000', regionId: 'north' };

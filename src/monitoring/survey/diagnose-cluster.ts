@@ -186,6 +186,10 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
   const isAt = ({ address }: { address: string }): boolean => address === advertised(member);
   const isReplica = controllers.some(({ brokerNames }) => brokerNames.includes(member.brokerName));
   const isLost = nameServers.some(({ routes }) => routes?.lost.some(isAt));
+  if (member.silence === 'incompatible') {
+    const figures = { reason, state: member.silence };
+    return { id: 'no-report', severity: 'error', figures, text: `${reason}.`, advice: adviceFor(member.silence, '') };
+  }
   if (nameServers.some(({ routes }) => routes?.brokers.some(isAt)) || !(isLost || isReplica)) {
     return {
       id: 'no-report',

@@ -43,9 +43,9 @@ function isHiddenMaster({ controllers }: Survey, { address, brokerName, silence 
   });
 }
 
-/** Whether a member refuses the survey, as for a wrong password, and is the master for a name server. */
+/** Whether a member refuses the survey, as for a wrong password or release, and is the master for a name server. */
 function isRefusingMaster({ nameServers }: Survey, { address, silence }: MemberState): boolean {
-  if (silence !== 'refusing') return false;
+  if (silence !== 'refusing' && silence !== 'incompatible') return false;
   return nameServers.some(({ routes }) =>
     routes?.brokers.some((one) => one.address === address && one.brokerId === MASTER_ID),
   );

@@ -22,6 +22,9 @@ const ADVICE: Readonly<Record<Exclude<Silence, 'absent'>, string>> = {
     'It accepts connections, so it is running. Try again with a longer --timeout. ' +
     'If it still does not answer, it hangs: run "gantry profile" on its machine.',
   refusing: 'It runs, but refuses this command. Check ROCKETMQ_ACCESS_KEY, ROCKETMQ_SECRET_KEY and GANTRY_TLS.',
+  incompatible:
+    'It runs, but this command cannot examine it. Use the command of its own release, ' +
+    'and upgrade it as docs/operate/upgrade.md describes.',
 };
 
 /** Returns the advice about a server that has not answered. `ifGone` says how to retire it. */

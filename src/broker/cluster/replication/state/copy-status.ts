@@ -9,6 +9,7 @@ import {
   type Logger,
   type Timer,
 } from '../../../../common/index.ts';
+import { isVersionRefusal } from '../../../../remoting/index.ts';
 import { NO_MASTER } from '../role/peer-broker.ts';
 
 interface Dependencies {
@@ -32,7 +33,7 @@ const QUIET_MS = 5000;
 interface TableState {
   currentAtMs: number;
   /** Why the last try has failed, and since when tries have failed. */
-  failure?: { readonly text: string; readonly sinceMs: number };
+  failure?: { readonly text: string; readonly sinceMs: number; readonly isOfVersion: boolean };
   /** The reason that was logged last. */
   logged?: string;
 }
@@ -72,7 +73,7 @@ export class CopyStatus {
     const news: string[] = [];
     for (const table of tables) {
       const state = this.#tables.get(table)!;
-      state.failure = { text: failure, sinceMs: state.failure?.sinceMs ?? now };
+      state.failure = { text: failure, sinceMs: state.failure?.sinceMs ?? now, isOfVersion: isVersionRefusal(error) };
       if (state.logged === failure || (isAway(error) && now - state.failure.sinceMs < QUIET_MS)) continue;
       state.logged = failure;
       news.push(table);
@@ -124,7 +125,9 @@ export class CopyStatus {
         `${late.map(([table]) => table).join(', ')} of its master ${this.#masterAddr}: ` +
         `${[...reasons].join('; ')}. After a failover the slave would continue with ` +
         'outdated data.',
-      advice: 'Check that the master runs, and that both have the same innerClientAuthenticationCredentials.',
+      advice: late.some(([, { failure }]) => failure?.isOfVersion)
+        ? "Run the master's release, or the next one, on this slave. docs/operate/upgrade.md describes the upgrade."
+        : 'Check that the master runs, and that both have the same innerClientAuthenticationCredentials.',
     });
   }
 }
