@@ -2,7 +2,8 @@
 // broker tells its own only to users with Get on the cluster. In those cases, these signs show a peer before 0.11.0, in
 // the requests that it would get wrong.
 //
-// Delete this file when 0.11.0 is no longer the previous release. Then every peer without a number is too old.
+// Delete this file when 0.11.0 is no longer the previous release. Then every peer without a number is too old, and
+// nobody needs the fields `asRanges`, `hasCheckedKeys`, `runsDepartures`, `withCounts` and `actionV2` any more.
 
 import { RequestCode, ResponseCode } from './codes.ts';
 import type { ExtFields, RemotingResponse, Request } from './types.ts';
