@@ -315,6 +315,7 @@ export class FrameDispatcher {
       const { divert } = channel;
       const isLocal = channel instanceof LoopbackChannel;
       const isAdmitted = this.guard === undefined || isLocal || this.guard.admits(request);
+      // Gantry's own codes are not dense, so sends and pulls are spared the look-up.
       if (isAdmitted && code >= DENSE_CODES && !isLocal && isOwnRequest(code)) expectCurrentSender(request);
       if (isAdmitted && divert?.(request) !== true) {
         if (this.gate === undefined) handler(request);

@@ -12,13 +12,13 @@ import { requestCodes, requestName, requestRow } from './request-table.ts';
 import type { Channel, ExtFields, RemotingResponse, Request } from './types.ts';
 import { ignoresRefusal, isAnswerBefore011, isRequestBefore011 } from './unnumbered-peers.ts';
 
-export const PROTOCOL_FIELD = 'gantryProtocol';
-/** The answer to a probe has these fields too. */
+const PROTOCOL_FIELD = 'gantryProtocol';
+/** These fields are added to each of Gantry's own requests, and to the answer to a probe. */
 export const PROTOCOL_FIELDS: ExtFields = { [PROTOCOL_FIELD]: BUILD.protocol };
 /** The previous release. Each side of a connection may be this old. */
 const OLDEST = { protocol: 11, version: '0.11.0' };
 
-/** A probe asks for nothing, and is answered by every release. */
+/** The code of the probe is left out, because producers and consumers send it to brokers of any release. */
 const OWN_CODES: ReadonlySet<number> = new Set(
   requestCodes(() => true).filter((code) => requestName(code)!.startsWith('GANTRY_') && !isProbeCode(code)),
 );
@@ -68,7 +68,10 @@ export interface OwnRequest {
 
 /** Sends Gantry's own requests, but only to servers that understand them. */
 export class OwnRequests {
-  /** These connections lead to a Gantry that is new enough, or to RocketMQ, which refuses the requests itself. */
+  /**
+   * The servers of these connections were not found to be too old. Such a server is a Gantry that is new enough, a
+   * Gantry that has not told its version, or RocketMQ, which refuses the requests itself.
+   */
   readonly #checked = new WeakSet<Channel>();
 
   /**
@@ -94,8 +97,8 @@ export class OwnRequests {
 }
 
 /**
- * Only a broker has a report that tells its version. Forwarded requests must keep their order, and follow a handover in
- * which their broker was checked.
+ * Name servers and controllers are not checked, because only a broker has a report that tells its version. Forwarded
+ * requests are not checked either: waiting for the check could reorder them, and the handover has checked their broker.
  */
 function needsCheck(code: number): boolean {
   return requestRow(code).kind !== 'registry' && code !== RequestCode.GANTRY_FORWARD;
