@@ -14,6 +14,7 @@ export type {
 } from './file-system.ts';
 export { gather, gatherCached, gatheredBytes } from './gather.ts';
 export { withHomeFolder } from './home-path.ts';
+export { isNoSpace } from './io-error.ts';
 export { findSaved, loadSaved } from './json-file.ts';
 export { lockStore } from './lock/store-lock.ts';
 export type { FaultRule, Hold, InjectedFault, Operation } from './memory-faults.ts';

@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { getSystemErrorName } from 'node:util';
 import { CollectingLogger, type GantryError, promised, silentLogger } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import type { FileHandle } from './file-system.ts';
@@ -131,4 +132,13 @@ test('closing waits for what is under way, and ends a thread that has not begun 
   await lane.close();
   assert.equal((await outcome)?.code, 'IO');
   assert.equal(lane.hasThread, false);
+});
+
+test('the number of an error crosses the thread, since only that tells a quota', async (t) => {
+  const lane = new NodeSyncLane(silentLogger);
+  t.after(() => lane.close());
+  await until(() => lane.hasThread);
+  const error = await sync(lane, handle(2 ** 20));
+  const cause = error?.cause as NodeJS.ErrnoException;
+  assert.ok(cause.errno! < 0 && getSystemErrorName(cause.errno!) === cause.code, JSON.stringify(cause));
 });

@@ -8,7 +8,7 @@
 import type { Worker } from 'node:worker_threads';
 import { GantryError, type Logger } from '../common/index.ts';
 import type { Done, FileHandle, SyncLane } from './file-system.ts';
-import { ioError } from './io-error.ts';
+import { ioError, type SystemFailure } from './io-error.ts';
 import { startLaneThread } from './lane-thread.ts';
 import { BYTES_AT, LANE_WORDS, LaneState, LaneWord, MAX_WRITE_BYTES, POSITION_AT } from './sync-lane-words.ts';
 
@@ -43,7 +43,7 @@ export class NodeSyncLane implements SyncLane {
 
   #start(script: URL): void {
     this.#worker = startLaneThread(script, 'gantry-sync', this.#words, {
-      onMessage: (failure: string | null) => this.#ended(failure),
+      onMessage: (failure: SystemFailure | null) => this.#ended(failure),
       onExit: (cause) => {
         this.#worker = undefined;
         this.#online = false;
@@ -106,7 +106,7 @@ export class NodeSyncLane implements SyncLane {
     Atomics.notify(this.#words, LaneWord.REQUEST);
   }
 
-  #ended(failure: string | null): void {
+  #ended(failure: SystemFailure | null): void {
     const { file, done, write } = this.#current!;
     if (failure === null && write !== undefined && write.bytes.length > MAX_WRITE_BYTES) {
       const rest = { bytes: write.bytes.subarray(MAX_WRITE_BYTES), position: write.position + MAX_WRITE_BYTES };
@@ -117,7 +117,7 @@ export class NodeSyncLane implements SyncLane {
     if (next !== undefined) this.#hand(next);
     else if (this.#closing) this.#tell(-1);
     else this.#worker!.unref();
-    done(failure === null ? undefined : ioError({ code: failure }, write === undefined ? 'sync' : 'write', file.path));
+    done(failure === null ? undefined : ioError(failure, write === undefined ? 'sync' : 'write', file.path));
   }
 
   /** Goes on without the thread, which has died or never started. */

@@ -2,6 +2,7 @@
 
 import * as fs from 'node:fs';
 import { parentPort, workerData } from 'node:worker_threads';
+import type { SystemFailure } from './io-error.ts';
 import { BYTES_AT, LaneState, LaneWord, POSITION_AT } from './sync-lane-words.ts';
 
 const words = workerData as Int32Array;
@@ -20,14 +21,15 @@ for (;;) {
   if (request < 0) break;
   if (request === seen) continue;
   seen = request;
-  let failure: string | null = null;
+  let failure: SystemFailure | null = null;
   Atomics.store(words, LaneWord.STATE, LaneState.SYNCING);
   try {
     work(words[LaneWord.DESCRIPTOR]!, words[LaneWord.LENGTH]!);
     Atomics.store(words, LaneWord.STATE, LaneState.SYNCED);
   } catch (error) {
     Atomics.store(words, LaneWord.STATE, LaneState.FAILED);
-    failure = (error as NodeJS.ErrnoException).code ?? String(error);
+    const { code = String(error), errno } = error as SystemFailure;
+    failure = { code, errno };
   }
   parentPort!.postMessage(failure);
 }

@@ -49,8 +49,8 @@ for (let at = 0, count = 0; at < paths.length; ) {
     }
     tell({ count });
   } catch (error) {
-    const { code, message, syscall } = error as NodeJS.ErrnoException;
-    if (syscall === 'fsync') tell({ count, failure: { code, message } });
+    const { code, errno, message, syscall } = error as NodeJS.ErrnoException;
+    if (syscall === 'fsync') tell({ count, failure: { code, errno, message } });
     break;
   } finally {
     for (const fd of batch) closeSync(fd);

@@ -3,14 +3,14 @@
 
 import { systemClock } from '../common/index.ts';
 import type { Done } from './file-system.ts';
-import { ioError } from './io-error.ts';
+import { ioError, type SystemFailure } from './io-error.ts';
 import { startLaneThread } from './lane-thread.ts';
 
 export interface SyncProgress {
   /** This many paths are durable, from the first on. */
   readonly count: number;
   /** Why the sync of the next one has failed. */
-  readonly failure?: { readonly code: string | undefined; readonly message: string };
+  readonly failure?: SystemFailure & { readonly message: string };
 }
 
 /** For fewer paths, the start of a thread costs more than it saves. */

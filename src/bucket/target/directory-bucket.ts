@@ -4,6 +4,7 @@
 import { posix } from 'node:path';
 import { type Clock, durationText, errorText, GantryError, type Random } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
+import { isNoSpace } from '../../io/index.ts';
 import {
   type Bucket,
   type BucketCounts,
@@ -250,7 +251,7 @@ export function noBackupText(bucket: Bucket, fs: FileSystem): string {
 
 function faultOfDisk(error: unknown): 'full' | 'refusing' | 'away' {
   if (error instanceof GantryError && error.code === 'DISK_FULL') return 'full';
-  const { code = '' } = ((error instanceof GantryError ? error.cause : error) ?? {}) as NodeJS.ErrnoException;
-  if (code === 'ENOSPC' || code === 'EDQUOT') return 'full';
-  return REFUSALS.has(code) ? 'refusing' : 'away';
+  const cause = ((error instanceof GantryError ? error.cause : error) ?? {}) as NodeJS.ErrnoException;
+  if (isNoSpace(cause)) return 'full';
+  return REFUSALS.has(cause.code ?? '') ? 'refusing' : 'away';
 }

@@ -4,6 +4,7 @@
 
 import * as fs from 'node:fs';
 import { attempt, errorText, GantryError, systemClock } from '../../common/index.ts';
+import { isNoSpace } from '../io-error.ts';
 import { makeDirectorySync } from '../node-directory.ts';
 import { removeFileSync } from '../node-remove.ts';
 import { isAlive, startMark } from '../process-identity.ts';
@@ -60,8 +61,11 @@ export function lockStore(root: string, options: StoreLockOptions = {}): StoreLo
       throw error;
     }
     giveUp(true);
-    if ((error as NodeJS.ErrnoException).code === 'ENOSPC') {
-      throw new GantryError('DISK_FULL', `the disk of the store ${root} is full; make space, then start again`);
+    if (isNoSpace(error)) {
+      throw new GantryError(
+        'DISK_FULL',
+        `the disk of the store ${root} is full, or its quota is used up; make space, then start again`,
+      );
     }
     throw new GantryError('STORE_UNWRITABLE', `the store ${root} cannot be locked: ${errorText(error)}`, {
       cause: error,
