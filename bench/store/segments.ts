@@ -117,7 +117,7 @@ async function run(store: MessageStore, load: Load, ms: number): Promise<Figures
       turns.push(performance.now() - begin);
       puts += done;
       if (done > 0) {
-        store.park(result.wroteOffset + result.wroteBytes, true, {
+        store.park(result.wroteOffset + result.wroteBytes, 'synced', {
           settle: (status, reason) => {
             if (status !== PutMessageStatus.PUT_OK) throw new Error(`${putStatusName(status)} ${reason}`);
             answered += done;

@@ -127,7 +127,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['REQUEST_CODE_NOT_SUPPORTED', 'This server does not serve the request.'],
       [
         'SERVICE_NOT_AVAILABLE',
-        "The broker can't serve this now: its disk is full or has failed, it is stopping or being drained, or it is not the master.",
+        "The broker can't serve this now: its disk is full, has failed or is overdue with a sync, it is stopping or being drained, or it is not the master.",
       ],
       ['VERSION_NOT_SUPPORTED', 'A request to a proxy names no broker, as with some older clients.'],
       [
@@ -153,12 +153,18 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
   {
     codes: ResponseCode,
     rows: [
-      ['FLUSH_DISK_TIMEOUT', 'The message is in the log, but its sync took too long or has failed.'],
+      [
+        'FLUSH_DISK_TIMEOUT',
+        'The message is in the log, but its sync took too long or has failed. Only RocketMQ answers with this code. Gantry answers with `SYSTEM_ERROR`, whose text begins with this name.',
+      ],
       [
         'SLAVE_NOT_AVAILABLE',
         'The master has the message, but too few slaves are connected. A slave also refuses recalls and the ends of transactions with it.',
       ],
-      ['FLUSH_SLAVE_TIMEOUT', 'The master has the message, but the slaves did not acknowledge it in time.'],
+      [
+        'FLUSH_SLAVE_TIMEOUT',
+        'The master has the message, but the slaves did not acknowledge it in time. Under a controller, Gantry answers with `SYSTEM_ERROR` instead of this code and the one before it.',
+      ],
       ['MESSAGE_ILLEGAL', 'The message is empty or too long, or its properties or its delay are not allowed.'],
       ['LMQ_QUOTA_EXCEEDED', 'The broker has as many light queues as it may have.'],
     ],

@@ -46,6 +46,7 @@ import { InheritedFailures } from './operate/diagnosis/inherited-failures.ts';
 import { type ServerState, Watch } from './operate/diagnosis/watch.ts';
 import { DoubleWriteCheck } from './operate/doublewrite/double-write-check.ts';
 import { ScheduleMessageService } from './produce/schedule/schedule-message-service.ts';
+import { RetryCopies } from './produce/send/retry-copies.ts';
 import { TimerMessageService } from './produce/timer/timer-message-service.ts';
 import { TransactionService } from './produce/transaction/transaction-service.ts';
 import { MessageRequestModeManager } from './state/assignment/message-request-mode-manager.ts';
@@ -129,6 +130,7 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly subscriptions: Subscriptions;
   /** @internal */
   readonly replayed: ReplayedLetters;
+  readonly retryCopies: RetryCopies;
   /** Says which messages a group has yet to get. */
   readonly unconsumed: UnconsumedMessages;
   readonly members: ReturningMembers;
@@ -235,14 +237,17 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const mappings = new TopicQueueMappingManager(deps, config.brokerName, () => topics.version++);
   const peers = new BrokerPeers({ clock, ...reach });
   const groups = new SubscriptionGroupManager(deps, config);
-  const offsets = new ConsumerOffsetManager(deps, config, enableLmq);
+  const offsets = new ConsumerOffsetManager({ ...deps, log: store }, config, enableLmq);
   const filters = options.filters ?? new ConsumerFilterManager(deps, config);
-  const orders = new QueueLevelConsumerManager(deps, {
-    offsets,
-    enableNotifyAfterPopOrderLockRelease: () => config.enableNotifyAfterPopOrderLockRelease,
-    queuesOf: (topic) => topics.select(topic)?.readQueueNums,
-    hasGroup: (group) => groups.has(group),
-  });
+  const orders = new QueueLevelConsumerManager(
+    { ...deps, log: store },
+    {
+      offsets,
+      enableNotifyAfterPopOrderLockRelease: () => config.enableNotifyAfterPopOrderLockRelease,
+      queuesOf: (topic) => topics.select(topic)?.readQueueNums,
+      hasGroup: (group) => groups.has(group),
+    },
+  );
   const consumers = new ConsumerManager(config, peerClock, logger, findings, recordEvent, filters);
   const stats = new BrokerStats(clock, store.times.append);
   const traffic = new TrafficStats(clock, {
@@ -323,7 +328,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   store.watchLog({ cut: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
   const beginnings = new Beginnings({ ...shared, mappings, consumers });
   const coldLimits = new EntryTable(deps, 'gantryColdLimits.json');
-  const limits = new OffsetLimits({ ...shared, beginnings, consumers, orders });
+  const limits = new OffsetLimits({ ...shared, beginnings, consumers, orders, subscriptions });
   const quotas = new Quotas(deps, { peerClock, rights, access: options.access, systemTopics: topics.systemTopics });
   const context = {
     ...shared,
@@ -366,6 +371,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     history,
     subscriptions,
     replayed,
+    retryCopies: new RetryCopies(shared),
     unconsumed,
     members,
     moves,

@@ -229,7 +229,9 @@ export class BrokerFixture {
   /** Stores a message without a handler, and waits until it is as durable as the settings promise. */
   put(message: InternalMessage): Promise<PutResult> {
     const { store, storeHost } = this.context;
-    return new Promise((resolve) => putInternal(store, message, storeHost, (_status, result) => resolve(result)));
+    return new Promise((resolve) =>
+      putInternal(store, { ...message, isNew: true }, storeHost, (_status, result) => resolve(result)),
+    );
   }
 
   /** Waits until everything in the log is in its queues. */

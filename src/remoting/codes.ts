@@ -352,3 +352,14 @@ export function isPopTooLate({ code, remark }: { code: number; remark?: string |
 
 /** The remark of a change that is in force on one broker alone contains these words, even if it has succeeded. */
 export const NOT_REPLICATED = 'a failover may undo it';
+
+/** A send that is stored, but may still be lost, gets SYSTEM_ERROR. This field then has the name of RocketMQ's status. */
+export const UNSAFE_SEND_FIELD = 'gantrySendStatus';
+const UNSAFE_SEND_STATUSES = ['FLUSH_DISK_TIMEOUT', 'FLUSH_SLAVE_TIMEOUT', 'SLAVE_NOT_AVAILABLE'] as const;
+
+/** Returns the code with which RocketMQ would have answered a send. */
+export function sendStatusCode(code: number, ext: Readonly<Record<string, unknown>>): number {
+  if (code !== ResponseCode.SYSTEM_ERROR) return code;
+  const status = UNSAFE_SEND_STATUSES.find((name) => name === ext[UNSAFE_SEND_FIELD]);
+  return status === undefined ? code : ResponseCode[status];
+}

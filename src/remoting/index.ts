@@ -29,6 +29,8 @@ export {
   RequestCode,
   ResponseCode,
   SerializeType,
+  sendStatusCode,
+  UNSAFE_SEND_FIELD,
 } from './codes.ts';
 export { DescriptorReserve } from './descriptor-reserve.ts';
 export { type Dial, dial, keepAlive, type Network, systemNetwork } from './dial.ts';

@@ -117,7 +117,7 @@ test('a failed sync is final for writes and never answered with success', async 
   const store = await open(disk, { flushDiskType: 'SYNC_FLUSH' });
   assert.equal(await send(store, 'T', 'durable'), PutMessageStatus.PUT_OK);
   disk.fail({ operation: 'sync', path: '/commitlog/', times: 1 });
-  assert.equal(await send(store, 'T', 'unknown'), PutMessageStatus.FLUSH_DISK_TIMEOUT);
+  assert.equal(await send(store, 'T', 'unknown'), PutMessageStatus.UNKNOWN_ERROR);
   assert.equal(await send(store, 'T', 'late'), PutMessageStatus.SERVICE_NOT_AVAILABLE);
   assert.match(store.unwritableReason ?? '', /sync of the CommitLog failed/);
   assert.deepEqual(await drain(store, 'T'), ['durable'], 'what is not durable is not shown');

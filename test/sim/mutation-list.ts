@@ -49,7 +49,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'acknowledge before the sync',
-    changes: [{ file: STORE, find: 'flush && this.#syncFlush', replace: 'false' }],
+    changes: [{ file: STORE, find: "level === 'synced' && this.#syncFlush", replace: 'false' }],
   },
   {
     name: 'acknowledge what an old mark covers after a cut of the log',

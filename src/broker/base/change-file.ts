@@ -8,7 +8,7 @@
 import { crc32, isJsonObject, type JsonObject, parseJson, toJson } from '../../common/index.ts';
 import { type DiskDependencies, readWhole, syncFile, syncFolder, withFileAsync, writeAt } from '../../io/index.ts';
 import { bytesInTurns, mapPieces } from './in-turns.ts';
-import { asIoError, type Save, type SliceDone } from './sliced-save.ts';
+import { asIoError, type ProgressLog, type Save, type SliceDone, syncCopies } from './sliced-save.ts';
 
 /** Writing a shorter file costs about as much as appending to it. */
 const MIN_TABLE_BYTES = 64 * 1024;
@@ -33,9 +33,14 @@ export interface ChangingTable {
   entry(key: string): unknown;
 }
 
+interface Dependencies extends DiskDependencies {
+  readonly folder: string;
+  readonly log?: ProgressLog | undefined;
+}
+
 export class ChangeFile {
   readonly path: string;
-  readonly #deps: DiskDependencies & { readonly folder: string };
+  readonly #deps: Dependencies;
   readonly #tablePath: string;
   readonly #table: ChangingTable;
   /** The keys that have changed since the last save began. It is undefined if the next save must be whole. */
@@ -46,7 +51,7 @@ export class ChangeFile {
   /** Whether the file may exist. */
   isUsed = false;
 
-  constructor(deps: DiskDependencies & { readonly folder: string }, tablePath: string, table: ChangingTable) {
+  constructor(deps: Dependencies, tablePath: string, table: ChangingTable) {
     this.path = `${tablePath}.changes`;
     this.#deps = deps;
     this.#tablePath = tablePath;
@@ -123,6 +128,7 @@ export class ChangeFile {
       for (const key of keys) yield [key, table.entry(key) ?? null];
     }
     const json = await bytesInTurns(clock, mapPieces(entries()));
+    await syncCopies(this.#deps.log);
     if (isCancelled()) return;
     const at = this.#length;
     const parts = [...(at === 0 ? lineOf(Buffer.from(toJson(base))) : []), ...lineOf(json)];

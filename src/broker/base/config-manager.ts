@@ -40,7 +40,7 @@ import {
 import { type DiskDependencies, findSaved, loadSaved, type NameRules, saveDurably } from '../../io/index.ts';
 import type { OpenTable, OpenTables, TableName } from '../../store/tables/index.ts';
 import { ChangeFile, type ChangingTable, markOf } from './change-file.ts';
-import { asIoError, type Save, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
+import { asIoError, type ProgressLog, type Save, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
 export interface ConfigDependencies extends DiskDependencies {
   readonly findings: Findings;
@@ -48,6 +48,8 @@ export interface ConfigDependencies extends DiskDependencies {
   readonly recordEvent: RecordEvent;
   /** This is `<storePathRootDir>/config`. It is created if it is missing. */
   readonly folder: string;
+  /** Only the tables of consumers' progress have this. Their saves sync it first if it has unsynced copies. */
+  readonly log?: ProgressLog | undefined;
   /** Without it, all tables are JSON files. */
   readonly tables?: OpenTables | undefined;
   /** With this setting, every name of a light queue counts as a topic and as a group without an entry in a table. */
@@ -244,6 +246,9 @@ export abstract class ConfigManager {
    * @throws GantryError IO or DISK_FULL; the change is then part of the next save.
    */
   persist(): void {
+    if (this.deps.log?.hasUnsyncedCopies) {
+      throw new GantryError('IO', 'the CommitLog has retries or dead letters that are not synced');
+    }
     this.#sliced?.cancel();
     const covered = this.#changes;
     this.#makeFolder();
@@ -343,7 +348,7 @@ export abstract class ConfigManager {
   #newSave(done: SliceDone): Save {
     const rows = this.#inRocksDb?.rows;
     if (rows === undefined) return this.#changeFile?.append(done) ?? this.#newWholeSave(done);
-    return new SlicedRowSave(this.deps.clock, rows, rows.compare(this.toSave()), done);
+    return new SlicedRowSave(this.deps, rows, rows.compare(this.toSave()), done);
   }
 
   #newWholeSave(done: SliceDone): Save {

@@ -7,6 +7,7 @@ import type {
   PutMessageStatus,
   PutRequest,
   PutResult,
+  WaitLevel,
   Watermarks,
 } from '../../store/index.ts';
 
@@ -66,8 +67,8 @@ export class OwnLog implements MessageSink {
     this.sink.put(request, result);
   }
 
-  park(offset: number, wait: boolean, target: AckTarget): void {
-    this.sink.park(offset, wait, target);
+  park(offset: number, level: WaitLevel, target: AckTarget): void {
+    this.sink.park(offset, level, target);
   }
 
   whenDurable(offset: number, wait: boolean, done: (status: PutMessageStatus, reason: string) => void): void {

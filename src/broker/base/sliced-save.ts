@@ -2,12 +2,22 @@
 
 import { type Clock, crc32On, errorText, GantryError, TimeSlice } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
+import type { MessageStore } from '../../store/index.ts';
 import type { TableRows } from '../../store/tables/index.ts';
+
+/** The log whose retries and dead letters a table of progress must not overtake (I5). */
+export type ProgressLog = Pick<MessageStore, 'flushLog' | 'hasUnsyncedCopies'>;
 
 interface Dependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly folder: string;
+  readonly log?: ProgressLog | undefined;
+}
+
+/** Call this between reading progress and making it durable. It waits for as long as the disk takes. */
+export async function syncCopies(log: ProgressLog | undefined): Promise<void> {
+  if (log?.hasUnsyncedCopies) await log.flushLog();
 }
 
 /** One write takes at most about this many characters. */
@@ -94,9 +104,18 @@ export class SlicedSave implements Save {
     file.write(bytes, 0, bytes.length, this.#position, (error) => {
       this.#position += bytes.length;
       if (error !== undefined || this.#cancelled) this.#written(error);
-      else if (ended) file.sync((syncError) => this.#written(syncError));
+      else if (ended) file.sync((syncError) => this.#synced(syncError));
       else clock.soon(() => this.#next());
     });
+  }
+
+  #synced(error: GantryError | undefined): void {
+    const { log } = this.#deps;
+    if (error !== undefined || !log?.hasUnsyncedCopies) return this.#written(error);
+    log.flushLog().then(
+      () => this.#written(undefined),
+      (failure: unknown) => this.#written(asIoError(failure)),
+    );
   }
 
   /** Puts the complete new file in place, unless the save has failed or was overtaken. */
@@ -125,14 +144,14 @@ export class SlicedSave implements Save {
  * that this one has found.
  */
 export class SlicedRowSave implements Save {
-  readonly #clock: Clock;
+  readonly #deps: Dependencies;
   readonly #rows: TableRows;
   readonly #comparison: Iterator<void>;
   readonly #done: SliceDone;
   #cancelled = false;
 
-  constructor(clock: Clock, rows: TableRows, comparison: Iterator<void>, done: SliceDone) {
-    this.#clock = clock;
+  constructor(deps: Dependencies, rows: TableRows, comparison: Iterator<void>, done: SliceDone) {
+    this.#deps = deps;
     this.#rows = rows;
     this.#comparison = comparison;
     this.#done = done;
@@ -150,12 +169,13 @@ export class SlicedRowSave implements Save {
   }
 
   async #run(): Promise<void> {
-    const slice = new TimeSlice(this.#clock, Number.POSITIVE_INFINITY);
+    const slice = new TimeSlice(this.#deps.clock, Number.POSITIVE_INFINITY);
     while (this.#comparison.next().done !== true) {
       if (!slice.step()) continue;
       await slice.next();
       if (this.#cancelled) return;
     }
-    await this.#rows.write();
+    await syncCopies(this.#deps.log);
+    if (!this.#cancelled) await this.#rows.write();
   }
 }

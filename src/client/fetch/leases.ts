@@ -6,7 +6,7 @@
 // while the lease may still hold, which carries a message through a restart or a failover of its broker.
 
 import { errorText, getOrCreate, type Timer, Waiter } from '../../common/index.ts';
-import { isNobodyServing, isTemporary } from '../connection/client-errors.ts';
+import { isNetworkError, isNobodyServing, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -115,9 +115,21 @@ export class Leases {
     this.giveBack(lease);
   }
 
-  /** Acknowledges a message after `storeCopy` has put it into the dead letter topic. */
+  /**
+   * Acknowledges a message after `storeCopy` has put it into the dead letter topic. The copy is not synced by then. So if
+   * the broker goes away before it has answered the acknowledgement, the copy is stored again.
+   */
   deadLetter(lease: Lease, storeCopy: () => Promise<void>): void {
-    const stored = this.repeat(lease, storeCopy).then(() => this.ack(lease));
+    let isCopied = false;
+    const stored = this.repeat(lease, async (timeoutMs) => {
+      if (!isCopied) await storeCopy();
+      isCopied = true;
+      await this.release(lease);
+      await this.#protocol.ackAll([lease.message], timeoutMs).catch((error: unknown) => {
+        if (isNetworkError(error)) isCopied = false;
+        throw error;
+      });
+    });
     this.#track(
       stored.finally(() => this.#held.delete(lease)),
       `message ${lease.message.msgId} could not be put into the dead letter topic and comes again`,

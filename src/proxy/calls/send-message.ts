@@ -2,7 +2,13 @@
 
 import { decodeOffsetMessageId, type MessageTypeName } from '../../message/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryOrDeadLetterTopic } from '../../protocol/index.ts';
-import { type AnswerListener, type ExtFields, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import {
+  type AnswerListener,
+  type ExtFields,
+  RequestCode,
+  ResponseCode,
+  sendStatusCode,
+} from '../../remoting/index.ts';
 import type { BrokerLink, Queue, TopicInfo } from '../brokers/brokers.ts';
 import { queueToWrite } from '../brokers/queue-choice.ts';
 import { expectType } from '../messages/message-type.ts';
@@ -145,7 +151,7 @@ class Send implements AnswerListener, ResultEntry {
   }
 
   answered(code: number, remark: string | undefined, ext: ExtFields): void {
-    const stored = STORED.get(code);
+    const stored = STORED.get(sendStatusCode(code, ext));
     try {
       if (stored === undefined) throw refusalOf({ code, remark });
       if (stored === OK) this.#notePlace(ext);

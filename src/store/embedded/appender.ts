@@ -102,7 +102,7 @@ export class Appender {
     const properties = this.#check(message);
     this.#requireRoom();
     const call = new Call(this.#put(message, properties, 0), 1);
-    this.#store.park(this.#end, true, call);
+    this.#store.park(this.#end, 'synced', call);
     return call.promise;
   }
 
@@ -115,7 +115,7 @@ export class Appender {
     try {
       for (let i = 0; i < messages.length; i++) {
         appended.push(this.#put(messages[i]!, properties[i]!, i));
-        this.#store.park(this.#end, true, call);
+        this.#store.park(this.#end, 'synced', call);
       }
     } catch (error) {
       call.fail(error);

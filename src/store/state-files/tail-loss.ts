@@ -36,6 +36,11 @@ export function writeTailLoss(fs: FileSystem, root: string, cause: LossCause, si
 }
 
 export class TailLoss {
+  /**
+   * Whether a power failure may have taken retries or dead letters whose consumers were told that they are stored. That
+   * can happen under SYNC_FLUSH too, although no queue has then lost a message that was read.
+   */
+  mayLackRetries = false;
   readonly #fs: FileSystem;
   readonly #logger: Logger;
   readonly #root: string;
@@ -121,6 +126,7 @@ export class TailLoss {
   /** Call this when the limits are saved. */
   clear(): void {
     this.#shortened.clear();
+    this.mayLackRetries = false;
     if (this.#cause === undefined) return;
     this.#cause = this.#missedSinceMs = undefined;
     this.#attempt(() => removeDurably(this.#fs, `${this.#root}/gantry/lost-end`));

@@ -15,9 +15,9 @@ const SLOW_MS = 25_000;
 const STEADY_MS = 10_000;
 const LOOK_MS = 10;
 
-/** Makes each sync in a thread take `ms`, or hang if that is infinite. */
-export function slowSyncs({ time }: Pick<Stage, 'time'>, { disk, process }: Machine, ms: number): Heal {
-  const hold = disk.hold('sync');
+/** Makes each sync in a thread take `ms`, or hang if that is infinite. With `path`, only those of such files do. */
+export function slowSyncs({ time }: Pick<Stage, 'time'>, { disk, process }: Machine, ms: number, path?: RegExp): Heal {
+  const hold = disk.hold('sync', path);
   const dueTimes: number[] = [];
   const looks = process.clock.every(LOOK_MS, () => {
     while (dueTimes.length < hold.waiting) dueTimes.push(time.elapsed + ms);

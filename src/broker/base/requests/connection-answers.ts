@@ -12,7 +12,7 @@ import {
   HeaderView,
   ResponseCode,
 } from '../../../remoting/index.ts';
-import { type AckTarget, isStored, PutMessageStatus } from '../../../store/index.ts';
+import { type AckTarget, isConfirmedByOthers, type MessageStore, PutMessageStatus } from '../../../store/index.ts';
 
 /** The pool keeps enough objects for a turn in which this many connections send. */
 const MAX_KEPT = 1024;
@@ -25,7 +25,7 @@ export class ConnectionAnswersPool {
   readonly rewrite: Rewrite;
   readonly #free: ConnectionAnswers[] = [];
 
-  constructor(rewrite: Rewrite = rewriteSend) {
+  constructor(rewrite: Rewrite) {
     this.rewrite = rewrite;
   }
 
@@ -103,23 +103,6 @@ export class ConnectionAnswers implements AckTarget {
   }
 }
 
-function rewriteSend(writer: AnswerWriter, old: HeaderView, status: PutMessageStatus, reason: string): void {
-  // If the message was stored, the response keeps the fields that say where.
-  const { MSG_REGION, TRACE_ON, ...place } = old.toObject();
-  const fields = isStored(status) ? { MSG_REGION, TRACE_ON, ...place } : { MSG_REGION, TRACE_ON };
-  writer.response(ackCode(status), old.opaque, reason, fields);
-}
-
-/**
- * Answers a consumer's send to its retry topic. The Java client ignores the status of that send and commits its offset,
- * so a copy that a failover may lose must be an error. SLAVE_NOT_AVAILABLE stays a status: it comes from a fixed master,
- * and each further attempt would store another copy.
- */
-export function rewriteRetry(writer: AnswerWriter, old: HeaderView, status: PutMessageStatus, reason: string): void {
-  const isTimeout = status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.FLUSH_DISK_TIMEOUT;
-  rewriteSend(writer, old, isTimeout ? PutMessageStatus.UNKNOWN_ERROR : status, reason);
-}
-
 /** Immediately answers a request that its handler has taken over from the server. `body` must not change afterwards. */
 export function sendAnswer(
   channel: Channel,
@@ -140,21 +123,21 @@ export function sendAnswer(
   channel.send(bytes, 1, slab);
 }
 
-/**
- * Whether a record is safe on this broker, but not on enough slaves. As in RocketMQ, requests of consumers still
- * succeed in that case.
- */
-export function lacksOnlyReplicas(status: PutMessageStatus): boolean {
-  return status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE;
+/** Tells whether a record lacks only slaves, and this master has a fixed role, so that no election can drop the record. */
+export function lacksFixedSlaves(store: MessageStore, status: PutMessageStatus): boolean {
+  const lacksSlaves =
+    status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE;
+  return lacksSlaves && !isConfirmedByOthers(store.config);
 }
 
-/** Returns the code that answers a put's final status. RocketMQ calls this handlePutMessageResult. */
+/**
+ * Returns the code that answers a put's final status. RocketMQ calls this handlePutMessageResult. Unlike there, a late
+ * sync is an error, because most clients do not raise the code FLUSH_DISK_TIMEOUT.
+ */
 export function ackCode(status: PutMessageStatus): number {
   switch (status) {
     case PutMessageStatus.PUT_OK:
       return ResponseCode.SUCCESS;
-    case PutMessageStatus.FLUSH_DISK_TIMEOUT:
-      return ResponseCode.FLUSH_DISK_TIMEOUT;
     case PutMessageStatus.FLUSH_SLAVE_TIMEOUT:
       return ResponseCode.FLUSH_SLAVE_TIMEOUT;
     case PutMessageStatus.SLAVE_NOT_AVAILABLE:

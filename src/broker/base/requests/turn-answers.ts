@@ -4,13 +4,13 @@
 
 import { assert } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
-import { type MessageStore, PutMessageStatus } from '../../../store/index.ts';
+import { type MessageStore, PutMessageStatus, type WaitLevel } from '../../../store/index.ts';
 import type { ConnectionAnswers, ConnectionAnswersPool } from './connection-answers.ts';
 
 export class TurnAnswers {
   readonly #log: Pick<MessageStore, 'park'>;
   readonly #pool: ConnectionAnswersPool;
-  readonly #flush: boolean;
+  readonly #level: WaitLevel;
   /**
    * The requests of one read follow each other, so a connection nearly always has one entry. Several entries of one
    * connection are released in this order.
@@ -24,15 +24,12 @@ export class TurnAnswers {
   /** Undefined if the answers wait for something other than the store's log. */
   readonly #store: MessageStore | undefined;
 
-  /**
-   * With `flush`, the answers also wait for the sync if the settings ask for one. If `log` is given, they wait for that
-   * log in place of the store's.
-   */
-  constructor(store: MessageStore, pool: ConnectionAnswersPool, flush: boolean, log?: Pick<MessageStore, 'park'>) {
+  /** If `log` is given, the answers wait for that log in place of the store's. */
+  constructor(store: MessageStore, pool: ConnectionAnswersPool, level: WaitLevel, log?: Pick<MessageStore, 'park'>) {
     this.#log = log ?? store;
     this.#store = log === undefined ? store : undefined;
     this.#pool = pool;
-    this.#flush = flush;
+    this.#level = level;
     store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
   }
 
@@ -58,7 +55,7 @@ export class TurnAnswers {
       this.#earlierEnd = this.#end;
     }
     const end = this.#end;
-    for (const acks of this.#takeAll()) this.#log.park(end, this.#flush, acks);
+    for (const acks of this.#takeAll()) this.#log.park(end, this.#level, acks);
   }
 
   /** The answers are refused before the assertion throws. If they stayed, every later turn would throw again. */

@@ -5,7 +5,7 @@
 //   BATCH_ACK  ─► one record for each check point ─► the answer waits for them
 //
 // An acknowledgement that can't be stored is refused. This is unlike RocketMQ, which answers SUCCESS and delivers the
-// message again.
+// message again. The answer does not wait for this broker's sync, since a lost acknowledgement only repeats a message.
 
 import {
   type BatchAck,
@@ -16,8 +16,8 @@ import {
   realTopicOf,
 } from '../../../message/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
-import { PutMessageStatus } from '../../../store/index.ts';
-import { ackCode, ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
+import { isInForce, PutMessageStatus } from '../../../store/index.ts';
+import { ackCode, ConnectionAnswersPool } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
@@ -45,10 +45,10 @@ export class AckMessageProcessor {
   constructor(context: Context) {
     this.#context = context;
     const pool = new ConnectionAnswersPool((writer, old, status, reason) => {
-      if (lacksOnlyReplicas(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());
+      if (isInForce(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());
       writer.response(ackCode(status), old.opaque, `the acknowledgement cannot be stored: ${reason}`);
     });
-    this.#answers = new TurnAnswers(context.store, pool, true, context.pop.revive.log);
+    this.#answers = new TurnAnswers(context.store, pool, 'replicated', context.pop.revive.log);
     this.#turn = new AckBatches(context, this.#answers);
   }
 
@@ -59,7 +59,7 @@ export class AckMessageProcessor {
 
   /**
    * Called at the end of each event-loop turn. It stores that turn's acknowledgements, and has their answers sent once
-   * those records are durable.
+   * those records are written and replicated.
    */
   endTurn(): void {
     this.#ordered = undefined;
@@ -208,19 +208,18 @@ export class AckMessageProcessor {
 
   /**
    * Answers a batch acknowledgement when the outcome of its ordered messages is known, as RocketMQ does. The answer
-   * also waits until the log is durable up to `logEnd`, where the stored acknowledgements of unordered messages end. If
+   * also waits until the log is replicated up to `logEnd`, where the stored acknowledgements of unordered messages end. If
    * there are none, `logEnd` is 0.
    */
   #answerAfter(settled: Promise<Fault>, logEnd: number, request: Request): void {
     const { remoteAddress } = request.channel;
     const responder = request.defer();
     const settle = (status: PutMessageStatus, reason: string): void => {
-      const isSafe = status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status);
-      if (isSafe) void settled.then((fault) => answerOrderly(responder, fault, remoteAddress));
+      if (isInForce(status)) void settled.then((fault) => answerOrderly(responder, fault, remoteAddress));
       else responder.respond(ackCode(status), `an acknowledgement cannot be stored: ${reason}`);
     };
     if (logEnd === 0) settle(PutMessageStatus.PUT_OK, '');
-    else this.#context.pop.revive.log.park(logEnd, true, { settle });
+    else this.#context.pop.revive.log.park(logEnd, 'replicated', { settle });
   }
 
   /**

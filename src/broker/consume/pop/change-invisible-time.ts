@@ -5,8 +5,8 @@ import type { Caller } from '../../../auth/index.ts';
 import { errorText } from '../../../common/index.ts';
 import { isOrderHandle, lastErrorText, normalTopicOf, parseReceiptHandle } from '../../../message/index.ts';
 import { type ExtFields, type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
-import { PutMessageStatus } from '../../../store/index.ts';
-import { ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
+import { isInForce, type PutMessageStatus } from '../../../store/index.ts';
+import { ConnectionAnswersPool } from '../../base/requests/connection-answers.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -58,10 +58,10 @@ export class ChangeInvisibleTimeProcessor {
   constructor(context: Context) {
     this.#context = context;
     const pool = new ConnectionAnswersPool((writer, old, status, reason) => {
-      if (lacksOnlyReplicas(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());
+      if (isInForce(status)) return writer.response(ResponseCode.SUCCESS, old.opaque, null, old.toObject());
       writer.response(ResponseCode.SYSTEM_ERROR, old.opaque, notStored(reason), NO_FIELDS);
     });
-    this.#answers = new TurnAnswers(context.store, pool, true, context.pop.revive.log);
+    this.#answers = new TurnAnswers(context.store, pool, 'replicated', context.pop.revive.log);
   }
 
   register(registry: HandlerRegistry): void {
@@ -70,7 +70,7 @@ export class ChangeInvisibleTimeProcessor {
 
   /**
    * Called at the end of each event-loop turn. The responses collected in that turn are sent as soon as their new check
-   * points are durable.
+   * points are written and replicated.
    */
   endTurn(): void {
     this.#answers.endTurn();
@@ -207,11 +207,10 @@ export class ChangeInvisibleTimeProcessor {
     const fail = (reason: string): void => responder.respond(ResponseCode.SYSTEM_ERROR, notStored(reason), NO_FIELDS);
     if (typeof stored === 'string') return fail(stored);
     const succeed = (): void => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, fieldsOf(change, stored));
-    const settle = (status: PutMessageStatus, reason: string): void =>
-      status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status) ? succeed() : fail(reason);
+    const settle = (status: PutMessageStatus, reason: string): void => (isInForce(status) ? succeed() : fail(reason));
     if (stored.synced !== undefined) stored.synced.then(succeed, (error) => fail(errorText(error)));
     else if (stored.logEnd === undefined) succeed();
-    else revive.log.park(stored.logEnd, true, { settle });
+    else revive.log.park(stored.logEnd, 'replicated', { settle });
   }
 
   #store(change: AskedChange): Changed | string | Promise<Changed | string> {

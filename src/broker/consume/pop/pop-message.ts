@@ -19,10 +19,9 @@ import {
   RequestCode,
   ResponseCode,
 } from '../../../remoting/index.ts';
-import { GetResult, PutMessageStatus } from '../../../store/index.ts';
+import { GetResult, isInForce } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
-import { lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { MATCH_NONE } from '../../state/filter/member-filters.ts';
@@ -435,9 +434,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       body?.release();
       return;
     }
-    this.context.pop.revive.log.park(pop.logEnd, true, {
+    // The pop is in force by now. If a late sync refused it, its messages would stay hidden, and lose an attempt.
+    this.context.pop.revive.log.park(pop.logEnd, 'synced', {
       settle: (status, reason) => {
-        if (status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status)) send();
+        if (isInForce(status)) send();
         else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${reason}`);
         body?.release();
       },

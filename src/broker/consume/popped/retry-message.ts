@@ -12,7 +12,7 @@ import {
   setLastError,
 } from '../../../message/index.ts';
 import { isRetryTopic, retryTopic } from '../../../protocol/index.ts';
-import { isStored, type MessageStore } from '../../../store/index.ts';
+import { isInForce, type MessageStore } from '../../../store/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import { copyOf, maxPropertiesBytes, putInternal } from '../../base/internal-put.ts';
 import type { RetryTopicDependencies } from './retry-topics.ts';
@@ -176,13 +176,13 @@ function expectQueue({ topics }: RetryDependencies, topic: string): void {
 }
 
 /**
- * Stores a retry, and resolves to its queue offset. A missing confirmation from a replica counts as success, because
+ * Stores a retry, and resolves to its queue offset. A late sync or replica counts as success, because
  * the retry is in the log, and storing it again would duplicate it.
  */
 export function storeRetry({ store, storeHost }: RetryDependencies, retry: InternalMessage): Promise<number> {
   return new Promise((resolve, reject) => {
-    putInternal(store, retry, storeHost, (status, { queueOffset }, reason) =>
-      isStored(status) ? resolve(queueOffset) : reject(new Error(`${retry.topic}: ${reason}`)),
+    putInternal(store, retry, storeHost, (status, result, reason) =>
+      isInForce(status, result) ? resolve(result.queueOffset) : reject(new Error(`${retry.topic}: ${reason}`)),
     );
   });
 }

@@ -41,7 +41,7 @@ test('a full disk and a failed sync are in the runtime information, with how man
   assert.deepEqual(await refusals(broker), { gantryRefusedSends_diskFull: '2' });
 
   broker.fs.fail({ operation: 'sync', path: 'commitlog' });
-  assert.equal(await code(), 10, 'nobody knows');
+  assert.equal(await code(), 1, 'nobody knows');
   assert.equal(await code(), 14);
   const failed = await refusals(broker);
   assert.match(failed['gantrySendsRefusedNow']!, /a sync of the CommitLog failed/);

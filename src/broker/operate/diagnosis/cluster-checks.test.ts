@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { noMaster } from './cluster-checks.ts';
 import type { BrokerSnapshot } from './types.ts';
 
-function adviceForSlave(unwritableReason: string | undefined): string {
+function adviceForSlave(writeRefusal: string | undefined): string {
   const replication = { brokerId: 1, master: { address: 'a:10912', connected: false } };
-  const [finding] = noMaster({ replication, standing: [], unwritableReason } as unknown as BrokerSnapshot);
+  const [finding] = noMaster({ replication, standing: [], writeRefusal } as unknown as BrokerSnapshot);
   return finding!.advice;
 }
 
@@ -17,8 +17,8 @@ test('a slave whose own log has failed is told to restart, and any other to look
 test('a master that copies its log back is reported here only if its own log has failed', () => {
   const replication = { brokerId: 0, master: { address: 'b:10912', connected: false } };
   const held = { replication, standing: [{ id: 'master-behind-slave' }] };
-  const adviceWith = (unwritableReason?: string): string[] =>
-    [...noMaster({ ...held, unwritableReason } as unknown as BrokerSnapshot)].map(({ advice }) => advice);
+  const adviceWith = (writeRefusal?: string): string[] =>
+    [...noMaster({ ...held, writeRefusal } as unknown as BrokerSnapshot)].map(({ advice }) => advice);
   assert.deepEqual(adviceWith(), []);
   assert.match(adviceWith('no space left').join(), /restart the broker/);
 });

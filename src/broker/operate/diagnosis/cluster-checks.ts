@@ -95,7 +95,7 @@ export function* noSnapshot({ replication }: BrokerSnapshot): Iterable<Finding> 
   };
 }
 
-export function* noMaster({ replication, standing, unwritableReason }: BrokerSnapshot): Iterable<Finding> {
+export function* noMaster({ replication, standing, writeRefusal }: BrokerSnapshot): Iterable<Finding> {
   const { brokerId, master } = replication;
   if (master === undefined || master.connected) return;
   // The finding `replica-stopped` already says why this slave copies nothing, and its master may well be running.
@@ -103,7 +103,7 @@ export function* noMaster({ replication, standing, unwritableReason }: BrokerSna
   // A master with a fixed role is a slave only while it is held back, and says so itself. Those findings don't
   // tell that its own log has failed.
   const isHeldBack = standing.some(({ id }) => id === 'election-waits' || id === 'master-behind-slave');
-  if (brokerId === MASTER_ID && isHeldBack && unwritableReason === undefined) return;
+  if (brokerId === MASTER_ID && isHeldBack && writeRefusal === undefined) return;
   const { address, error } = master;
   const reason =
     error ?? (address === undefined ? "it does not know its master's address" : `it is not connected to ${address}`);
@@ -115,11 +115,11 @@ export function* noMaster({ replication, standing, unwritableReason }: BrokerSna
     text: `This slave is not replicating the CommitLog: ${reason}.`,
     // The protocol has no frame for a refusal, so a slave can't tell a master that waits from one that is gone.
     advice:
-      unwritableReason === undefined
+      writeRefusal === undefined
         ? 'If the master is down, start it. If it is running, check brokerName, brokerIP2 and haListenPort, and ' +
           'read its log: a master that has a backup bucket may be waiting for the bucket. ' +
           "To elect a master, a quorum of the controllers, or of a DLedger group's members, must be running."
-        : `The slave cannot write to its own CommitLog: ${unwritableReason}. ` +
+        : `The slave cannot write to its own CommitLog: ${writeRefusal}. ` +
           'If an fsync has failed, check the disk and restart the broker.',
   };
 }

@@ -60,11 +60,9 @@ export function* timerBehind(broker: BrokerSnapshot): Iterable<Finding> {
   };
 }
 
-function knownCause({ unwritableReason, log }: BrokerSnapshot): string | undefined {
+function knownCause({ writeRefusal, log }: BrokerSnapshot): string | undefined {
   const isWaiting = log.waitMs.confirmed >= LATE_MS;
-  return (
-    unwritableReason ?? (isWaiting ? 'writes to the CommitLog are waiting for the disk or for replicas' : undefined)
-  );
+  return writeRefusal ?? (isWaiting ? 'writes to the CommitLog are waiting for the disk or for replicas' : undefined);
 }
 
 export function* hangingTransactions({ transactions: { oldest, open } }: BrokerSnapshot): Iterable<Finding> {

@@ -31,6 +31,7 @@ const SEND_FAILURES: Readonly<Record<string, string>> = {
   slave: 'the broker was a slave',
   tooFewReplicas: 'too few replicas were in sync',
   diskFull: 'the disk was full',
+  syncOverdue: 'an earlier fsync was overdue',
   diskStalls: 'the disk was stalled',
   dispatchBehind: 'dispatch was too far behind the CommitLog',
   topicDeleted: 'the topic was being deleted',

@@ -14,6 +14,7 @@ import { PutMessageStatus } from '../../../store/index.ts';
 import { putInternal } from '../../base/internal-put.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
+import { expectTimelySyncs } from '../../base/requests/timely-syncs.ts';
 import { selectLater, splitMessagesOf } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
@@ -164,6 +165,7 @@ async function move(
 
 async function storeDeadLetter(context: MoveContext, group: string, message: StoredMessage): Promise<void> {
   const { store, storeHost } = context;
+  expectTimelySyncs(store);
   const copy = deadLetterOf(group, message, 1);
   await makeDeadLetterTopic(context, group);
   const failure = await new Promise<string | undefined>((resolve) => {

@@ -15,6 +15,7 @@ import { PutMessageStatus, putStatusName } from '../../../store/index.ts';
 import { copyOf, type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { namesOtherMessage } from '../../base/message-identity.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
+import { expectTimelySyncs } from '../../base/requests/timely-syncs.ts';
 import { messageAt } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { makeRetryTopic } from '../../consume/popped/retry-topics.ts';
@@ -63,6 +64,7 @@ export function replayDeadLetter(context: ReplayContext, request: Request): void
 export async function preparePopReplay(context: ReplayContext, group: string, origin: string): Promise<string> {
   const { config } = context;
   if (!isWriteable(config.brokerPermission)) refuse(ResponseCode.SYSTEM_ERROR, 'brokerPermission forbids writing');
+  expectTimelySyncs(context.store);
   const topic = popRetryTopic(origin, group, config.enableRetryTopicV2);
   await makeRetryTopic(context, topic, group);
   return topic;

@@ -20,6 +20,7 @@ import { type Request, RequestCode, ResponseCode } from '../../../remoting/index
 import { PutMessageStatus } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
+import { expectTimelySyncs } from '../../base/requests/timely-syncs.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
@@ -90,6 +91,7 @@ function recall(context: Context, request: Request, deduplication: SendDeduplica
       const why = fate === 'unknown' ? 'its time has passed' : 'the message is already delivered';
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, `recall failed, timestamp invalid (${why})`, common);
     }
+    expectTimelySyncs(context.store);
     const cancellation = cancellationOf(context, handle, key, slotMs, producerGroup, bornHost);
     storeCancellation(context, cancellation, slotMs, deduplication, answer);
   });

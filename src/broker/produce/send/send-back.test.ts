@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { type StoredMessage, SysFlag } from '../../../message/index.ts';
 import { SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { type AckTarget, PutMessageStatus, putStatusName } from '../../../store/index.ts';
+import { type AckTarget, PutMessageStatus, putStatusName, type WaitLevel } from '../../../store/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
@@ -185,19 +185,19 @@ for (const [name, fields, version] of [
   });
 }
 
-for (const [status, code] of [
-  [PutMessageStatus.FLUSH_SLAVE_TIMEOUT, ResponseCode.SYSTEM_ERROR],
-  [PutMessageStatus.FLUSH_DISK_TIMEOUT, ResponseCode.SYSTEM_ERROR],
-  [PutMessageStatus.SLAVE_NOT_AVAILABLE, ResponseCode.SLAVE_NOT_AVAILABLE],
-] as const) {
-  test(`a client's own send waits despite WAIT=false, and gets ${code} for ${putStatusName(status)}`, async (t) => {
+for (const status of [PutMessageStatus.FLUSH_SLAVE_TIMEOUT, PutMessageStatus.SLAVE_NOT_AVAILABLE]) {
+  test(`with fixed roles, a copy waits for the slaves despite WAIT=false, and ${putStatusName(status)} is a success`, async (t) => {
     const w = await SendBackBroker.open();
     await sendAgain(w, {});
-    t.mock.method(w.broker.context.store, 'park', (_end: number, waits: boolean, target: AckTarget) =>
-      target.settle(waits ? status : PutMessageStatus.PUT_OK, 'too slow'),
-    );
-    const answer = await sendAgain(w, { properties: 'WAIT\u0001false\u0002UNIQ_KEY\u0001U2\u0002' });
-    assert.deepEqual([answer.code, answer.remark], [code, 'too slow']);
+    const levels: WaitLevel[] = [];
+    t.mock.method(w.broker.context.store, 'park', (_end: number, level: WaitLevel, target: AckTarget) => {
+      levels.push(level);
+      target.settle(status, 'too slow');
+    });
+    const own = await sendAgain(w, { properties: 'WAIT\u0001false\u0002UNIQ_KEY\u0001U2\u0002', reconsumeTimes: 1 });
+    assert.deepEqual([own.code, (await w.giveBack()).code, levels], [0, 0, ['replicated', 'replicated']]);
+    await sendAgain(w, { properties: 'WAIT\u0001false\u0002UNIQ_KEY\u0001U3\u0002', reconsumeTimes: 0 });
+    assert.equal(levels.at(-1), 'synced', 'a replayed letter waits for the sync too');
   });
 }
 
@@ -300,6 +300,8 @@ test('refusals: unknown group, no message there, a broker that takes nothing, a 
   context.config.brokerPermission = 6;
   w.broker.fs.reportedUsedFraction = 0.99;
   w.broker.clock.advance(10_000);
+  assert.equal((await w.giveBack()).code, 0, 'a disk that counts as full still takes retries');
+  w.broker.fs.fail({ operation: 'write', path: 'commitlog', code: 'DISK_FULL' });
   const full = await w.giveBack();
   assert.deepEqual([full.code, full.remark], [1, 'SERVICE_NOT_AVAILABLE']);
 });

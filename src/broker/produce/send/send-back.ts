@@ -4,9 +4,9 @@
 import { normalTopicOf, PropertyName, type StoredMessage, setLastError } from '../../../message/index.ts';
 import { dlqTopic, retryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PeerVersion, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { PutMessageStatus, type PutResult, putStatusName } from '../../../store/index.ts';
+import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
 import { isBatchAt, membersIn } from '../../base/batch-members.ts';
-import { applyDelayLevel, copyOf, type InternalMessage, putInternal } from '../../base/internal-put.ts';
+import { applyDelayLevel, copyOf, type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
 import { mayBePlaceholder, namesOtherMessage } from '../../base/message-identity.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -24,6 +24,7 @@ type Context = RetryDelayContext &
     | 'logger'
     | 'pop'
     | 'random'
+    | 'retryCopies'
     | 'rights'
     | 'schedule'
     | 'stats'
@@ -123,19 +124,29 @@ async function storeCopy(context: Context, message: StoredMessage, spec: Spec, q
   const { group } = spec;
   const copy = makeCopy(context, message, spec, queueId);
   for (const name of [retryTopic(group), copy.topic]) await context.topics.durable(name);
-  const status = await new Promise<PutMessageStatus>((resolve) => {
-    putInternal(context.store, copy, context.storeHost, (outcome, result, reason) => {
-      if (outcome === PutMessageStatus.PUT_OK) {
-        if (copy.topic === TIMER_TOPIC) context.timer.noted();
-        count(context, spec, message, copy, result);
-        noteFailure(context, group, message, copy.topic === dlqTopic(group));
-      } else {
-        context.logger.warn(`message ${message.messageId} of group ${group} is not taken back: ${reason}`);
-      }
-      resolve(outcome);
-    });
-  });
-  if (status !== PutMessageStatus.PUT_OK) refuse(ResponseCode.SYSTEM_ERROR, putStatusName(status));
+  // The members of a batch share their physical offset.
+  const original = `${spec.offset} ${message.queueOffset}`;
+  const failure = { group, messageId: message.messageId, body: copy.body, original };
+  const result = context.retryCopies.earlier(failure) ?? append(context, message, copy, spec);
+  const [status, reason] =
+    result.status === PutMessageStatus.PUT_OK
+      ? await new Promise<[PutMessageStatus, string]>((resolve) =>
+          context.retryCopies.whenSafe(failure, result, (...outcome) => resolve(outcome)),
+        )
+      : [result.status, result.reason];
+  if (status === PutMessageStatus.PUT_OK) return;
+  context.logger.warn(`message ${message.messageId} of group ${group} is not taken back: ${reason}`);
+  refuse(ResponseCode.SYSTEM_ERROR, putStatusName(status));
+}
+
+function append(context: Context, message: StoredMessage, copy: InternalMessage, spec: Spec): PutResult {
+  const result = new PutResult();
+  context.store.put(toPutRequest(copy, context.storeHost), result);
+  if (result.status !== PutMessageStatus.PUT_OK) return result;
+  if (copy.topic === TIMER_TOPIC) context.timer.noted();
+  count(context, spec, message, copy, result);
+  noteFailure(context, spec.group, message, copy.topic === dlqTopic(spec.group));
+  return result;
 }
 
 /**
@@ -190,9 +201,6 @@ function makeCopy(context: Context, message: StoredMessage, spec: Spec, queueId:
   if (origin === undefined || origin.trim() === '') {
     properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
   }
-  // Unlike Gantry, RocketMQ doesn't wait for the flush, so a power failure can lose the copy after the consumer has
-  // moved on.
-  copy.waitStoreMsgOK = true;
   if (!dead) {
     copy.topic = retryTopic(spec.group);
     // A producer may have copied the properties of another group's retry into its message. If ORIGIN_GROUP stayed, that

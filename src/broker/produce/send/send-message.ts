@@ -27,7 +27,13 @@ import {
   SysFlag,
   type UniqueIds,
 } from '../../../message/index.ts';
-import { isHalfTopic, MAX_TOPIC_LENGTH, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
+import {
+  isHalfTopic,
+  MAX_TOPIC_LENGTH,
+  RETRY_GROUP_TOPIC_PREFIX,
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+} from '../../../protocol/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -39,7 +45,7 @@ import {
 } from '../../../remoting/index.ts';
 import { isBlankKey, PutMessageStatus, type PutRequest, PutResult, trustedRequest } from '../../../store/index.ts';
 import { parseDelayLevel } from '../../base/internal-put.ts';
-import { type ConnectionAnswers, ConnectionAnswersPool, rewriteRetry } from '../../base/requests/connection-answers.ts';
+import { type ConnectionAnswers, ConnectionAnswersPool } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -56,7 +62,7 @@ import { LONG_BATCH_BYTES, LongBatchSends } from './long-batch-sends.ts';
 import { SendAnswer } from './send-answer.ts';
 import type { SendDeduplication } from './send-deduplication.ts';
 import { SendHeader } from './send-header.ts';
-import { isTooLate, refuse, refuseStatus } from './send-outcome.ts';
+import { answerPut, isTooLate, refuse, refuseStatus, sendRewrite } from './send-outcome.ts';
 import { SendPattern, SHARDING_KEY } from './send-pattern.ts';
 import { badDelayLevel, SendRules, type SendRulesContext } from './send-rules.ts';
 import { type SendTopic, SendTopics } from './send-topics.ts';
@@ -64,7 +70,16 @@ import { type SendTopic, SendTopics } from './send-topics.ts';
 type Context = SendRulesContext &
   Pick<
     BrokerContext,
-    'drain' | 'logger' | 'mappings' | 'producers' | 'quotas' | 'rights' | 'storeHost' | 'traffic' | 'transactions'
+    | 'drain'
+    | 'logger'
+    | 'mappings'
+    | 'producers'
+    | 'quotas'
+    | 'retryCopies'
+    | 'rights'
+    | 'storeHost'
+    | 'traffic'
+    | 'transactions'
   >;
 
 const { KEYS, UNIQ_KEY, WAIT, DELAY, REPLY_TO_CLIENT, CORRELATION_ID } = PropertyBytes;
@@ -98,8 +113,6 @@ export class SendMessageProcessor {
   readonly #acks: TurnAnswers;
   /** These answers wait for the flush. */
   readonly #waitingAcks: TurnAnswers;
-  /** These answer a consumer that stores a failed message in its retry topic. */
-  readonly #retryAcks: TurnAnswers;
 
   /** `held` says how long requests waited for the store. `once` recognises repeated sends. */
   constructor(
@@ -122,10 +135,9 @@ export class SendMessageProcessor {
       this.#settingChanges++;
       [this.#answer, this.#batchAnswer] = answerWriters(context);
     });
-    const pool = new ConnectionAnswersPool();
-    this.#acks = new TurnAnswers(context.store, pool, false);
-    this.#waitingAcks = new TurnAnswers(context.store, pool, true);
-    this.#retryAcks = new TurnAnswers(context.store, new ConnectionAnswersPool(rewriteRetry), true);
+    const pool = new ConnectionAnswersPool(sendRewrite(context));
+    this.#acks = new TurnAnswers(context.store, pool, 'written');
+    this.#waitingAcks = new TurnAnswers(context.store, pool, 'synced');
   }
 
   register(registry: HandlerRegistry): void {
@@ -225,8 +237,26 @@ export class SendMessageProcessor {
       const version = topic.version + this.#settingChanges;
       notes.pattern = SendPattern.of(header, version, table, put.waitStoreMsgOK, uniqKey, rules.ids);
     }
+    if (put.copyKind === 'retry') return this.#putRetry(request, topic, table.valueText(uniqKey));
     const id = table.sourceOf(uniqKey);
     this.#putOne(request, topic, rules.queueId, id, table.valueStart(uniqKey), table.valueEnd(uniqKey), rules.more);
+  }
+
+  /** Stores `#put`, which a consumer sends to its retry topic in place of a message that has failed, and answers. */
+  #putRetry(request: Request, topic: SendTopic, messageId: string): void {
+    const { retryCopies } = this.#context;
+    const { body, bodyEnd, bodyStart } = this.#put;
+    const { more, queueId } = this.#rules;
+    const group = topic.name.slice(RETRY_GROUP_TOPIC_PREFIX.length);
+    const failure = { group, messageId, body: body.subarray(bodyStart, bodyEnd) };
+    const earlier = retryCopies.earlier(failure);
+    if (earlier === undefined && !this.#append(request, topic, queueId)) return;
+    const result = earlier ?? this.#result;
+    const fields = { ...this.#fieldsOf(topic, queueId, messageId, result), ...more };
+    const responder = request.defer();
+    retryCopies.whenSafe(failure, result, (status, reason) => {
+      answerPut(this.#context, responder, status, reason, () => fields);
+    });
   }
 
   /** Notes who waits for the reply to a message. */
@@ -267,39 +297,46 @@ export class SendMessageProcessor {
     idEnd: number,
     more: Record<string, string> | undefined,
   ): void {
+    if (!this.#append(request, topic, queueId) || request.oneway) return;
+    request.takeOver();
+    const { channel, opaque } = request;
+    const { queueOffset, wroteOffset } = this.#result;
+    const answers = this.#answersOf(channel);
+    const isUsual = more === undefined && topic.mapping === undefined && channel.local === undefined;
+    if (isUsual && this.#answer.write(answers.writer, opaque, wroteOffset, queueId, queueOffset, id, idStart, idEnd)) {
+      return;
+    }
+    const fields = this.#fieldsOf(topic, queueId, bufferOf(id).toString('utf8', idStart, idEnd), this.#result);
+    answers.response(ResponseCode.SUCCESS, opaque, null, more === undefined ? fields : { ...fields, ...more });
+  }
+
+  /** Stores and counts `#put`. Returns false if it has refused the send. */
+  #append(request: Request, topic: SendTopic, queueId: number): boolean {
     const put = this.#put;
     const result = this.#result;
     this.#queueId = queueId;
     this.#context.store.put(put, result);
     if (result.status !== PutMessageStatus.PUT_OK) {
       refuseStatus(this.#context, request, result.status, result.reason);
-      return;
+      return false;
     }
     if (put.topic === topic.name) this.#context.stats.stored(topic.puts, result);
     else this.#storedElsewhere();
     this.#context.stats.events?.stored(put.topic, this.#isFifo ? 'fifo' : 'normal', result);
-    if (request.oneway) return;
-    request.takeOver();
-    const { channel, opaque } = request;
-    const { queueOffset, wroteBytes, wroteOffset } = result;
-    const answers = topic.isRetry
-      ? this.#retryAcks.writerOf(channel, wroteOffset + wroteBytes)
-      : this.#answersOf(channel);
-    const isUsual = more === undefined && topic.mapping === undefined && channel.local === undefined;
-    if (isUsual && this.#answer.write(answers.writer, opaque, wroteOffset, queueId, queueOffset, id, idStart, idEnd)) {
-      return;
-    }
-    const fields = this.#fieldsOf(topic, queueId, bufferOf(id).toString('utf8', idStart, idEnd));
-    answers.response(ResponseCode.SUCCESS, opaque, null, more === undefined ? fields : { ...fields, ...more });
+    return true;
   }
 
   /**
    * Builds the answer that SendAnswer can't write: for a client in this process, with extra fields, for a static topic,
    * or with an id that needs escapes.
    */
-  #fieldsOf(topic: SendTopic, queueId: number, transactionId: string): ExtFields {
+  #fieldsOf(
+    topic: SendTopic,
+    queueId: number,
+    transactionId: string,
+    { queueOffset, wroteOffset }: PutResult,
+  ): ExtFields {
     const { config } = this.#context;
-    const { queueOffset, wroteOffset } = this.#result;
     const logic = this.#logicOf(topic);
     return {
       MSG_REGION: config.regionId,
@@ -557,6 +594,8 @@ export class SendMessageProcessor {
     put.storeHost = this.#context.storeHost;
     put.reconsumeTimes = header.reconsumeTimes;
     put.preparedTransactionOffset = 0;
+    put.isOneWay = request.oneway;
+    put.copyKind = topic.isRetry ? copyKindOf(request, header) : undefined;
     put.body = request.buffer;
     put.bodyStart = request.bodyStart;
     put.bodyEnd = request.bodyEnd;
@@ -584,8 +623,15 @@ export class SendMessageProcessor {
   endTurn(): void {
     this.#acks.endTurn();
     this.#waitingAcks.endTurn();
-    this.#retryAcks.endTurn();
   }
+}
+
+/**
+ * A replayed dead letter has no failed attempts. A slave that acts as master saves its progress on another disk, so its
+ * copies wait for the sync as well.
+ */
+function copyKindOf(request: Request, header: SendHeader): PutRequest['copyKind'] {
+  return header.reconsumeTimes > 0 && request.header.get('gantryEscaped') === undefined ? 'retry' : 'replay';
 }
 
 function answerWriters({ config: { regionId, traceOn }, storeHost }: Context): [SendAnswer, BatchAnswer] {

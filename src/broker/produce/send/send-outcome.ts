@@ -1,9 +1,16 @@
 // Responses to sends outside the fast path: the message's position, or a refusal. A refusal has RocketMQ's text,
 // followed by measured values.
 
-import { type ExtFields, type HeldInput, type Request, type Responder, ResponseCode } from '../../../remoting/index.ts';
-import { isStored, PutMessageStatus } from '../../../store/index.ts';
-import { ackCode } from '../../base/requests/connection-answers.ts';
+import {
+  type ExtFields,
+  type HeldInput,
+  type Request,
+  type Responder,
+  ResponseCode,
+  UNSAFE_SEND_FIELD,
+} from '../../../remoting/index.ts';
+import { isStored, PutMessageStatus, putStatusName } from '../../../store/index.ts';
+import { ackCode, lacksFixedSlaves, type Rewrite } from '../../base/requests/connection-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { timerRemark } from '../timer/timer-put.ts';
 
@@ -18,7 +25,7 @@ export interface Refusal {
   readonly remark: string;
 }
 
-/** Answers a send whose put has finished. Includes `place` if the message is stored. */
+/** Answers a send whose wait has ended. Includes `place` if the message was appended. */
 export function answerPut(
   context: Context,
   responder: Responder,
@@ -26,9 +33,39 @@ export function answerPut(
   reason: string,
   place: () => ExtFields,
 ): void {
-  const code = ackCode(status);
-  if (isStored(status)) responder.respond(code, reason === '' ? null : reason, { ...common(context), ...place() });
-  else refuse(context, responder, code, remarkOf(context, status, reason));
+  const { code, fields, remark } = outcomeOf(context, status, reason, place);
+  responder.respond(code, remark, fields);
+}
+
+/** Returns the function that replaces the encoded answer to a send whose wait has not ended well. */
+export function sendRewrite(context: Context): Rewrite {
+  return (writer, old, status, reason) => {
+    const { code, fields, remark } = outcomeOf(context, status, reason, () => old.toObject());
+    writer.response(code, old.opaque, remark, fields);
+  };
+}
+
+/**
+ * Unlike in RocketMQ, a message that may still be lost gets an error. Most clients return RocketMQ's statuses without
+ * raising them, and Spring does not even hand them over. Gantry's proxy and client read the status from a field.
+ */
+function outcomeOf(
+  context: Context,
+  status: PutMessageStatus,
+  reason: string,
+  place: () => ExtFields,
+): { code: number; remark: string | null; fields: ExtFields } {
+  const fields = common(context);
+  const hasFailed = status === PutMessageStatus.UNKNOWN_ERROR;
+  if (!isStored(status) && !hasFailed) {
+    return { code: ackCode(status), remark: remarkOf(context, status, reason), fields };
+  }
+  if (status === PutMessageStatus.PUT_OK || lacksFixedSlaves(context.store, status)) {
+    return { code: ackCode(status), remark: reason === '' ? null : reason, fields: { ...fields, ...place() } };
+  }
+  const name = putStatusName(hasFailed ? PutMessageStatus.FLUSH_DISK_TIMEOUT : status);
+  const remark = `${name}: the message may be lost, or may still be delivered (${reason})`;
+  return { code: ResponseCode.SYSTEM_ERROR, remark, fields: { ...fields, ...place(), [UNSAFE_SEND_FIELD]: name } };
 }
 
 export function refuse(context: Context, responder: Responder, code: number, remark: string): void {

@@ -91,7 +91,7 @@ export class EndTransactionProcessor {
       const refusal = isStored(status) ? undefined : refusalOf(status, context.store.config.maxMessageSize);
       writer.response(refusal?.code ?? ResponseCode.SUCCESS, old.opaque, refusal?.remark);
     });
-    this.#acks = new TurnAnswers(context.store, pool, false);
+    this.#acks = new TurnAnswers(context.store, pool, 'written');
     const put = this.#put;
     put.storeHost = context.storeHost;
     put.waitStoreMsgOK = false;

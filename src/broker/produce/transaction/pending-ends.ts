@@ -72,7 +72,7 @@ export class PendingEnds {
     const group = new Group((...settled) => this.#settled(...settled));
     group.places.push(queueId, queueOffset, this.#deps.transactions.ending(queueId, queueOffset));
     group.topics.push(topic);
-    this.#deps.store.park(logEnd, false, group);
+    this.#deps.store.park(logEnd, 'written', group);
   }
 
   /** Starts the wait for the commits of this turn. */
@@ -80,7 +80,7 @@ export class PendingEnds {
     const group = this.#group;
     if (group === undefined) return;
     this.#group = undefined;
-    this.#deps.store.park(this.#end, false, group);
+    this.#deps.store.park(this.#end, 'written', group);
   }
 
   #cut(offset: number, reason: string): void {

@@ -269,7 +269,9 @@ export class SlowEnds {
   }
 
   #answerCommit(responder: Responder, half: StoredMessage, end: End, status: PutMessageStatus, reason: string): void {
-    if (!isStored(status)) {
+    if (status === PutMessageStatus.UNKNOWN_ERROR) {
+      responder.respond(ResponseCode.SYSTEM_ERROR, `the commit is not durable: ${reason}`);
+    } else if (!isStored(status)) {
       const { code, remark } = refusalOf(status, this.#context.store.config.maxMessageSize);
       responder.respond(code, remark);
     } else if (status === PutMessageStatus.PUT_OK || !end.fromOperator) this.#succeed(responder, half, end);

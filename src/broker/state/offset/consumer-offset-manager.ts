@@ -65,10 +65,12 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.#config = config;
     this.#lightQueues = lightQueues;
     this.dataVersion = new DataVersion(deps.clock.now());
-    this.starts = new GroupStarts(deps);
-    this.pendingResets = new EntryTable(deps, 'gantryResets.json', { isReadOffline: true, check: resetsIn });
-    this.history = new GroupHistory(deps, 'gantryGroupHistory.json');
-    this.losses = new Losses(deps);
+    // These tables finish no message, so their saves need not wait for the log.
+    const others = { ...deps, log: undefined };
+    this.starts = new GroupStarts(others);
+    this.pendingResets = new EntryTable(others, 'gantryResets.json', { isReadOffline: true, check: resetsIn });
+    this.history = new GroupHistory(others, 'gantryGroupHistory.json');
+    this.losses = new Losses(others);
     this.#jumps = new Jumps(config, this.history);
     this.pendingResets.whenChanged((key) => this.#mirrorResets(key));
   }

@@ -8,6 +8,9 @@
 //                               topicsDeleted ──┤
 //            a group that the tables lacked ────┘   (noteReader, from the table of losses)
 //
+// A power failure can also take a retry whose consumer has gone on. So a group that hands failed messages back gets its
+// saved offsets as limits. Those are never ahead of the retries on disk.
+//
 // limit-rules.ts has the rules of a single limit, and limit-checks.ts applies them. Pops need none, because the broker
 // keeps their offsets.
 
@@ -51,6 +54,7 @@ export interface LimitDependencies extends BaseDependencies {
   readonly offsets: ConsumerOffsetManager;
   readonly consumers: ConsumerManager;
   readonly beginnings: Pick<Beginnings, 'noteReading'>;
+  readonly subscriptions: { pullsWithRetries(group: string, topic: string): boolean };
   /** The state of ordered pops. */
   readonly orders: {
     clearBeyond(endOf: QueueEnds): void;
@@ -104,7 +108,8 @@ export class OffsetLimits {
     const { clock, logger, offsets, orders, store } = this.#deps;
     this.#ledFrom = store.watermarks.wrote;
     await forEachInTurns(clock, offsets.starts.limited(), ([owner, topic]) => this.#checks.report(owner, topic));
-    const { cause, missedSinceMs } = store.lostEnd;
+    const { cause, mayLackRetries, missedSinceMs } = store.lostEnd;
+    if (mayLackRetries) await this.#limitToSavedOffsets();
     if (cause === undefined) return store.lostEnd.clear();
     // This comes first, for a group that turns up between the slices below.
     this.#newLoss = offsets.losses.add({ atMs: Math.floor(clock.now()), position: this.#ledFrom });
@@ -131,6 +136,31 @@ export class OffsetLimits {
       [offsets.starts, offsets.losses, offsets, orders, orders.byKey].map((one) => one.saved()),
     );
     this.#noteSaved(saves.every(({ status }) => status === 'fulfilled'));
+  }
+
+  async #limitToSavedOffsets(): Promise<void> {
+    const { clock, logger, offsets, store, subscriptions } = this.#deps;
+    const slice = new TimeSlice(clock);
+    const groups = new Set<string>();
+    for (const pair of this.#readers()) {
+      if (slice.step()) await slice.next();
+      if (pair === undefined || !subscriptions.pullsWithRetries(pair.owner, pair.topic)) continue;
+      const { owner, topic } = pair;
+      const reader = { owner, topic, queueIds: this.#queueIds(owner, topic) };
+      const begins = await this.#resumeOffsets(reader);
+      const committed = offsets.find(owner, topic)?.committed;
+      this.#limit(reader, (_, queueId) => {
+        const end = store.maxOffsetInQueue(topic, queueId, false);
+        return Math.min(end, committed?.get(queueId) ?? begins.get(queueId) ?? end);
+      });
+      groups.add(owner);
+    }
+    if (groups.size === 0) return;
+    logger.warn(
+      `a power failure may have taken the last retries, so running consumers go back to their saved offsets: ${listText([...groups])}`,
+    );
+    // The broker's timer repeats a save that fails.
+    await offsets.starts.saved().catch(() => {});
   }
 
   /** Returns the key of the loss that `beforeLeading` has added to the table of losses, once. */

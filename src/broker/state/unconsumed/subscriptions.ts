@@ -34,6 +34,8 @@ export interface SavedSubscription {
   readonly members?: readonly string[] | undefined;
   /** When the group's last member left, in ms since 1970. */
   readonly leftMs?: number | undefined;
+  /** Whether a member has pulled the group's retry topic. */
+  readonly pullsRetries?: boolean | undefined;
 }
 
 interface Dependencies {
@@ -128,6 +130,14 @@ export class Subscriptions extends EntryTable {
   }
 
   /**
+   * Tells whether a group pulls a topic with a consumer that hands failed messages back, and goes on from the group's
+   * offset. Such a consumer also pulls the retry topic. Others, such as Flink's, may keep their offsets elsewhere.
+   */
+  pullsWithRetries(group: string, topic: string): boolean {
+    return this.find(group, ALL_TOPICS)?.pullsRetries === true && (this.find(group, topic)?.mode ?? 'pull') === 'pull';
+  }
+
+  /**
    * Records how a group reads a topic. This is called for every pull and pop, so it returns quickly if nothing has
    * changed.
    */
@@ -143,7 +153,12 @@ export class Subscriptions extends EntryTable {
       known.seenMs = now;
       return;
     }
-    if (isRetryTopic(topic) || isLightQueue(topic) || isLightQueue(group) || BUILT_IN_GROUP.test(group)) return;
+    if (isLightQueue(topic) || isLightQueue(group) || BUILT_IN_GROUP.test(group)) return;
+    if (isRetryTopic(topic)) {
+      const isNews = mode === 'pull' && !this.find(group, ALL_TOPICS)?.pullsRetries && topic === retryTopic(group);
+      if (isNews) this.note(group, ALL_TOPICS, { pullsRetries: true });
+      return;
+    }
     const isLonger = (handlerMs ?? 0) > (known?.saved.handlerMs ?? 0);
     const wasPopped = before === 'pop' || before === 'ordered-pop';
     if (wasPopped && !isLonger && now - known!.seenMs < SETTLED_MS) return;
@@ -199,12 +214,13 @@ export class Subscriptions extends EntryTable {
 }
 
 /** Parses a saved subscription. An invalid field is treated as missing, and the group's next read replaces it. */
-function savedIn({ handlerMs, leftMs, members, mode, moved }: JsonObject): SavedSubscription {
+function savedIn({ handlerMs, leftMs, members, mode, moved, pullsRetries }: JsonObject): SavedSubscription {
   return {
     mode: typeof mode === 'string' ? (mode as SavedSubscription['mode']) : undefined,
     handlerMs: typeof handlerMs === 'number' ? handlerMs : undefined,
     leftMs: typeof leftMs === 'number' ? leftMs : undefined,
     moved: Array.isArray(moved) ? moved.map(Number) : undefined,
     members: Array.isArray(members) ? members.map(String) : undefined,
+    pullsRetries: pullsRetries === true || undefined,
   };
 }

@@ -200,7 +200,7 @@ export class Ledger {
   /** Appends a leader's entries, except those up to `endIndex`. Returns the index of the last one. */
   append(bytes: Uint8Array): number {
     const { admission, appender, pipeline } = this.#deps;
-    if (admission.unwritableReason !== undefined) throw new GantryError('STORE_UNWRITABLE', admission.unwritableReason);
+    if (admission.writeRefusal !== undefined) throw new GantryError('STORE_UNWRITABLE', admission.writeRefusal);
     const log = this.#log;
     const record = this.#record;
     const view = viewOf(bytes);

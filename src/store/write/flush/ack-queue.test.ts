@@ -55,7 +55,7 @@ test('a wait for a sync ends at its deadline, as stored and not known to be dura
   acks.expire();
   assert.deepEqual(told, ['first: FLUSH_DISK_TIMEOUT']);
   acks.storeFailed(300, 'no more');
-  assert.deepEqual(told.at(-1), 'second: FLUSH_DISK_TIMEOUT');
+  assert.deepEqual(told.at(-1), 'second: UNKNOWN_ERROR');
   assert.equal(PutMessageStatus.FLUSH_DISK_TIMEOUT, 1);
 });
 
@@ -78,7 +78,7 @@ test('an answer waits for its sync and for as many replicas as were asked for, i
   assert.equal(acks.size, 0);
 });
 
-test('each wait ends by its own deadline with its own status, and that of the replicas counts', () => {
+test('each wait ends by its own deadline with its own status, and that of the disk counts', () => {
   const { clock, acks, told, park } = queue();
   acks.replicated([0]);
   acks.progress(100, 100);
@@ -92,7 +92,7 @@ test('each wait ends by its own deadline with its own status, and that of the re
   clock.advance(600);
   assert.deepEqual(told.slice(1), [
     'only the replica is late: FLUSH_SLAVE_TIMEOUT',
-    'both are late: FLUSH_SLAVE_TIMEOUT',
+    'both are late: FLUSH_DISK_TIMEOUT',
   ]);
   acks.replicated([300]);
   park('the disk alone', 250, true, 1);

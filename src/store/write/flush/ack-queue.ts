@@ -6,6 +6,8 @@
 //   synced               with SYNC_FLUSH                    FLUSH_DISK_TIMEOUT
 //   on n replicas        if the caller asks for them        FLUSH_SLAVE_TIMEOUT (with too few: SLAVE_NOT_AVAILABLE)
 //
+// A failed sync ends a wait with UNKNOWN_ERROR, so that nobody takes it for one that is only late.
+//
 // A sync covers a write, so an answer waits in one of the first two lists. All answers of one connection and turn wait
 // as one entry. Each list is in log order, so progress releases entries from its front and costs nothing for the later
 // ones.
@@ -15,6 +17,12 @@ import { PutMessageStatus } from '../put/index.ts';
 
 /** Answers that wait for replicas are checked for their deadline this often. */
 const SWEEP_MS = 50;
+
+/**
+ * Says what an answer waits for. Each level includes the one before it. `replicated` means on the replicas that the
+ * settings ask for, and `synced` is the same as `replicated` unless the store has SYNC_FLUSH.
+ */
+export type WaitLevel = 'written' | 'replicated' | 'synced';
 
 /**
  * `settle` is called once, when the wait ends. PUT_OK means that the message is as safe as was asked for, and
@@ -33,8 +41,8 @@ interface Waiter {
 }
 
 /**
- * Lets an answer wait for this broker's disk and for replicas. If both are late, the replicas' status wins, as in
- * RocketMQ. A failed write wins over both, because every other status says that the message is stored.
+ * Lets an answer wait for this broker's disk and for replicas. Unlike in RocketMQ, the disk's status wins if both have
+ * one, because the replicas' statuses say that this broker has the message safely.
  */
 class TwoWaits {
   readonly #target: AckTarget;
@@ -47,22 +55,22 @@ class TwoWaits {
   }
 
   get local(): AckTarget {
-    return { count: this.#target.count ?? 1, settle: (status, reason) => this.#end(status, reason, false) };
-  }
-
-  get replicas(): AckTarget {
     return { count: this.#target.count ?? 1, settle: (status, reason) => this.#end(status, reason, true) };
   }
 
-  #end(status: PutMessageStatus, reason: string, wins: boolean): void {
+  get replicas(): AckTarget {
+    return { count: this.#target.count ?? 1, settle: (status, reason) => this.#end(status, reason, false) };
+  }
+
+  #end(status: PutMessageStatus, reason: string, isLocal: boolean): void {
     if (this.#left === 0) return;
-    const isLost = status === PutMessageStatus.SERVICE_NOT_AVAILABLE;
-    if (status !== PutMessageStatus.PUT_OK && (wins || isLost || this.#status === PutMessageStatus.PUT_OK)) {
+    if (status !== PutMessageStatus.PUT_OK && (isLocal || this.#status === PutMessageStatus.PUT_OK)) {
       this.#status = status;
       this.#reason = reason;
     }
-    // If the local write has failed, the answer does not wait for the replicas.
-    this.#left = isLost ? 0 : this.#left - 1;
+    // If the local write or sync has failed, the answer does not wait for the replicas.
+    const hasFailed = status === PutMessageStatus.SERVICE_NOT_AVAILABLE || status === PutMessageStatus.UNKNOWN_ERROR;
+    this.#left = hasFailed ? 0 : this.#left - 1;
     if (this.#left === 0) this.#target.settle(this.#status, this.#reason);
   }
 }
@@ -91,6 +99,8 @@ export class AckQueue {
   readonly #flushed = new Fifo<Waiter>();
   #committedTo = 0;
   #flushedTo = 0;
+  /** The bytes below this offset should have been synced by now. */
+  #lateTo = 0;
   /** The list at index n - 1 holds those who wait for n replicas. */
   readonly #replicated: Array<Fifo<Waiter>> = [];
   /** The offsets up to which the connected replicas have copied the log, the furthest first. */
@@ -117,6 +127,11 @@ export class AckQueue {
   /** Returns the number of entries that wait for a sync. */
   get waitingForSync(): number {
     return this.#flushed.length;
+  }
+
+  /** Tells whether bytes have waited for their sync for longer than syncFlushTimeout, and still do. */
+  get isSyncOverdue(): boolean {
+    return this.#lateTo > this.#flushedTo;
   }
 
   /**
@@ -163,6 +178,7 @@ export class AckQueue {
     // The log was truncated. What the replicas hold past the truncation is old data, and must not be mistaken for
     // copies of new messages.
     if (committed < this.#committedTo) this.#replicas = this.#replicas.map((offset) => Math.min(offset, committed));
+    this.#lateTo = Math.min(this.#lateTo, committed);
     this.#committedTo = committed;
     this.#flushedTo = flushed;
     release(this.#committed, committed);
@@ -180,13 +196,15 @@ export class AckQueue {
 
   /**
    * Releases the answers that have waited too long for a sync. Their messages are in the log, and may or may not
-   * survive a power failure.
+   * survive a power failure. `syncingMs` is the age of the running sync, which can be overdue although no answer waits.
    */
-  expire(): void {
+  expire(syncingMs = 0): void {
     const now = this.#clock.monotonic();
     const { syncFlushTimeout } = this.#timeouts;
+    if (syncingMs > syncFlushTimeout) this.#lateTo = Math.max(this.#lateTo, this.#flushedTo + 1);
     for (let waiter = takeLate(this.#flushed, now); waiter !== undefined; waiter = takeLate(this.#flushed, now)) {
       this.timedOut += waiter.target.count ?? 1;
+      this.#lateTo = Math.max(this.#lateTo, waiter.offset);
       waiter.target.settle(PutMessageStatus.FLUSH_DISK_TIMEOUT, `not synced to disk within ${syncFlushTimeout} ms`);
     }
   }
@@ -232,13 +250,13 @@ export class AckQueue {
   }
 
   /**
-   * Called after a fatal error. All answers that wait for a sync get FLUSH_DISK_TIMEOUT. So do those that wait for the
+   * Called after a fatal error. All answers that wait for a sync get UNKNOWN_ERROR. So do those that wait for the
    * write of bytes above `keptEnd`, which the log has given up, and which may or may not have reached the files.
    */
   storeFailed(keptEnd: number, reason: string): void {
     for (const waiter of [...this.#flushed.drain(), ...takeAbove(this.#committed, keptEnd)]) {
       this.unsynced += waiter.target.count ?? 1;
-      waiter.target.settle(PutMessageStatus.FLUSH_DISK_TIMEOUT, reason);
+      waiter.target.settle(PutMessageStatus.UNKNOWN_ERROR, reason);
     }
   }
 }

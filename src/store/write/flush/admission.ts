@@ -8,6 +8,7 @@ import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
 import { requestFault } from '../put/request-fault.ts';
+import type { AckQueue } from './ack-queue.ts';
 import type { Checkpointer } from './checkpointer.ts';
 import type { DiskMonitor } from './disk-monitor.ts';
 import type { PoolCommit } from './pool-commit.ts';
@@ -26,6 +27,7 @@ const REFUSAL_CAUSES = [
   'syncFailed',
   'writeFailed',
   'diskFull',
+  'syncOverdue',
   'dispatchBehind',
   'topicDeleted',
   'poolExhausted',
@@ -37,6 +39,7 @@ export interface AdmissionDependencies {
   clock: Clock;
   config: MessageStoreConfig;
   log: CommitLog;
+  acks: AckQueue;
   disk: DiskMonitor;
   dispatcher: LogDispatcher;
   pool: PoolCommit | undefined;
@@ -57,18 +60,36 @@ export class AdmissionControl {
     this.#deps = deps;
   }
 
-  /** Returns why every message is refused now, or undefined. */
-  get unwritableReason(): string | undefined {
+  /** Returns why every record is refused now, even the broker's own and those of a master, or undefined. */
+  get writeRefusal(): string | undefined {
     const cause = this.#unwritable();
-    return cause === undefined ? undefined : this.#inWords(cause);
+    return cause && this.#inWords(cause);
+  }
+
+  /** Returns why the messages of producers are refused now, or undefined. */
+  get sendRefusal(): string | undefined {
+    const isFull = this.#deps.disk.fullReason !== undefined;
+    const cause = this.#unwritable() ?? (isFull ? 'diskFull' : undefined);
+    return cause === undefined ? this.overdueReason : this.#inWords(cause);
+  }
+
+  /** Returns why a message that must be synced in time is refused now although it could be written, or undefined. */
+  get overdueReason(): string | undefined {
+    return this.#deps.acks.isSyncOverdue ? this.#inWords('syncOverdue') : undefined;
   }
 
   #unwritable(): RefusalCause | undefined {
     if (this.closing) return 'closing';
     if (this.#deps.log.status.error !== undefined) return 'syncFailed';
-    const { fault } = this.#deps.disk;
-    if (fault !== undefined) return fault;
+    if (this.#deps.disk.writeFault !== undefined) return 'writeFailed';
     return this.#behind > this.#deps.config.gantryMaxDispatchBehindBytes ? 'dispatchBehind' : undefined;
+  }
+
+  /** A send that would only time out is refused before it is stored, because its producer repeats it. */
+  #causeOfNew(request: PutRequest): RefusalCause | undefined {
+    if (request.isAccepted || request.copyKind === 'retry') return undefined;
+    if (this.#deps.disk.fullReason !== undefined && request.copyKind === undefined) return 'diskFull';
+    return this.#deps.acks.isSyncOverdue && request.waitStoreMsgOK && !request.isOneWay ? 'syncOverdue' : undefined;
   }
 
   get #behind(): number {
@@ -92,6 +113,8 @@ export class AdmissionControl {
         return log.status.reason!;
       case 'dispatchBehind':
         return `dispatch is ${this.#behind} bytes behind, the limit gantryMaxDispatchBehindBytes is ${config.gantryMaxDispatchBehindBytes}`;
+      case 'syncOverdue':
+        return `a sync of the CommitLog is overdue: the disk has not finished it within syncFlushTimeout, which is ${config.syncFlushTimeout} ms`;
       default:
         return disk.reason ?? cause;
     }
@@ -107,7 +130,7 @@ export class AdmissionControl {
   get pressed(): boolean {
     const { wrote, committed } = this.#deps.log;
     const isBehind = wrote - committed > PRESSED_UNCOMMITTED_BYTES || this.#undispatched > PRESSED_HELD_BYTES;
-    return isBehind && this.unwritableReason === undefined;
+    return isBehind && this.writeRefusal === undefined && this.#deps.disk.fullReason === undefined;
   }
 
   /** Says what lags behind, for the answer to a refused sender. */
@@ -128,7 +151,7 @@ export class AdmissionControl {
    */
   check(request: PutRequest, result: PutResult, inTurn: boolean): PutMessageStatus {
     const { clock, config, checkpointer, log, pool, replicas, deleting } = this.#deps;
-    const unwritable = this.#unwritable();
+    const unwritable = this.#unwritable() ?? this.#causeOfNew(request);
     if (unwritable !== undefined) {
       return this.#refuse(unwritable, result, this.#inWords(unwritable), PutMessageStatus.SERVICE_NOT_AVAILABLE);
     }

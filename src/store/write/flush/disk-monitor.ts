@@ -33,7 +33,7 @@ export const DiskLevel = {
   EXPIRED: 1,
   /** The oldest files may go before their time. */
   FORCED: 2,
-  /** Nothing may be written. */
+  /** New messages are refused. The broker's own records and replication use the space that is left. */
   FULL: 3,
 } as const;
 export type DiskLevel = (typeof DiskLevel)[keyof typeof DiskLevel];
@@ -63,7 +63,6 @@ export interface DiskMonitorDependencies extends DiskDependencies {
 export class DiskMonitor {
   /** The used fraction at the last measurement, or -1 if the system does not report it. */
   used = 0;
-  /** Why the last write failed. Sends are refused until a write succeeds. */
   #writeFault: string | undefined;
   #full: string | undefined;
   #closed = false;
@@ -77,15 +76,19 @@ export class DiskMonitor {
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
-  /** Returns why nothing may be written, with the measured values. It is undefined if writes are allowed. */
+  /** Returns why sends are refused, with the measured values. It is undefined if they are not. */
   get reason(): string | undefined {
     return this.#writeFault ?? this.#full;
   }
 
-  /** Returns the kind of `reason`. */
-  get fault(): 'writeFailed' | 'diskFull' | undefined {
-    if (this.#writeFault !== undefined) return 'writeFailed';
-    return this.#full === undefined ? undefined : 'diskFull';
+  /** Returns why the last write failed. Nothing is written until a trial write succeeds. */
+  get writeFault(): string | undefined {
+    return this.#writeFault;
+  }
+
+  /** Returns why the disk counts as full, if its usage is over the limit. */
+  get fullReason(): string | undefined {
+    return this.#full;
   }
 
   start(): void {

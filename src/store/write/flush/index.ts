@@ -1,6 +1,6 @@
 // Decides when data is written and synced, and releases the sends that wait for it.
 
-export { AckQueue, type AckTarget } from './ack-queue.ts';
+export { AckQueue, type AckTarget, type WaitLevel } from './ack-queue.ts';
 export { AdmissionControl } from './admission.ts';
 export { Checkpointer } from './checkpointer.ts';
 export { DiskLevel, DiskMonitor, diskLimits } from './disk-monitor.ts';

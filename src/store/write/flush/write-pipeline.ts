@@ -100,7 +100,7 @@ export class WritePipeline {
   start(): void {
     this.#lastThoroughFlush = this.#deps.clock.monotonic();
     this.#timer = this.#syncFlush
-      ? this.#deps.clock.every(ACK_SWEEP_MS, () => this.#deps.acks.expire())
+      ? this.#deps.clock.every(ACK_SWEEP_MS, () => this.#deps.acks.expire(this.#log.syncingMs))
       : everyLive(
           this.#deps.clock,
           () => this.#deps.config.flushIntervalCommitLog,

@@ -13,7 +13,13 @@
 
 import { type BaseDependencies, errorText, type Findings, RETRY_MS, Rounds, sumBy } from '../../../../common/index.ts';
 import { parsePropertyBytes } from '../../../../message/index.ts';
-import { type AckTarget, PutMessageStatus, type PutRequest, type PutResult } from '../../../../store/index.ts';
+import {
+  type AckTarget,
+  PutMessageStatus,
+  type PutRequest,
+  type PutResult,
+  type WaitLevel,
+} from '../../../../store/index.ts';
 import type { MessageSink } from '../../../base/own-log.ts';
 import type { EscapedMessage } from './escape-sender.ts';
 
@@ -98,14 +104,14 @@ export class Escape implements MessageSink {
   }
 
   /** Calls `target` once all messages before `position` are taken or set aside. */
-  park(position: number, _wait: boolean, target: AckTarget): void {
+  park(position: number, _level: WaitLevel, target: AckTarget): void {
     if (position <= this.#tried) target.settle(PutMessageStatus.PUT_OK, '');
     else if (position <= this.watermarks.wrote) this.#waiters.push({ position, target });
     else target.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, this.popRefusal ?? ENDED);
   }
 
-  whenDurable(position: number, wait: boolean, done: AckTarget['settle']): void {
-    this.park(position, wait, { settle: done });
+  whenDurable(position: number, _flush: boolean, done: AckTarget['settle']): void {
+    this.park(position, 'synced', { settle: done });
   }
 
   /** Waits for the sends that are under way. Whoever waits for later messages is told that they were not stored. */
@@ -215,7 +221,7 @@ export class Escape implements MessageSink {
   }
 
   #release(): void {
-    for (const { position, target } of this.#waiters.splice(0)) this.park(position, true, target);
+    for (const { position, target } of this.#waiters.splice(0)) this.park(position, 'synced', target);
   }
 }
 

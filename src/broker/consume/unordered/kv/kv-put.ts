@@ -5,15 +5,20 @@
 // every place that may hold its pop. This is unlike RocketMQ, which follows only the current setting, and so delivers
 // the messages of earlier pops again.
 
-import type { Logger } from '../../../../common/index.ts';
-import { errorText } from '../../../../common/index.ts';
+import type { Clock, Logger } from '../../../../common/index.ts';
+import { errorText, within } from '../../../../common/index.ts';
 import type { FileSystem } from '../../../../io/index.ts';
 import { isDatabase } from '../../../../io/rocksdb/index.ts';
 import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../../message/index.ts';
-import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
+import {
+  type AckTarget,
+  isInForce,
+  type MessageStore,
+  PutMessageStatus,
+  type WaitLevel,
+} from '../../../../store/index.ts';
 import type { InternalMessage } from '../../../base/internal-put.ts';
 import { OwnLog } from '../../../base/own-log.ts';
-import { lacksOnlyReplicas } from '../../../base/requests/connection-answers.ts';
 import type { Receipt } from '../../popped/tracker.ts';
 import { Place } from '../job.ts';
 import { messagesOf } from '../matcher.ts';
@@ -66,23 +71,35 @@ export function openKvStore(deps: KvDependencies): KvPut | undefined {
   return undefined;
 }
 
-/** Makes an answer wait until both the log and the changes to kvStore (RocksDB) are durable. */
+/** Makes an answer wait for both the log and the changes to kvStore (RocksDB). Both get syncFlushTimeout together. */
 class LogAndRows extends OwnLog {
+  readonly #deps: { readonly clock: Clock; readonly store: MessageStore };
   readonly #rows: PopRows;
 
-  constructor(store: MessageStore, rows: PopRows) {
-    super(store);
+  constructor(deps: { readonly clock: Clock; readonly store: MessageStore }, rows: PopRows) {
+    super(deps.store);
+    this.#deps = deps;
     this.#rows = rows;
   }
 
-  override park(offset: number, wait: boolean, target: AckTarget): void {
-    const settle: AckTarget['settle'] = (status, reason) =>
-      this.#rows.whenTried((failure) => {
+  override park(offset: number, level: WaitLevel, target: AckTarget): void {
+    const { clock, store } = this.#deps;
+    const deadline = clock.monotonic() + store.config.syncFlushTimeout;
+    const settle: AckTarget['settle'] = (status, reason) => {
+      let isSettled = false;
+      const end = (failure?: string): void => {
+        if (isSettled) return;
+        isSettled = true;
+        timer.cancel();
         if (failure === undefined) target.settle(status, reason);
         else target.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, failure);
-      });
+      };
+      // The changes stay in force if their write is late.
+      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => end());
+      this.#rows.whenTried(end, level === 'synced');
+    };
     if (offset === ONLY_ROWS) settle(PutMessageStatus.PUT_OK, '');
-    else super.park(offset, wait, { settle, count: target.count ?? 1 });
+    else super.park(offset, level, { settle, count: target.count ?? 1 });
   }
 }
 
@@ -102,7 +119,7 @@ export class KvPut extends RevivePut {
   #recordEnd = 0;
 
   constructor(deps: KvDependencies, rows: PopRows) {
-    super(deps, new LogAndRows(deps.store, rows));
+    super(deps, new LogAndRows(deps, rows));
     this.rows = rows;
     this.#deps = deps;
   }
@@ -164,7 +181,7 @@ export class KvPut extends RevivePut {
   /**
    * A change of the invisible time replaces an old pop by a new one. One of the two may be in the log and the other in
    * kvStore (RocksDB), which are synced separately. So both are synced before the old pop is ended. If that fails, the
-   * old pop stays, and its message comes back at the old time.
+   * old pop stays, and its message comes back at the old time. If it is only late, the answer does not wait for it.
    */
   override replace(old: Receipt['handle'], end: () => void, isDelayedRetry: boolean): Promise<void> | undefined {
     const mayLieElsewhere =
@@ -175,20 +192,21 @@ export class KvPut extends RevivePut {
     const syncBoth = async (waitsForReplicas: boolean): Promise<void> => {
       await Promise.all([this.syncLog(waitsForReplicas), this.rows.written()]);
     };
-    return syncBoth(false)
+    const replaced = syncBoth(false)
       .then(end)
       .then(() => syncBoth(true));
+    return within(this.#deps.clock, this.#deps.store.config.syncFlushTimeout, replaced, undefined);
   }
 
   /**
-   * Syncs all records so far, including those of this event-loop turn. A replica that does not confirm them in time is
-   * not treated as a failure.
+   * Syncs all records so far, including those of this event-loop turn. A disk or a replica that is late is not
+   * treated as a failure.
    */
   async syncLog(waitsForReplicas = false): Promise<void> {
     const { store } = this.#deps;
     await new Promise<void>((resolve, reject) =>
       store.whenDurable(store.watermarks.wrote, waitsForReplicas, (status, reason) =>
-        status === PutMessageStatus.PUT_OK || (waitsForReplicas && lacksOnlyReplicas(status))
+        status === PutMessageStatus.PUT_OK || (waitsForReplicas && isInForce(status))
           ? resolve()
           : reject(new Error(reason)),
       ),

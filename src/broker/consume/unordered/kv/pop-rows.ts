@@ -1,6 +1,8 @@
 // Reads and writes the RocksDB database kvStore, which has a row for each popped, unacknowledged message. Changes are
 // collected, and written with one sync for all of them. This is unlike RocketMQ's PopConsumerRocksdbStore, which syncs
-// for each request.
+// for each request. Changes for which only acknowledgements wait are written without a sync.
+//
+// A deleted row may have been replaced by a retry or a dead letter in the log. So those are synced before any write.
 
 import {
   type Clock,
@@ -19,6 +21,7 @@ import {
   openDatabase,
   WriteBatch,
 } from '../../../../io/rocksdb/index.ts';
+import type { ProgressLog } from '../../../base/sliced-save.ts';
 import { readableAfter } from './damaged-blocks.ts';
 import { decodeRow, dueOf, keysOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
 
@@ -37,6 +40,8 @@ class Changes {
   readonly onTried: Array<(failure: string | undefined) => void> = [];
   readonly onSynced: Array<() => void> = [];
   readonly keys: Buffer[] = [];
+  /** Whether these changes, and with them all earlier ones, are synced. */
+  needsSync = false;
 }
 
 export class PopRows {
@@ -52,6 +57,9 @@ export class PopRows {
   readonly #warnings: RateLimitedWarning;
   readonly #database: Database;
   readonly #family: Family;
+  readonly #log: ProgressLog | undefined;
+  /** Whether the last changes that were handed to the database are not synced. */
+  #hasUnsynced = false;
   #collected: Changes | undefined;
   #writing: Changes | undefined;
   #failure: string | undefined;
@@ -59,10 +67,11 @@ export class PopRows {
   #isClosed = false;
   #onWritten: ((key: Buffer) => void) | undefined;
 
-  constructor(deps: { fs: FileSystem; clock: Clock; logger: Logger }, path: string) {
+  constructor(deps: { fs: FileSystem; clock: Clock; logger: Logger; store?: ProgressLog }, path: string) {
     const families = { default: { compactionStyle: 'universal' }, popState: { compactionStyle: 'universal' } } as const;
     this.#clock = deps.clock;
     this.#logger = deps.logger;
+    this.#log = deps.store;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#database = openDatabase(deps, path, {
       families,
@@ -181,9 +190,12 @@ export class PopRows {
     });
   }
 
-  /** Calls `done` when all changes made to the database so far are durable, or have failed. */
-  whenTried(done: (failure: string | undefined) => void): void {
-    const last = this.#collected ?? this.#writing;
+  /**
+   * Calls `done` when all changes made to the database so far are durable, or have failed. Without `isSynced`, they need
+   * only be written, so that they survive a crash of the process.
+   */
+  whenTried(done: (failure: string | undefined) => void, isSynced = true): void {
+    const last = this.#last(isSynced);
     if (last === undefined || this.#failure !== undefined) done(this.#failure);
     else last.onTried.push(done);
   }
@@ -196,9 +208,17 @@ export class PopRows {
 
   /** Calls `done` when all changes made to the database so far are durable, however many tries that takes. */
   whenSynced(done: () => void): void {
-    const last = this.#collected ?? this.#writing;
+    const last = this.#last(true);
     if (last === undefined) done();
     else last.onSynced.push(done);
+  }
+
+  /** Returns the changes at whose end all changes so far are written or synced, or undefined if they are already. */
+  #last(isSynced: boolean): Changes | undefined {
+    if (!isSynced || (this.#collected === undefined && !this.#hasUnsynced)) return this.#collected ?? this.#writing;
+    const changes = this.#collecting();
+    changes.needsSync = true;
+    return changes;
   }
 
   async close(): Promise<void> {
@@ -208,14 +228,19 @@ export class PopRows {
     await this.#database.close();
   }
 
-  #batch(key: Buffer): WriteBatch {
+  #collecting(): Changes {
     if (this.#collected === undefined) {
       this.#collected = new Changes();
       if (this.#writing === undefined) this.#clock.soon(() => this.#writeNext());
     }
+    return this.#collected;
+  }
+
+  #batch(key: Buffer): WriteBatch {
+    const { batch, keys } = this.#collecting();
     // The key is copied, because callers reuse its buffer.
-    this.#collected.keys.push(Buffer.from(key));
-    return this.#collected.batch;
+    keys.push(Buffer.from(key));
+    return batch;
   }
 
   #writeNext(): void {
@@ -225,8 +250,12 @@ export class PopRows {
   }
 
   async #write(changes: Changes): Promise<void> {
+    const { batch, needsSync } = changes;
+    this.#hasUnsynced = !needsSync;
     try {
-      await this.#database.write(changes.batch, 'synced');
+      if (this.#log?.hasUnsyncedCopies) await this.#log.flushLog();
+      if (batch.count === 0) await this.#database.syncWal();
+      else await this.#database.write(batch, needsSync ? 'synced' : 'wal');
     } catch (error) {
       return this.#failed(changes, errorText(error));
     }
