@@ -24,6 +24,7 @@
 //   `--until`. Consumers that have read the lost messages keep running.
 // - another member leads: in the instant in which `doctor` says healthy, the master is lost with its disk.
 // - with kvStore, an action comes just before a failover (kv-store.ts).
+// - consumers fail and retry while one disk stalls, all disks stall, or all count as full (disk-troubles.ts).
 // - the slave of a pair acts as master for seconds or days, and its master returns (acting-master.ts).
 
 import assert from 'node:assert/strict';
@@ -34,6 +35,7 @@ import { BACKUPS } from './backups.ts';
 import { drawCalmSetUp, playCalm } from './calm.ts';
 import { untilHealthy } from './care.ts';
 import { addressOf, Cluster } from './cluster.ts';
+import { TROUBLED_DISKS } from './disk-troubles.ts';
 import { Faults } from './faults.ts';
 import { isolated } from './isolation.ts';
 import { ACTION_BEFORE_FAILOVER } from './kv-store.ts';
@@ -48,6 +50,7 @@ import { Operator } from './operator.ts';
 import { OUTAGES } from './outages.ts';
 import {
   drawActingMaster,
+  drawDiskTroubles,
   drawKvStore,
   drawSetUp,
   drawTinyLimits,
@@ -95,7 +98,8 @@ function drawOptions(setUp: SetUp, random: Random): SetUp {
 
 /** What is added here must be drawn last, so that a seed keeps the rest of its set-up. */
 function drawHistory(mode: Mode, random: Random): SetUp {
-  return drawActingMaster(drawKvStore(drawOptions(drawSetUp(mode, random), random), random), random);
+  const setUp = drawKvStore(drawOptions(drawSetUp(mode, random), random), random);
+  return drawDiskTroubles(drawActingMaster(setUp, random), random);
 }
 
 /** Without a mode, the seed chooses one. @throws if the group differs from the model, or does not recover. */
@@ -186,7 +190,8 @@ function drawEpisodes({ cluster: { setUp }, random }: Stage): Episode[] {
   for (const episode of [ACTION_BEFORE_FAILOVER, SLAVE_ACTS].filter(fits)) add(episode);
   // Much of the primary state matters only once files have expired, and shows only when another member leads.
   const first = [...(random.int(4) === 0 ? [DAYS_PASS] : []), ...(setUp.grows ? [GROWTH] : [])];
-  return [...first, ...drawn, ...(fits(ANOTHER_LEADS) && random.int(3) === 0 ? [ANOTHER_LEADS] : [])];
+  const leads = fits(ANOTHER_LEADS) && random.int(3) === 0 ? [ANOTHER_LEADS] : [];
+  return [...first, ...drawn, ...leads, ...(setUp.hasDiskTroubles ? [TROUBLED_DISKS] : [])];
 }
 
 async function startServers({ cluster, healthy, operator }: Stage): Promise<void> {

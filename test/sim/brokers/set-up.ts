@@ -11,8 +11,8 @@
 //   segments, or timers, transactions, the index, queues and tables in RocksDB, whose engine is simulated with the
 //   disk.
 // - features: plain queues, and about three of the others in the model.
-// - variants with an episode of their own: pops in kvStore, and a pair whose slave acts as master beside a second
-//   master.
+// - variants with an episode of their own: pops in kvStore, a pair whose slave acts as master beside a second
+//   master, and consumers that fail while disks stall or are full.
 // - odds: a weight for each kind of fault, which is zero for many; how dense and how long faults are; how many aim at
 //   the master.
 // - episodes: a storm, and one to five others (history.ts).
@@ -96,6 +96,8 @@ export interface SetUp {
   readonly kvStore?: 'used' | 'switched';
   /** Whether the slave of a pair acts as master. The cluster then has a second master, which takes its messages. */
   readonly hasActingMaster?: boolean;
+  /** Whether the history ends with consumers that fail while disks stall or are full. */
+  readonly hasDiskTroubles?: boolean;
   /** These replace any other value, also those with which nothing is lost. */
   readonly overrides?: { readonly broker: SettingTexts; readonly controller: SettingTexts };
 }
@@ -295,4 +297,9 @@ export function drawActingMaster(setUp: SetUp, random: Random): SetUp {
   const features = withFeatures(setUp, 'deliveries', 'pops').filter((name) => !NEED_ONE_GROUP.includes(name));
   const settings = { ...setUp.settings, enableSlaveActingMaster: 'true', enableRemoteEscape: 'true' };
   return { ...setUp, hasActingMaster: true, features, settings };
+}
+
+/** Leaves out the set-ups in which retries move to a second master, where the model of the jobs does not look. */
+export function drawDiskTroubles(setUp: SetUp, random: Random): SetUp {
+  return { ...setUp, hasDiskTroubles: !setUp.hasActingMaster && random.int(3) === 0 };
 }

@@ -1,5 +1,5 @@
-// Messages of every kind wait in a broker, while it restarts, its clock steps and its settings change. Every message
-// must arrive, or the start must be refused with the name of a changed setting. The seeds share the settings among
+// Messages of every kind wait in a broker, while it restarts, its disk stalls or is full, its clock steps and its
+// settings change. Every message must arrive, or the start must be refused with the name of a changed setting. The seeds share the settings among
 // them, so that every run changes each setting and changes it back.
 
 import assert from 'node:assert/strict';
@@ -7,6 +7,8 @@ import type { Setting, SettingTexts } from '../../../src/common/config/index.ts'
 import { HOUR_MS, SeededRandom } from '../../../src/common/index.ts';
 import { seedCount } from '../../../src/common/seeds.test.support.ts';
 import { addressOf } from '../brokers/cluster.ts';
+import { DISK_TROUBLES, stall } from '../brokers/disk-troubles.ts';
+import { FailingJobs } from '../brokers/failing-jobs.ts';
 import type { Machine } from '../brokers/machine.ts';
 import { pick } from '../brokers/model/feature.ts';
 import { attempt } from '../brokers/operator.ts';
@@ -34,6 +36,8 @@ class History {
   readonly #random: SeededRandom;
   readonly #broker: Machine;
   readonly #messages: WaitingMessages;
+  /** A seed has only one such step with consumers, since that takes a simulated minute. */
+  #hasTroubledDisk = false;
 
   constructor(s: Scenario, seed: number) {
     this.#s = s;
@@ -61,8 +65,7 @@ class History {
     await this.#disturb();
     await this.#change(changes, otherwise);
     await this.#disturb();
-    const present = this.#s.cluster.settingsOf(this.#broker);
-    if (Object.entries(PAUSES).some(([key, value]) => String(present.value(key)) === value)) return;
+    if (this.#isPaused) return;
     // These must be on time, although older ones may be due hours later by a clock that has been set back.
     await messages.add();
     await messages.collect();
@@ -74,8 +77,28 @@ class History {
       () => this.#restart(),
       () => this.#stepClock(),
       () => this.#restart(() => this.#stepClock()),
+      () => this.#troubleDisk(),
     ];
     for (let left = this.#random.int(3); left > 0; left--) await pick(this.#random, steps)();
+  }
+
+  /** Consumers fail and retry meanwhile, unless a setting tells their retries to wait. */
+  async #troubleDisk(): Promise<void> {
+    if (this.#isPaused || this.#hasTroubledDisk) return await stall(this.#s, this.#random, [this.#broker]);
+    const [name, trouble] = pick(this.#random, Object.entries(DISK_TROUBLES));
+    this.#s.trace(`--- ${name}`);
+    this.#hasTroubledDisk = true;
+    const jobs = new FailingJobs(this.#s, this.#random);
+    jobs.machine.skewMs = this.#broker.skewMs;
+    await jobs.start();
+    await this.#messages.add();
+    await trouble(this.#s, this.#random, jobs);
+    await jobs.finish();
+  }
+
+  get #isPaused(): boolean {
+    const present = this.#s.cluster.settingsOf(this.#broker);
+    return Object.entries(PAUSES).some(([key, value]) => String(present.value(key)) === value);
   }
 
   #stepClock(): void {
