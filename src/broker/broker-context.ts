@@ -8,7 +8,9 @@ import {
   type Clock,
   type FailStop,
   GantryError,
+  heapLimit,
   isSlaveRole,
+  memoryLimit,
   type Random,
   type RecordEvent,
   type StandingFindings,
@@ -36,8 +38,9 @@ import { ColdDataControl } from './consume/colddata/cold-data-control.ts';
 import { Delivery } from './consume/delivery/delivery.ts';
 import { isBound } from './consume/lite/lite-metadata.ts';
 import { LiteService } from './consume/lite/lite-service.ts';
-import { QueueLevelConsumerManager } from './consume/pending/queue-level-consumer-manager.ts';
+import { type OrderTables, QueueLevelConsumerManager } from './consume/pending/queue-level-consumer-manager.ts';
 import { PopState } from './consume/pop/pop-state.ts';
+import { JobBudget, jobBytesFor } from './consume/popped/job-budget.ts';
 import { KeptJobs } from './consume/retries/kept-jobs.ts';
 import { StrandedRetries } from './consume/retries/stranded-retries.ts';
 import { PopReviveService } from './consume/unordered/revive/pop-revive-service.ts';
@@ -239,15 +242,14 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const groups = new SubscriptionGroupManager(deps, config);
   const offsets = new ConsumerOffsetManager({ ...deps, log: store }, config, enableLmq);
   const filters = options.filters ?? new ConsumerFilterManager(deps, config);
-  const orders = new QueueLevelConsumerManager(
-    { ...deps, log: store },
-    {
-      offsets,
-      enableNotifyAfterPopOrderLockRelease: () => config.enableNotifyAfterPopOrderLockRelease,
-      queuesOf: (topic) => topics.select(topic)?.readQueueNums,
-      hasGroup: (group) => groups.has(group),
-    },
-  );
+  const jobBudget = new JobBudget(jobBytesFor(heapLimit(), memoryLimit()));
+  const orderTables: OrderTables = {
+    offsets,
+    enableNotifyAfterPopOrderLockRelease: () => config.enableNotifyAfterPopOrderLockRelease,
+    queuesOf: (topic) => topics.select(topic)?.readQueueNums,
+    hasGroup: (group) => groups.has(group),
+  };
+  const orders = new QueueLevelConsumerManager({ ...deps, log: store }, orderTables, jobBudget);
   const consumers = new ConsumerManager(config, peerClock, logger, findings, recordEvent, filters);
   const stats = new BrokerStats(clock, store.times.append);
   const traffic = new TrafficStats(clock, {
@@ -311,7 +313,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       !isSlaveRole(store.config.brokerRole) && subscriptions.isSubscribed(group, topic) && !history.isSilenced(group),
     blockageOf: (group, topic) => blockageOf({ ...shared, unconsumed, pending: pop.pending }, group, topic),
   });
-  const pop = new PopState({ ...shared, failing, fs, schedule, timer, arrivals, orders, traffic });
+  const pop = new PopState({ ...shared, failing, fs, schedule, timer, arrivals, orders, jobBudget, traffic });
   const revive = new PopReviveService({
     ...shared,
     timer,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { orderedReceipt } from '../broker/consume/pending/interventions.ts';
-import { JobBudget } from '../broker/consume/unordered/job-budget.ts';
+import { JobBudget } from '../broker/consume/popped/job-budget.ts';
 import { PushConsumer, SimpleConsumer } from '../client/index.ts';
 import { HOUR_MS } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';

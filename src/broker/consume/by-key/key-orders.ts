@@ -16,6 +16,7 @@ import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { KeyedManager } from '../../base/entry-table.ts';
 import { readTable } from '../../base/json-fields.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import type { JobBudget } from '../popped/job-budget.ts';
 import { entryOf, queueOfEntry, readEntry } from './key-entries.ts';
 import type { KeyLimits, TopicKeys } from './key-queue.ts';
 import { KEY_LIMITS, KeyQueue } from './key-queue.ts';
@@ -34,14 +35,16 @@ export class KeyOrders extends KeyedManager {
   /** The same queues as in `#byId`, by topic, group and queue id. This avoids building an id string for each lookup. */
   readonly #byName = new Map<string, Map<string, Array<KeyQueue | undefined>>>();
   readonly #tables = new Map<string, TopicKeys>();
+  readonly #budget: JobBudget;
   readonly #wake: (queue: KeyQueue) => void;
   #isStopped = false;
 
   /**
    * `wake` is called when a message of a queue may have become available to pops, although no new message has arrived.
    */
-  constructor(deps: ConfigDependencies, wake: (queue: KeyQueue) => void) {
+  constructor(deps: ConfigDependencies, budget: JobBudget, wake: (queue: KeyQueue) => void) {
     super(deps, 'gantryKeyOrders.json');
+    this.#budget = budget;
     this.#wake = wake;
   }
 
@@ -183,7 +186,11 @@ export class KeyOrders extends KeyedManager {
   }
 
   #add(place: GroupQueue, scanned: number): KeyQueue {
-    const table = getOrCreate(this.#tables, tableId(place), () => new KeyTable<KeyQueue>(this.deps.failStop));
+    const table = getOrCreate(
+      this.#tables,
+      tableId(place),
+      () => new KeyTable<KeyQueue>(this.deps.failStop, this.#budget),
+    );
     const queue = new KeyQueue(table, place, scanned, this.limits);
     this.#byId.set(queue.id, queue);
     innerList(innerMap(this.#byName, place.topic), place.group)[place.queueId] = queue;

@@ -17,6 +17,7 @@ import type { OrderInfo } from '../by-queue/order-info.ts';
 import { GO_KEY_PROPERTY, keyName } from '../popped/key-names.ts';
 import type { ChangeOutcome, ChangeReason, Handout } from '../popped/open-message.ts';
 import { MessageState } from '../popped/open-message.ts';
+import { SharedTexts } from '../popped/shared-texts.ts';
 import { keylessName } from '../popped/tracker.ts';
 import { Heap } from './heap.ts';
 import type { KeyTable } from './key-table.ts';
@@ -35,6 +36,13 @@ export interface KeyLimits {
 
 export const MAX_OPEN_KEYS = 10_000;
 export const KEY_LIMITS: KeyLimits = { openKeys: MAX_OPEN_KEYS, cachedOfKey: 1024, cached: 65_536 };
+/** A queue may have this many open keys however short memory is, so that its group never depends on other groups. */
+export const MIN_OPEN_KEYS = 16;
+/** The memory of an open key with its entries in the maps and heaps, without the characters of its name. */
+const KEY_BYTES = 380;
+/** The memory of a key's list of cached offsets, which V8 allocates with spare room, and of each offset in it. */
+const LIST_BYTES = 180;
+const CACHED_BYTES = 24;
 /**
  * When retention is about to delete an unfinished ordered message, the message is stored again in the retry topic, with
  * these properties. The first says when the retry is due. If the retry blocks a whole queue and not just a sharding
@@ -123,6 +131,11 @@ export class KeyQueue {
   readonly #delivered = new Map<number, QueueKey>();
   readonly #withGaps = new Set<QueueKey>();
   #cached = 0;
+  readonly #errors = new SharedTexts();
+  /** The memory of the open keys, with their names and their lists of cached offsets. */
+  #keyBytes = 0;
+  #chargedBytes = 0;
+  #isRemoved = false;
   /**
    * The OpenKey that tracks the messages without a sharding key, if it was loaded from the saved state. Release 0.6
    * treated the keyed messages of Go clients as having no key. So while this OpenKey has unfinished messages, later
@@ -149,8 +162,13 @@ export class KeyQueue {
     return this.open.first?.offset ?? this.scanned;
   }
 
+  /** Whether a message with a further sharding key must wait. The keys that are open are delivered all the same. */
   get isFull(): boolean {
-    return this.open.size >= this.#limits.openKeys;
+    return this.open.size >= this.#limits.openKeys || this.lacksMemory;
+  }
+
+  get lacksMemory(): boolean {
+    return this.open.size >= MIN_OPEN_KEYS && !this.table.admitsKey;
   }
 
   /**
@@ -221,7 +239,7 @@ export class KeyQueue {
         return undefined;
       }
       key = new OpenKey<KeyQueue>(this, name, offset);
-      this.table.link(key);
+      this.#add(key);
       this.#begin(key, offset, rank);
     } else if (offset > key.last) {
       key.last = offset;
@@ -275,33 +293,35 @@ export class KeyQueue {
     }
   }
 
-  /** Adds a sharding key whose fields have been loaded from the saved state. */
+  /**
+   * Adds a sharding key whose fields have been loaded from the saved state. It is added even if memory is short, because
+   * its messages would otherwise count as finished.
+   */
   restore(key: QueueKey): void {
     this.#setGap(key, key.offset + (key.state === MessageState.SEARCHING ? 0 : 1));
     if (key.popTime > 0) this.#delivered.set(key.offset, key);
     key.isHidden = key.dueMs > 0;
     if (key.name === '') this.#savedKeyless = key;
+    key.lastError = this.#holdError(key.lastError);
     this.open.add(key);
-    this.table.link(key);
+    this.#add(key);
     this.table.line(key);
   }
 
   /**
    * Rewinds a sharding key to an earlier message, and forgets the key's current delivery. Returns false if the key
-   * would exceed the limit of keys with unfinished messages.
+   * would exceed the number of keys that can be saved. A lack of memory is no reason to break the order of a key.
    */
   reopen(name: string, { count, first, hasNewName, last }: KeyTail): boolean {
     const old = this.find(name);
-    if (old === undefined && this.isFull) return false;
+    if (old === undefined && this.open.size >= this.#limits.openKeys) return false;
     const key = new OpenKey<KeyQueue>(this, name, first);
     key.last = Math.max(last, old?.last ?? 0);
     key.count = count + (old?.count ?? 0);
     if (old !== undefined) {
       if (this.#delivered.get(old.offset) === old) this.#delivered.delete(old.offset);
-      this.#cached -= (old.later?.length ?? 0) / 2;
       this.#withGaps.delete(old);
-      this.open.remove(old);
-      this.table.unlink(old);
+      this.#drop(old);
     }
     if (hasNewName && !this.#savedKeyless?.isOpen) this.newNamesFrom = Math.min(first, this.newNamesFrom ?? first);
     this.restore(key);
@@ -314,6 +334,8 @@ export class KeyQueue {
     this.table.queues.delete(this);
     this.table.queuesToWake.delete(this);
     this.table.outdate();
+    this.#isRemoved = true;
+    this.#charge();
   }
 
   // --- Delivering
@@ -330,7 +352,13 @@ export class KeyQueue {
 
   change(key: QueueKey, reason: ChangeReason, dueMs: number): ChangeOutcome {
     this.table.dequeue(key);
+    const { lastError } = key;
     const outcome = key.change(reason, dueMs);
+    if (key.lastError !== lastError) {
+      this.#releaseError(lastError);
+      key.lastError = this.#holdError(key.lastError);
+      this.#charge();
+    }
     key.isHidden = true;
     this.table.line(key);
     return outcome;
@@ -352,15 +380,18 @@ export class KeyQueue {
     }
     if (later !== undefined) {
       this.#cached--;
-      if (later.length === 2) key.later = undefined;
+      if (later.length === 2) {
+        key.later = undefined;
+        this.#keyBytes -= LIST_BYTES;
+      }
       this.#begin(key, later.shift()!, later.shift()!);
     } else if (key.gapFrom >= 0) this.#begin(key, key.gapFrom, UNKNOWN_RANK);
     else {
       // A queue at its limit of sharding keys with unfinished messages can't be read further, which blocks the other
-      // queues too. Now that a key is removed, the pops of all queues are woken.
-      if (this.isFull) for (const queue of table.queues) table.queuesToWake.add(queue);
-      this.open.remove(key);
-      table.unlink(key);
+      // queues too. Now that a key is removed, the pops of all queues are woken. Memory that another table frees wakes
+      // nobody, and is found by the next pop.
+      if (this.isFull || !table.admitsKey) for (const queue of table.queues) table.queuesToWake.add(queue);
+      this.#drop(key);
     }
   }
 
@@ -402,6 +433,7 @@ export class KeyQueue {
     key.count = Math.min(key.count, key.last - offset + 1);
     key.state = rank === UNKNOWN_RANK ? MessageState.SEARCHING : MessageState.WAITING;
     key.attempts = this.before?.attemptsOf(offset) ?? 0;
+    this.#releaseError(key.lastError);
     key.lastError = undefined;
     key.popTime = 0;
     key.dueMs = 0;
@@ -410,6 +442,7 @@ export class KeyQueue {
     key.isChosen = false;
     this.open.add(key);
     this.table.line(key);
+    this.#charge();
   }
 
   /**
@@ -417,10 +450,14 @@ export class KeyQueue {
    * cache at least one position, so that a few blocked keys can't fill the cache and force all other keys to search.
    */
   #cache(key: QueueKey, offset: number, rank: number): boolean {
-    if (key.later === undefined) key.later = [offset, rank];
-    else if (key.later.length >= 2 * this.#limits.cachedOfKey || this.#cached >= this.#limits.cached) return false;
+    const { cached, cachedOfKey } = this.#limits;
+    if (key.later === undefined) {
+      key.later = [offset, rank];
+      this.#keyBytes += LIST_BYTES;
+    } else if (key.later.length >= 2 * cachedOfKey || this.#cached >= cached || !this.table.admitsDetail) return false;
     else key.later.push(offset, rank);
     this.#cached++;
+    this.#charge();
     return true;
   }
 
@@ -429,6 +466,45 @@ export class KeyQueue {
     if (key.gapFrom < 0) this.#withGaps.delete(key);
     else this.#withGaps.add(key);
   }
+
+  // --- Memory
+
+  #add(key: QueueKey): void {
+    this.table.link(key);
+    this.#keyBytes += bytesOf(key);
+    this.#charge();
+  }
+
+  #drop(key: QueueKey): void {
+    this.open.remove(key);
+    this.table.unlink(key);
+    this.#releaseError(key.lastError);
+    this.#cached -= (key.later?.length ?? 0) / 2;
+    this.#keyBytes -= bytesOf(key);
+    this.#charge();
+  }
+
+  /** Returns the shared copy of an error, or undefined if there is no memory for it. */
+  #holdError(error: string | undefined): string | undefined {
+    const isKept = error !== undefined && (this.table.admitsDetail || this.#errors.has(error));
+    return isKept ? this.#errors.hold(error) : undefined;
+  }
+
+  #releaseError(error: string | undefined): void {
+    if (error !== undefined) this.#errors.release(error);
+  }
+
+  /** A removed queue counts for nothing, even if a request that still refers to it goes on changing it. */
+  #charge(): void {
+    const before = this.#chargedBytes;
+    this.#chargedBytes = this.#isRemoved ? 0 : this.#keyBytes + this.#cached * CACHED_BYTES + this.#errors.bytes;
+    if (this.#chargedBytes !== before) this.table.charge(this.#chargedBytes - before);
+  }
+}
+
+/** A character takes up to two bytes. */
+function bytesOf({ later, name }: QueueKey): number {
+  return KEY_BYTES + 2 * name.length + (later === undefined ? 0 : LIST_BYTES);
 }
 
 function offsetOf({ offset }: QueueKey): number {

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { JsonObject } from '../../../common/index.ts';
 import { onlyLogging, SeededRandom, silentLogger } from '../../../common/index.ts';
 import { reaching } from '../../../common/marks.test.support.ts';
+import { JobBudget } from '../popped/job-budget.ts';
 import { keyName } from '../popped/key-names.ts';
 import { entryOf, readEntry } from './key-entries.ts';
 import type { KeyedMessage, QueueKey, TopicKeys } from './key-queue.ts';
@@ -10,6 +11,7 @@ import { KEY_LIMITS, KeyQueue } from './key-queue.ts';
 import { KeyTable } from './key-table.ts';
 
 const { failStop } = onlyLogging(silentLogger);
+const newTable = (budget = new JobBudget(Number.POSITIVE_INFINITY)) => new KeyTable<KeyQueue>(failStop, budget);
 const savedOf = (queue: KeyQueue) => JSON.parse(JSON.stringify(entryOf(queue)));
 
 function queueIn(table: TopicKeys, queueId = 0, limits = KEY_LIMITS, saved?: JsonObject): KeyQueue {
@@ -29,7 +31,8 @@ function compareWithModel(seed: number): void {
   const log: Array<KeyedMessage & { name: string; key: string; attempts: number; dueMs: number; isDone: boolean }> = [];
   const stored: Array<typeof log> = [[]];
   const out: Array<[queueId: number, offset: number]> = [];
-  const table = new KeyTable<KeyQueue>(failStop);
+  const budget = new JobBudget(seed % 4 === 0 ? 4000 : Number.POSITIVE_INFINITY);
+  const table = newTable(budget);
   const queues = [queueIn(table, 0, limits)];
   const actions: Array<(queue: KeyQueue, own: typeof log, now: number) => unknown> = [
     function send({ queueId }, own) {
@@ -73,7 +76,7 @@ function compareWithModel(seed: number): void {
         const key = queues[queueId]!.deliveredAt(offset)!;
         Object.assign(message, { isDone: random.int(4) > 0, dueMs: now + random.int(50) });
         if (message.isDone) key.queue.finish(key);
-        else key.queue.change(key, { kind: 'failure' }, message.dueMs);
+        else key.queue.change(key, { kind: 'failure', lastError: `error ${now % 3}` }, message.dueMs);
       }
     },
     function reload(queue, own) {
@@ -92,6 +95,7 @@ function compareWithModel(seed: number): void {
     assert.ok(lowest <= (unfinished[0]?.queueOffset ?? scanned));
     assert.equal(queues[id]!.unfinishedBetween(0, scanned), unfinished.length);
   }
+  assert.equal(budget.usedBytes, 0);
 }
 
 test('a key keeps the order of the log in any queues, through tiny limits, new queues and reloads', () =>
@@ -104,7 +108,7 @@ test('a key keeps the order of the log in any queues, through tiny limits, new q
 
 test('retries and first attempts each get half of what is out, also with a single slot', () => {
   for (const slots of [1, 6]) {
-    const queue = queueIn(new KeyTable<KeyQueue>(failStop));
+    const queue = queueIn(newTable());
     const handout = { popTime: 1, invisibleTimeMs: 1, isLease: true };
     for (let i = 0; i < 40; i++) scanNext(queue, `k${i}`);
     for (const key of queue.table.choose([queue], 99, 20)) queue.deliver(key, handout);
@@ -123,7 +127,7 @@ test('retries and first attempts each get half of what is out, also with a singl
 
 function variedQueue(): KeyQueue {
   const names = ['', 'a "b"\n', '订单', 'x'.repeat(100), `x${'😀'.repeat(60)}`, '单'.repeat(5000)];
-  const queue = queueIn(new KeyTable<KeyQueue>(failStop));
+  const queue = queueIn(newTable());
   queue.scanned = 2 ** 40;
   const [first, , third] = [...names, ...names.slice(3)].map((name) => scanNext(queue, keyName(name)));
   queue.deliver(first!, { popTime: 1_800_000_000_000, invisibleTimeMs: 2 ** 50, isLease: true });
@@ -132,7 +136,7 @@ function variedQueue(): KeyQueue {
   return queue;
 }
 
-const loaded = (saved: JsonObject): KeyQueue => queueIn(new KeyTable<KeyQueue>(failStop), 0, KEY_LIMITS, saved);
+const loaded = (saved: JsonObject): KeyQueue => queueIn(newTable(), 0, KEY_LIMITS, saved);
 
 test('all saved fields of a key come back', () => {
   const fields = ['name', 'offset', 'last', 'count', 'state', 'attempts', 'popTime', 'dueMs', 'lastError'] as const;

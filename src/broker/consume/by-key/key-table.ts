@@ -12,6 +12,7 @@
 // The group's retry topics belong to the table too, and their messages rank before all others.
 
 import type { FailStop, Timer } from '../../../common/index.ts';
+import type { JobBudget } from '../popped/job-budget.ts';
 import { ReadLock } from '../popped/read-lock.ts';
 import { Heap } from './heap.ts';
 import { KeySample } from './key-sample.ts';
@@ -46,6 +47,8 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
    */
   readonly #keys = new Map<string, OpenKey<Queue>>();
   readonly #hidden: Line<Queue> = new Heap('lineAt', ({ dueMs }: OpenKey<Queue>) => dueMs);
+  readonly #budget: JobBudget;
+  #bytes = 0;
   #isMerged = true;
   /**
    * The number of retries that consumers currently hold, minus the number of first attempts that they hold. `choose`
@@ -54,9 +57,25 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   #retryLead = 0;
   #wasRetry = false;
 
-  constructor(failStop: FailStop) {
+  constructor(failStop: FailStop, budget: JobBudget) {
     super();
     this.failStop = failStop;
+    this.#budget = budget;
+  }
+
+  get admitsKey(): boolean {
+    return this.#budget.admitsKey(this.#bytes);
+  }
+
+  /** Whether there is memory for a further error or cached offset. */
+  get admitsDetail(): boolean {
+    return this.#budget.admitsDetail(this.#bytes);
+  }
+
+  /** `bytes` is negative if a queue has shrunk. */
+  charge(bytes: number): void {
+    this.#bytes += bytes;
+    this.#budget.chargeKeys(bytes);
   }
 
   get nextDueMs(): number {

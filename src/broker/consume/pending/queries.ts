@@ -36,6 +36,8 @@ export interface PendingInQueue {
    * messages.
    */
   readonly isFull: boolean;
+  /** Whether the queue is full because the broker has no memory for further keys. */
+  readonly lacksMemory: boolean;
   /**
    * `usedMs` is when a pop last took a message. `newestDoneSinceMs` is the latest delivery time among the messages that
    * have been acknowledged.
@@ -184,6 +186,7 @@ export class PendingQueries {
       },
       readTo: keys?.scanned ?? Math.max(popped?.latest ?? -1, orders.byQueue.lastPop(queue)?.end ?? 0),
       isFull: keys?.isFull ?? false,
+      lacksMemory: keys?.lacksMemory ?? false,
       usedMs: popped?.usedMs ?? 0,
       newestDoneSinceMs: popped?.newestDoneSinceMs ?? 0,
     };

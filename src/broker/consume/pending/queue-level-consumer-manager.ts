@@ -15,6 +15,7 @@ import { KeyOrders } from '../by-key/key-orders.ts';
 import { OrderInfo } from '../by-queue/order-info.ts';
 import type { GroupOrder, QueueTrackerDependencies } from '../by-queue/queue-tracker.ts';
 import { QueueTracker } from '../by-queue/queue-tracker.ts';
+import { JobBudget } from '../popped/job-budget.ts';
 
 /** The settings, topics and groups that QueueLevelConsumerManager needs to look up. */
 export interface OrderTables extends Pick<QueueTrackerDependencies, 'offsets'> {
@@ -40,7 +41,12 @@ export class QueueLevelConsumerManager extends KeyedManager {
   readonly #tables: OrderTables;
   readonly #freeListeners: Array<(queue: GroupQueue) => void> = [];
 
-  constructor(deps: ConfigDependencies, tables: OrderTables) {
+  /** A caller that only checks the files needs no `budget`. */
+  constructor(
+    deps: ConfigDependencies,
+    tables: OrderTables,
+    budget: JobBudget = new JobBudget(Number.POSITIVE_INFINITY),
+  ) {
     super(deps, 'consumerOrderInfo.json');
     this.#tables = tables;
     const free = (queue: GroupQueue): void => {
@@ -49,7 +55,7 @@ export class QueueLevelConsumerManager extends KeyedManager {
     const { enableNotifyAfterPopOrderLockRelease: notifies, offsets } = tables;
     const changed = (key: string): void => this.entryChanged(key);
     this.byQueue = new QueueTracker({ clock: deps.clock, offsets, notifies, free, changed });
-    this.byKey = new KeyOrders(deps, free);
+    this.byKey = new KeyOrders(deps, budget, free);
   }
 
   /** Calls `free` whenever a blocked queue or sharding key becomes free. */

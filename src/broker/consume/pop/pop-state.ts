@@ -43,6 +43,7 @@ import { InheritedKeys } from '../by-key/inherited-keys.ts';
 import { KeyTracker } from '../by-key/key-tracker.ts';
 import { PendingMessages } from '../pending/pending-messages.ts';
 import type { QueueLevelConsumerManager } from '../pending/queue-level-consumer-manager.ts';
+import type { JobBudget } from '../popped/job-budget.ts';
 import { Leases } from '../popped/leases.ts';
 import { JobRebuild } from '../unordered/job-rebuild.ts';
 import { JobTracker } from '../unordered/job-tracker.ts';
@@ -66,6 +67,7 @@ export interface PopStateDependencies extends RevivePutDependencies, Consumption
   readonly traffic: TrafficStats;
   readonly schedule: ScheduleMessageService;
   readonly orders: QueueLevelConsumerManager;
+  readonly jobBudget: JobBudget;
 }
 
 export class PopState {

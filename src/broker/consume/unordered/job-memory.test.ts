@@ -7,9 +7,9 @@ import { runInNewContext } from 'node:vm';
 import { oldSpaceLimit } from '../../../common/memory-limit.ts';
 import { type PopCheckPoint, PropertyName } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { JobBudget, jobBytesFor } from '../popped/job-budget.ts';
 import { type DelayServices, delayedEntryOf, setFailedPop } from './delayed-retries.ts';
 import { type DelayedRetry, Job, Place } from './job.ts';
-import { JobBudget, jobBytesFor } from './job-budget.ts';
 import { JOB_BYTES, JobTable, RETRY_BYTES, Step } from './job-table.ts';
 import { timerIdOf } from './retry-handles.ts';
 

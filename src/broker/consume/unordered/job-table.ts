@@ -6,11 +6,11 @@
 // broker becomes master.
 
 import { assert, type FailStop } from '../../../common/index.ts';
+import type { JobBudget } from '../popped/job-budget.ts';
 import { MessageState, type UnfinishedMessage } from '../popped/open-message.ts';
+import { SharedTexts } from '../popped/shared-texts.ts';
 import { type DelayedRetry, type Job, type JobHandle, Place } from './job.ts';
-import type { JobBudget } from './job-budget.ts';
 import { RetryRows } from './retry-rows.ts';
-import { SharedTexts } from './shared-texts.ts';
 import { SortedRows } from './sorted-rows.ts';
 
 /**

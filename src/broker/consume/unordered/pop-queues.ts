@@ -6,11 +6,9 @@ import {
   type BaseDependencies,
   type Clock,
   type FailStop,
-  heapLimit,
   InTurns,
   innerList,
   innerMap,
-  memoryLimit,
   ownText,
   type Timer,
 } from '../../../common/index.ts';
@@ -19,9 +17,9 @@ import type { OwnLog } from '../../base/own-log.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import type { JobBudget } from '../popped/job-budget.ts';
 import { type DelayServices, deliveredRetries } from './delayed-retries.ts';
 import { Place } from './job.ts';
-import { JobBudget, jobBytesFor } from './job-budget.ts';
 import { isStored, JobTable, Step } from './job-table.ts';
 import { type PoppedRange, PopQueue } from './pop-queue.ts';
 import type { Recall } from './retry-recall.ts';
@@ -45,6 +43,7 @@ export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables, D
   readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly failing: FailingGroups;
+  readonly jobBudget: JobBudget;
   /** Where check points are stored. */
   readonly log: OwnLog;
   /** Returns the number of unacknowledged messages in a queue that is popped in order. */
@@ -54,7 +53,7 @@ export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables, D
 export class PopQueues {
   /** The wall-clock time up to which the revive service has handled all pops whose invisible time has ended. */
   revivedToMs = 0;
-  readonly budget: JobBudget = new JobBudget(jobBytesFor(heapLimit(), memoryLimit()));
+  readonly budget: JobBudget;
   readonly #clock: Clock;
   readonly #log: OwnLog;
   readonly #options: PopQueuesOptions;
@@ -69,6 +68,7 @@ export class PopQueues {
 
   constructor(options: PopQueuesOptions) {
     const { clock, store, offsets } = options;
+    this.budget = options.jobBudget;
     this.#clock = clock;
     this.#upkeep = new InTurns(clock);
     this.#log = options.log;

@@ -2,8 +2,8 @@
 // of them, so a DelayedRetry object exists only while somebody looks at its row.
 
 import { textHash } from '../../../common/index.ts';
+import type { SharedTexts } from '../popped/shared-texts.ts';
 import { type DelayedRetry, Place } from './job.ts';
-import type { SharedTexts } from './shared-texts.ts';
 import { SortedRows } from './sorted-rows.ts';
 
 /** Where each number lies in a row. The id of the record takes three numbers. */

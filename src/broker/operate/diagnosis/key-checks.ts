@@ -43,7 +43,7 @@ export function tooManyOpenKeys(_: BrokerSnapshot, groups: readonly GroupSnapsho
     const full = queues.find(({ keys }) => keys?.isAtLimit);
     if (full === undefined) return undefined;
     const { queueId } = full;
-    const { blocked, open } = full.keys!;
+    const { blocked, lacksMemory, open } = full.keys!;
     return {
       id: 'too-many-open-keys',
       // Consumers that merely hold this many messages free a key with each acknowledgement.
@@ -51,8 +51,11 @@ export function tooManyOpenKeys(_: BrokerSnapshot, groups: readonly GroupSnapsho
       figures: { group, topic, queueId, open, blocked },
       text:
         `${group} has unfinished messages for ${countOf(open, 'sharding key')} in queue ${queueId} of ${topic}, ` +
-        `which is the limit, so later messages wait. This includes ${countOf(blocked, 'blocked key')}.`,
-      advice: "Fix what makes the group's handlers fail, or give the group fewer retries.",
+        `${lacksMemory ? 'and the broker has no memory for more' : 'which is the limit'}, so later messages wait. ` +
+        `This includes ${countOf(blocked, 'blocked key')}.`,
+      advice:
+        "Fix what makes the group's handlers fail, or give the group fewer retries." +
+        (lacksMemory ? ' The broker can track more keys if you raise --max-old-space-size in NODE_OPTIONS.' : ''),
     };
   });
 }

@@ -25,7 +25,7 @@ const LONG_JOB_MS = 30_000;
 export async function keyLag(
   context: Context,
   place: GroupQueue,
-  { isFull, readTo, unfinished }: PendingInQueue,
+  { isFull, lacksMemory, readTo, unfinished }: PendingInQueue,
   ageAt: (offset: number) => Promise<number | undefined>,
 ): Promise<QueueLag> {
   const { clock, offsets, unconsumed, store } = context;
@@ -70,7 +70,13 @@ export async function keyLag(
     lagMs: await ageOf(first),
     readyMs: await ageOf(firstReady),
     ...(((await ageOf(firstFlowing)) ?? BEHIND_MS) < BEHIND_MS && { isAwaited: true }),
-    keys: { open, isAtLimit: isFull && unscanned.count > 0, blocked: blocked.length, named },
+    keys: {
+      open,
+      isAtLimit: isFull && unscanned.count > 0,
+      ...(lacksMemory && { lacksMemory }),
+      blocked: blocked.length,
+      named,
+    },
   };
 }
 

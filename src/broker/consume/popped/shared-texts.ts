@@ -12,6 +12,10 @@ export class SharedTexts {
   bytes = 0;
   #entries: Map<string, { readonly text: string; uses: number }> | undefined;
 
+  has(text: string): boolean {
+    return this.#entries?.has(text) === true;
+  }
+
   /** Returns the shared copy of a text, which the caller must keep in its place and later pass to `release`. */
   hold(given: string): string {
     this.#entries ??= new Map();
