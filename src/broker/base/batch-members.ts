@@ -60,7 +60,55 @@ export function splitBatches(
 
 /** Decodes the wanted members of a batch record. Any other record is its own only member. */
 export function membersIn(bytes: Uint8Array, wanted: Wanted): StoredMessage[] {
-  return decodeMessages(isBatchAt(bytes, 0) ? memberRecords(bytes, wanted, Number.POSITIVE_INFINITY) : bytes);
+  return new OpenRecord(bytes).members(wanted);
+}
+
+/** A record whose members have been located, so that decoding one of them takes no longer in a large batch. */
+export class OpenRecord {
+  readonly stored: Uint8Array;
+  /** The plain body. It is undefined unless the record is a batch that can be split. */
+  readonly #body: Uint8Array | undefined;
+  /** Where each member begins in the body, and where the last one ends. */
+  readonly #starts: number[] = [0];
+  readonly #firstOffset: number = 0;
+
+  constructor(stored: Uint8Array) {
+    this.stored = stored;
+    if (!this.isBatch || !readStored(stored)) return;
+    this.#firstOffset = record.queueOffset;
+    this.#body = validBody(stored, this.#starts);
+  }
+
+  get isBatch(): boolean {
+    return isBatchAt(this.stored, 0);
+  }
+
+  get memoryBytes(): number {
+    const inflated = this.#body?.buffer === this.stored.buffer ? 0 : (this.#body?.length ?? 0);
+    return this.stored.length + inflated + 8 * this.#starts.length;
+  }
+
+  members(wanted: Wanted): StoredMessage[] {
+    const { stored } = this;
+    if (!this.isBatch || !readStored(stored)) return decodeMessages(stored);
+    if (this.#body === undefined) return decodeMessages(unsplit(stored, wanted));
+    const index = Math.min(Math.max(0, wanted.offset - this.#firstOffset), this.#starts.length - 1);
+    const [first, start] = [this.#firstOffset + index, this.#starts[index]!];
+    return decodeMessages(recordsFrom(stored, this.#body, first, start, wanted.maxMessages, Number.POSITIVE_INFINITY));
+  }
+
+  /** Decodes the members whose bytes contain a text that is not empty. A record that is not split is always returned. */
+  membersWith(text: string): StoredMessage[] {
+    if (this.#body === undefined) return this.members({ offset: 0, maxMessages: 1 });
+    const body = Buffer.from(this.#body.buffer, this.#body.byteOffset, this.#body.length);
+    const starts = this.#starts;
+    const found: StoredMessage[] = [];
+    for (let at = body.indexOf(text), index = 0; at >= 0; at = body.indexOf(text, starts[index + 1])) {
+      while (starts[index + 1]! <= at) index++;
+      found.push(...this.members({ offset: this.#firstOffset + index, maxMessages: 1 }));
+    }
+    return found;
+  }
 }
 
 /** Whether the record at `at` holds a batch. */
@@ -120,16 +168,33 @@ function addFitting(
  * Returns the wanted members of a batch record as consecutive records. It stops only after the member that exceeds
  * `maxBytes`, and never after the first, so that the caller can see where it has to go on.
  */
-function memberRecords(stored: Uint8Array, { maxMessages, offset }: Wanted, maxBytes: number): Uint8Array {
-  const outcome = readRecord(stored, viewOf(stored), 0, stored.length, Verify.STRUCTURE, record);
-  if (outcome !== RecordOutcome.RECORD) return stored;
+function memberRecords(stored: Uint8Array, wanted: Wanted, maxBytes: number): Uint8Array {
+  if (!readStored(stored)) return stored;
   const body = validBody(stored);
-  if (body === undefined) return record.queueOffset < offset ? new Uint8Array(0) : asOneMessage(stored);
+  if (body === undefined) return unsplit(stored, wanted);
 
   const view = viewOf(body);
   let first = record.queueOffset;
   let start = 0;
-  for (; first < offset && start < body.length; first++) start = readMember(view, start);
+  for (; first < wanted.offset && start < body.length; first++) start = readMember(view, start);
+  return recordsFrom(stored, body, first, start, wanted.maxMessages, maxBytes);
+}
+
+/** Reads `stored` into `record`, and returns whether it is intact. */
+function readStored(stored: Uint8Array): boolean {
+  return readRecord(stored, viewOf(stored), 0, stored.length, Verify.STRUCTURE, record) === RecordOutcome.RECORD;
+}
+
+/** Does the work of `memberRecords`, from the member that begins at `start` and has the queue offset `first` on. */
+function recordsFrom(
+  stored: Uint8Array,
+  body: Uint8Array,
+  first: number,
+  start: number,
+  maxMessages: number,
+  maxBytes: number,
+): Uint8Array {
+  const view = viewOf(body);
   let count = 0;
   let size = 0;
   for (let at = start; at < body.length && count < maxMessages && (size <= maxBytes || count < 2); count++) {
@@ -146,8 +211,11 @@ function memberRecords(stored: Uint8Array, { maxMessages, offset }: Wanted, maxB
   return target;
 }
 
-/** Returns the plain body of `record`, or undefined unless it has exactly one member for each offset of the record. */
-function validBody(stored: Uint8Array): Uint8Array | undefined {
+/**
+ * Returns the plain body of `record`, or undefined unless it has exactly one member for each offset of the record. Adds
+ * the end of each member to `ends`.
+ */
+function validBody(stored: Uint8Array, ends?: number[]): Uint8Array | undefined {
   const { bodyEnd, bodyStart, propertiesEnd, propertiesStart, sysFlag } = record;
   if ((sysFlag & BATCH_FLAGS) !== BATCH_FLAGS) return undefined;
   const body = attempt(() => decompressBody(stored.subarray(bodyStart, bodyEnd), sysFlag, MAX_INFLATED_BYTES));
@@ -156,13 +224,15 @@ function validBody(stored: Uint8Array): Uint8Array | undefined {
   let count = 0;
   for (let at = 0; at < body.length; at = member.end, count++) {
     if (readBatchMember(view, at, body.length, member) !== undefined) return undefined;
+    ends?.push(member.end);
   }
   properties.read(stored, propertiesStart, propertiesEnd);
   return count === Number(properties.get(PropertyBytes.INNER_NUM) ?? 1) ? body : undefined;
 }
 
 /** A batch that can't be split becomes one ordinary message with its stored body, so that it can be retried. */
-function asOneMessage(stored: Uint8Array): Uint8Array {
+function unsplit(stored: Uint8Array, { offset }: Wanted): Uint8Array {
+  if (record.queueOffset < offset) return new Uint8Array(0);
   member.flag = record.flag;
   member.bodyStart = record.bodyStart;
   member.bodyEnd = record.bodyEnd;

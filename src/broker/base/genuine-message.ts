@@ -2,6 +2,7 @@
 
 import { decodeMessages, PHYSICAL_OFFSET_AT, type StoredMessage } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
+import { openRecordAt } from './open-records.ts';
 
 /** The first bytes of the magic number, in both versions of a record. */
 const MAGIC = Buffer.from('daa320', 'hex');
@@ -9,8 +10,8 @@ const MAGIC_AT = 4;
 
 /** Returns the message at a physical offset, or undefined if the bytes there are no record, or a forged one. */
 export async function genuineMessageAt(store: MessageStore, offset: number): Promise<StoredMessage | undefined> {
-  const record = await store.recordAt(offset);
-  return record === undefined || coversAnotherRecord(record, offset) ? undefined : decodeMessages(record)[0];
+  const { stored } = await openRecordAt(store, offset);
+  return coversAnotherRecord(stored, offset) ? undefined : decodeMessages(stored, { shareBodies: true })[0];
 }
 
 /**

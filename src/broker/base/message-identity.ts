@@ -13,12 +13,15 @@ const OFFSET_DIGITS = 16;
  * without the id leaves it out, or sends "null" or the offset id. Such a request proves nothing, and passes.
  */
 export function namesOtherMessage(message: StoredMessage, ...ids: Array<string | undefined>): boolean {
-  const offset = message.offsetMessageId.slice(-OFFSET_DIGITS);
-  const named = ids
-    .map((id = '') => id.toUpperCase())
-    .filter((id) => id !== '' && id !== 'NULL' && !id.endsWith(offset));
+  const named = ids.filter((id) => isMoreThanOffset(message, id)).map((id) => id.toUpperCase());
   const own = [message.messageId, message.properties.get(PropertyName.ORIGIN_MESSAGE_ID) ?? ''];
   return named.length > 0 && !named.some((id) => own.some((stored) => matches(stored.toUpperCase(), id)));
+}
+
+/** Returns whether the id in a request says more than where `message` is stored. */
+export function isMoreThanOffset({ offsetMessageId }: StoredMessage, id: string | undefined): id is string {
+  const upper = id?.toUpperCase() ?? '';
+  return upper !== '' && upper !== 'NULL' && !upper.endsWith(offsetMessageId.slice(-OFFSET_DIGITS));
 }
 
 /** Whether an id can be filler for a field that RocketMQ ignores: the message has a generated id, and this is none. */

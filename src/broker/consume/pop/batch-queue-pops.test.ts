@@ -6,8 +6,11 @@ import { test } from 'node:test';
 import { deflateSync } from 'node:zlib';
 import { crc32, type JsonObject } from '../../../common/index.ts';
 import { decodeMessages, encodeBatch, propertiesText, SysFlag } from '../../../message/index.ts';
+import { SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
+import { Cursor } from '../../../store/read/cursor.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
+import { openRecordAt } from '../../base/open-records.ts';
 import { FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
 import { registerSendBack } from '../../produce/send/send-back.ts';
@@ -258,6 +261,120 @@ test('a send-back makes a dead letter of the member that it names, or else of ea
   }
   await w.settle(w.broker.dispatched());
   assert.deepEqual(await w.bodies('%DLQ%G'), ['b', 'a', 'b', 'c']);
+});
+
+async function withPulledBatch(bodies: readonly string[] = ['a', 'b', 'c']) {
+  const w = await openedForPulls();
+  await send(w, bodies);
+  const pullFrom = (queueOffset: number) => pull(w, { language: 'CPP', version: 63 }, { queueOffset });
+  const { offsetMessageId, physicalOffset: offset } = (await pullFrom(0)).messages[0]!;
+  const sendBack = async (fields: Fields = {}): Promise<number> =>
+    (await w.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'G', offset, delayLevel: 1, ...fields })).code;
+  const retries = async (): Promise<string[]> => {
+    await w.settle(w.broker.dispatched());
+    return await w.bodies(SCHEDULE_TOPIC);
+  };
+  return { w, offsetMessageId, pullFrom, retries, sendBack };
+}
+
+test('the send-backs of one delivery of a batch retry it once, if they name no member', async () => {
+  const { offsetMessageId, pullFrom, retries, sendBack, w } = await withPulledBatch(numbered(40));
+  assert.deepEqual(await w.settle(Promise.all([sendBack(), sendBack()])), [0, 0]);
+  await pullFrom(32);
+  w.clock.advance(60_000);
+  for (const originMsgId of ['', 'null', 'unknown', offsetMessageId]) {
+    assert.equal(await w.settle(sendBack({ originMsgId })), 0);
+  }
+  assert.deepEqual(await retries(), numbered(40));
+});
+
+test('an id that only occurs in the bytes of a member does not select that member', async () => {
+  for (const originMsgId of ['null', 'key-b']) {
+    const { retries, sendBack, w } = await withPulledBatch(['null', 'b']);
+    await w.settle(sendBack({ originMsgId }));
+    assert.deepEqual(await retries(), ['null', 'b']);
+  }
+});
+
+test('a batch is retried again for another delivery, for another group, and when its copies may be gone', async () => {
+  const { pullFrom, retries, sendBack, w } = await withPulledBatch();
+  const { offsets, topics } = w.context;
+  let expected = 0;
+  for (const [what, happen] of Object.entries({
+    'the first failure': () => {},
+    'the consumer goes back': () => pullFrom(1),
+    'a reset': () => offsets.assignReset('G', 'B', 0, 0),
+    'the retry topic is deleted': () => topics.delete('%RETRY%G'),
+    'a long time': () => w.clock.advance(HOUR_MS),
+  })) {
+    await happen();
+    for (let i = 0; i < 2; i++) await w.settle(sendBack());
+    expected += 3;
+    assert.equal((await retries()).length, expected, what);
+  }
+  await w.settle(sendBack({ group: 'H' }));
+  await w.settle(sendBack({ originMsgId: 'ID-c' }));
+  await w.settle(sendBack({ delayLevel: -1 }));
+  assert.deepEqual((await retries()).slice(expected), [...'abcc']);
+  assert.deepEqual(await w.bodies('%DLQ%G'), [...'abc']);
+});
+
+test('if the copies of a batch are not stored, every send-back that waits for them is refused', async (t) => {
+  const { retries, sendBack, w } = await withPulledBatch();
+  const failures: Array<(error: Error) => void> = [];
+  const durable = t.mock.method(w.context.topics, 'durable', () => new Promise((_, fail) => failures.push(fail)));
+  const answers = Promise.all([sendBack(), sendBack()]);
+  await w.pass(100);
+  for (const fail of failures) fail(new Error('the disk is broken'));
+  assert.deepEqual(await w.settle(answers), [1, 1]);
+  durable.mock.restore();
+  assert.equal(await w.settle(sendBack()), 0);
+  assert.deepEqual(await retries(), [...'abc']);
+});
+
+test('the failures and send-backs of many members share the reads of their batch', async (t) => {
+  const w = await opened();
+  registerSendBack(w.broker, w.context);
+  await send(w, numbered(30), true);
+  const popped = await pop(w);
+  const storeSize = (await w.context.store.recordAt(popped[0]!.message.physicalOffset))!.length;
+  const [copies, reads] = [t.mock.method(Cursor.prototype, 'copy'), t.mock.method(w.context.store, 'recordAt')];
+  const sendBack = ({ message: { messageId: originMsgId, physicalOffset: offset } }: Popped) =>
+    w.ask(RequestCode.CONSUMER_SEND_MSG_BACK, { group: 'G', offset, delayLevel: -1, originMsgId });
+  for (const some of [popped.slice(0, 20), popped.slice(20)]) {
+    await w.settle(Promise.all(some.flatMap((one) => [w.change(one, 600_000, FAILURE), sendBack(one)])));
+  }
+  const ofBatch = copies.mock.calls.filter((call) => call.arguments[0].length === storeSize);
+  assert.deepEqual([ofBatch.length, reads.mock.callCount()], [1, 1]);
+  await w.settle(w.broker.dispatched());
+  assert.deepEqual(await w.bodies('%DLQ%G'), numbered(30));
+});
+
+test('after a truncation, the members at the same position are those of the new batch', async () => {
+  const w = await opened();
+  const { store } = w.context;
+  for (const bodies of ['ab', 'cd']) {
+    await send(w, [...bodies]);
+    const member = await w.settle(messageInQueue(store, { topic: 'B', queueId: 0 }, 1));
+    assert.deepEqual([member!.messageId, member!.physicalOffset], [`ID-${bodies[1]}`, 0]);
+    assert.ok(await w.settle(store.truncateTo(0)));
+  }
+});
+
+test('only the batches that were used last stay in memory', async (t) => {
+  const w = await opened();
+  const body = deflateSync(encodeBatch([{ flag: 0, body: Buffer.alloc(3_000_000), properties: Buffer.alloc(0) }]));
+  const positions: number[] = [];
+  for (let n = 0; n < 8; n++) {
+    positions.push(w.context.store.watermarks.wrote);
+    await put(w, body, 1, BATCH | SysFlag.COMPRESSED);
+  }
+  const reads = t.mock.method(w.context.store, 'recordAt');
+  for (const at of [...positions, positions[7]!, positions[0]!]) await w.settle(openRecordAt(w.context.store, at));
+  assert.deepEqual(
+    reads.mock.calls.map((call) => call.arguments[0]),
+    [...positions, positions[0]],
+  );
 });
 
 test('a record that is no valid batch is one message, which comes back and blocks no ordered queue', async () => {

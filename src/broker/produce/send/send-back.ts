@@ -5,15 +5,17 @@ import { normalTopicOf, PropertyName, type StoredMessage, setLastError } from '.
 import { dlqTopic, retryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PeerVersion, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
-import { isBatchAt, membersIn } from '../../base/batch-members.ts';
+import type { OpenRecord } from '../../base/batch-members.ts';
 import { applyDelayLevel, copyOf, type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
-import { mayBePlaceholder, namesOtherMessage } from '../../base/message-identity.ts';
+import { isMoreThanOffset, mayBePlaceholder, namesOtherMessage } from '../../base/message-identity.ts';
+import { openRecordAt } from '../../base/open-records.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { byBrokerPermission, byMissingGroup, byTopicPermission } from '../../state/refusal-remarks.ts';
 import { mayBeRetryTopicOf } from '../../state/subscription/shared-retry-topics.ts';
 import { isWriteable, Perm, TopicSysFlag } from '../../state/topic/topic-config.ts';
 import { delayRetry, type RetryDelayContext } from './retry-delay.ts';
+import { SentBackBatches } from './sent-back-batches.ts';
 
 type Context = RetryDelayContext &
   Pick<
@@ -22,6 +24,7 @@ type Context = RetryDelayContext &
     | 'failing'
     | 'groups'
     | 'logger'
+    | 'offsets'
     | 'pop'
     | 'random'
     | 'retryCopies'
@@ -36,9 +39,11 @@ type Context = RetryDelayContext &
   >;
 
 const DLQ_QUEUES = 1;
+const ALL = { offset: 0, maxMessages: Number.POSITIVE_INFINITY };
 
 export function registerSendBack(registry: HandlerRegistry, context: Context): void {
-  registry.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => sendBack(context, request));
+  const batches = new SentBackBatches(context);
+  registry.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => sendBack(context, batches, request));
 }
 
 /** The request's fields, read before the first await. */
@@ -55,7 +60,7 @@ interface Spec {
   readonly originTopic: string | null;
 }
 
-function sendBack(context: Context, request: Request): void {
+function sendBack(context: Context, batches: SentBackBatches, request: Request): void {
   const { header } = request;
   const name = header.required('group');
   const offset = header.long('offset');
@@ -99,24 +104,27 @@ function sendBack(context: Context, request: Request): void {
     if (caller !== undefined) {
       await context.rights.expectAt(caller, RequestCode.CONSUMER_SEND_MSG_BACK, offset, 'Sub', name);
     }
-    const messages = messagesNamed(await context.store.recordAt(spec.offset), originId);
-    if (messages.length === 0) refuse(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${spec.offset}`);
-    await Promise.all(messages.map((message) => storeCopy(context, message, spec, queueId)));
+    const store = async (messages: readonly StoredMessage[]): Promise<void> => {
+      await Promise.all(messages.map((message) => storeCopy(context, message, spec, queueId)));
+    };
+    const record = await openRecordAt(context.store, offset);
+    const [first] = record.members({ offset: 0, maxMessages: 1 });
+    const named = first === undefined ? [] : messagesNamed(record, first, originId);
+    if (named.length > 0) await store(named);
+    else if (first !== undefined && record.isBatch) await batches.once(spec, first, () => store(record.members(ALL)));
+    else refuse(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${offset}`);
     responder.respond(ResponseCode.SUCCESS);
   });
 }
 
 /**
- * Returns the messages of a record that a send-back means. The members of a batch share its physical offset, so only
- * the id tells them apart. A wrong send-back costs only duplicates, so doubtful cases pass, and an id that names no
- * member stands for the whole batch.
+ * Returns the messages of a record that a send-back names. A wrong send-back costs only duplicates, so doubtful cases
+ * pass. The members of a batch share its physical offset, so only the id tells them apart. If it names no member, the
+ * result is empty, and the send-back stands for the whole batch.
  */
-function messagesNamed(record: Uint8Array | undefined, id: string | undefined): StoredMessage[] {
-  if (record === undefined) return [];
-  const messages = membersIn(record, { offset: 0, maxMessages: Number.POSITIVE_INFINITY });
-  const named = messages.filter((one) => !namesOtherMessage(one, id));
-  if (named.length > 0) return named;
-  return isBatchAt(record, 0) ? messages : messages.filter((one) => mayBePlaceholder(one, id));
+function messagesNamed(record: OpenRecord, first: StoredMessage, id: string | undefined): StoredMessage[] {
+  if (!record.isBatch) return !namesOtherMessage(first, id) || mayBePlaceholder(first, id) ? [first] : [];
+  return isMoreThanOffset(first, id) ? record.membersWith(id).filter((one) => !namesOtherMessage(one, id)) : [];
 }
 
 /** Refuses the request if the copy is not stored safely. */

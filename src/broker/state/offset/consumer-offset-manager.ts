@@ -198,6 +198,7 @@ export class ConsumerOffsetManager extends ConfigManager {
       this.#noteBeginning(offsets, queueId, from);
       offsets.pullers = (offsets.pullers ?? new Map()).set(queueId, address);
     }
+    if (from < (offsets.pulled.get(queueId) ?? Number.POSITIVE_INFINITY)) offsets.rewinds++;
     offsets.pulled.set(queueId, offset);
     const flow = offsets.flowOf(queueId);
     if (flow.pulledTo < 0 && holder !== undefined && offset >= from) {

@@ -16,6 +16,8 @@ export class GroupOffsets {
   readonly committed: Map<number, number> = new Map();
   /** The next offset to pull in each queue. */
   readonly pulled: Map<number, number> = new Map();
+  /** Counts the pulls that may have repeated messages, because they did not go on behind the last pull of their queue. */
+  rewinds = 0;
   /** The address from which each queue was last pulled. The map is undefined before the first pull. */
   pullers: Map<number, string> | undefined;
   /**

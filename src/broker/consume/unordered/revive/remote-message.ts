@@ -6,6 +6,7 @@ import { GantryError } from '../../../../common/index.ts';
 import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
 import { TOOLS_GROUP } from '../../../../protocol/index.ts';
 import { RequestCode, ResponseCode, servingAddress } from '../../../../remoting/index.ts';
+import { OpenRecord } from '../../../base/batch-members.ts';
 import { type NameServers, refused, topicRoute } from '../../../base/name-servers.ts';
 import { messagesInRecord } from '../../popped/message-in-queue.ts';
 
@@ -42,5 +43,5 @@ export async function remoteMessages(
   const response = await reach.invoke(address, RequestCode.PULL_MESSAGE, header, null, TIMEOUT_MS);
   if (response.code === ResponseCode.PULL_OFFSET_MOVED) return [];
   if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${address}: `);
-  return messagesInRecord(response.body, queueOffset, namesMembers);
+  return messagesInRecord(new OpenRecord(response.body), queueOffset, namesMembers);
 }
