@@ -194,6 +194,7 @@ export async function assembleBroker(
     announce: async () => registration?.start(),
     isFollowing: () => (replication?.ha ?? ledger)?.isFollowing ?? true,
     registerTopics: (topics) => void registration?.registerTopics(topics.map((topic) => topic.topicName)),
+    topicsRegistered: async () => registration?.registerTopics([]),
     spreadTopic: (topic) => {
       if (context.config.gantrySpreadNewTopics) spread?.add(topic);
     },

@@ -110,6 +110,8 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly backup: BrokerBackup | undefined;
   /** Requests to name servers and other brokers. */
   readonly reach: NameServers;
+  /** Resolves when the name servers that work have confirmed the topics that are saved by now. */
+  readonly topicsRegistered: () => Promise<void>;
   /** Asks the other masters before a group or topic is created on demand. */
   readonly definitions: ClusterDefinitions;
   /** Hides messages that are older than their topic's own retention time. */
@@ -193,6 +195,8 @@ export interface BrokerContextOptions extends DiskDependencies {
   readonly settings?: Settings;
   /** Called with new and changed topics, to register them with the name servers. */
   readonly registerTopics: TopicsChanged;
+  /** By default there is nothing to wait for. */
+  readonly topicsRegistered?: BrokerContext['topicsRegistered'];
   /** Requests to name servers and other brokers. Default: every request fails. */
   readonly reach?: NameServers;
   /** Called with each topic that a send has created, so that other brokers of the cluster create it too. */
@@ -335,6 +339,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const context = {
     ...shared,
     fs,
+    topicsRegistered: options.topicsRegistered ?? (async () => {}),
     definitions,
     keeping: new TopicKeeping({
       ...shared,

@@ -1,11 +1,11 @@
 // Handles heartbeats, unregistration, and the subscription check before a consumer starts. RocketMQ calls this
 // ClientManageProcessor.
 
-import { errorText, RateLimitedWarning } from '../../../common/index.ts';
+import { endsWithin, errorText, RateLimitedWarning } from '../../../common/index.ts';
 import { isTagType } from '../../../protocol/filter/index.ts';
 import { type ConsumerData, type HeartbeatData, readHeartbeat } from '../../../protocol/heartbeat/index.ts';
 import { isSystemPullGroup, retryTopic } from '../../../protocol/index.ts';
-import { type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
+import { type ExtFields, type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { readObject, readText } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -32,9 +32,16 @@ type Context = Pick<
   | 'producers'
   | 'rights'
   | 'topics'
+  | 'topicsRegistered'
   | 'traffic'
   | 'findings'
 >;
+
+/**
+ * The answer to a heartbeat waits at most this long for a new retry topic. Clients give up after 3 s, and the heartbeat
+ * may have waited for the group's definition before.
+ */
+const MAX_ROUTE_WAIT_MS = 1000;
 
 /** `leaving` is called before a consumer is unregistered. */
 export function registerClientManage(
@@ -60,6 +67,8 @@ class ClientManageProcessor {
    * last member.
    */
   readonly #fingerprints = new WeakMap<ConsumerGroupInfo, number>();
+  /** The groups whose new retry topic may not be known to the name servers yet, with the end of the wait for that. */
+  readonly #awaitedRoutes = new Map<string, Promise<unknown>>();
   readonly #warnings: RateLimitedWarning;
 
   constructor(context: Context) {
@@ -86,19 +95,47 @@ class ClientManageProcessor {
     takeHeartbeatFindings(this.#context.findings, request);
     const heavy = heavyExpressions(filters, heartbeat.consumers);
     if (heavy.length === 0) {
-      this.#take(request, heartbeat, client);
+      const fields = this.#take(heartbeat, client);
+      if (this.#routesAwaitedBy(heartbeat).length === 0) request.respond(ResponseCode.SUCCESS, null, fields);
+      else answerLater(request, (responder) => this.#answerAfterRoutes(responder, heartbeat, fields));
       return;
     }
     // Pause the input: the client's next requests depend on what this heartbeat registers.
     channel.holdInput();
     answerLater(request, async (responder) => {
+      let fields: ExtFields | undefined;
       try {
         const prepared = await prepareInTurns(clock, heavy);
-        if (channel.isOpen) filters.withPrepared(prepared, () => this.#take(responder, heartbeat, client));
+        if (channel.isOpen) fields = filters.withPrepared(prepared, () => this.#take(heartbeat, client));
       } finally {
         channel.resumeInput();
       }
+      if (fields !== undefined) await this.#answerAfterRoutes(responder, heartbeat, fields);
     });
+  }
+
+  /**
+   * Java's client 4.9 asks for the route of its retry topic right after its first heartbeat, and then not for a long
+   * time. So, as in RocketMQ, the name servers learn of that topic before the heartbeat is answered.
+   */
+  async #answerAfterRoutes(responder: Responder, heartbeat: HeartbeatData, fields: ExtFields): Promise<void> {
+    await Promise.all(this.#routesAwaitedBy(heartbeat));
+    responder.respond(ResponseCode.SUCCESS, null, fields);
+  }
+
+  /** A gRPC client and a broadcasting consumer never ask for the route of a retry topic. */
+  #routesAwaitedBy({ consumers, isGrpc }: HeartbeatData): Array<Promise<unknown>> {
+    if (isGrpc || this.#awaitedRoutes.size === 0) return [];
+    const clustering = consumers.filter(({ behaviour }) => behaviour.messageModel !== 'BROADCASTING');
+    return clustering.flatMap(({ groupName }) => this.#awaitedRoutes.get(groupName) ?? []);
+  }
+
+  /** A failure only ends the wait. The save and the registration report it themselves, and are repeated. */
+  #awaitRoute(group: string): void {
+    const { peerClock, topics, topicsRegistered } = this.#context;
+    const registered = topics.durable(retryTopic(group)).then(topicsRegistered);
+    const ended = endsWithin(peerClock, MAX_ROUTE_WAIT_MS, registered).then(() => this.#awaitedRoutes.delete(group));
+    this.#awaitedRoutes.set(group, ended);
   }
 
   /** Clients rarely show the answer to a heartbeat, so the log names the sender of one that registers nobody. */
@@ -121,7 +158,8 @@ class ClientManageProcessor {
     this.#warnings.warn('unread', `a heartbeat from ${sender} cannot be read, and registers no client: ${reason}`);
   }
 
-  #take(request: Responder, heartbeat: HeartbeatData, client: ClientChannelInfo): void {
+  /** Registers the client, and returns the fields of the answer. */
+  #take(heartbeat: HeartbeatData, client: ClientChannelInfo): ExtFields {
     const fingerprint = heartbeat.heartbeatFingerprint;
     let changed = false;
     for (const consumer of heartbeat.consumers) {
@@ -138,10 +176,7 @@ class ClientManageProcessor {
       this.#fingerprints.set(group, fingerprint);
     }
     this.#registerProducers(heartbeat.producerGroups, client);
-    request.respond(ResponseCode.SUCCESS, null, {
-      IS_SUPPORT_HEART_BEAT_V2: true,
-      IS_SUB_CHANGE: fingerprint === 0 ? true : changed,
-    });
+    return { IS_SUPPORT_HEART_BEAT_V2: true, IS_SUB_CHANGE: fingerprint === 0 ? true : changed };
   }
 
   #registerProducers(groups: readonly string[], client: ClientChannelInfo): void {
@@ -164,6 +199,7 @@ class ClientManageProcessor {
     const group = groups.findOrCreate(consumer.groupName);
     if (group === undefined) return false;
     const ordered = consumer.subscriptions.some((subscription) => topics.isOrderTopic(subscription.topic));
+    const isNew = !topics.has(retryTopic(consumer.groupName));
     topics.createInSendBack(
       retryTopic(consumer.groupName),
       group.retryQueueNums,
@@ -171,6 +207,7 @@ class ClientManageProcessor {
       ordered,
       consumer.unitMode ? TopicSysFlag.UNIT_SUB : 0,
     );
+    if (isNew) this.#awaitRoute(consumer.groupName);
     const began = clock.monotonic();
     consumers.register(
       consumer.groupName,

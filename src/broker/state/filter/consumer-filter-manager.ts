@@ -164,10 +164,10 @@ export class ConsumerFilterManager extends ConfigManager {
   }
 
   /** Runs `register` with expressions that were compiled in advance. */
-  withPrepared(prepared: Prepared, register: () => void): void {
+  withPrepared<T>(prepared: Prepared, register: () => T): T {
     this.#prepared = prepared;
     try {
-      register();
+      return register();
     } finally {
       this.#prepared = NONE_PREPARED;
     }
