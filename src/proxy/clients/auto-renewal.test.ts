@@ -60,6 +60,42 @@ test('a message stays out of sight while its client works on it, and is given ba
   renewal.close();
 });
 
+test('a first handle that has expired stands for the one that its client got when it asked for more time', async () => {
+  const clock = new FakeClock();
+  const [session, stranger] = [{}, {}] as [ClientSession, ClientSession];
+  const renewal = new AutoRenewal({
+    config: defaultProxyConfig(),
+    clock,
+    logger: silentLogger,
+    brokers: {} as Brokers,
+  });
+  const handleText = (offset: number): string => `${offset} ${clock.now()} ${MINUTE} 0 0 broker-a 1 ${offset} 4096`;
+  const heldAt = (offset: number) => ({
+    group: 'g',
+    topic: 't',
+    messageId: 'id',
+    handle: readHandle(handleText(offset)),
+    liteTopic: null,
+  });
+  const [first, ...others] = Array.from({ length: 1025 }, (_, offset) => heldAt(offset));
+  const usedFor = async (held = first!, client = session): Promise<string> =>
+    (await renewal.take(client, held)).held.handle.text;
+  let newest = first!.handle.text;
+  for (let times = 0; times < 3; times++) {
+    clock.advance(50_000);
+    newest = await renewal.report(session, first!, MINUTE, async ({ held }) => {
+      assert.equal(held.handle.text, newest);
+      return handleText(0);
+    });
+  }
+  assert.equal(await usedFor(), newest);
+  assert.equal(await usedFor(first, stranger), first!.handle.text);
+  assert.equal(await usedFor(others[0]), others[0]!.handle.text);
+  for (const held of others) await renewal.report(session, held, MINUTE, async () => handleText(1));
+  assert.equal(await usedFor(), first!.handle.text, 'only the newest are remembered');
+  renewal.close();
+});
+
 test('a client whose connection has closed gets no renewal, and soon leaves its groups', (t) => {
   const clock = new FakeClock();
   const link = { ask: t.mock.fn(), leave: t.mock.fn(), close() {} };

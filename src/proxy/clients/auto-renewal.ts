@@ -26,6 +26,8 @@ import { changeInvisibleTime, type Held } from './held-messages.ts';
 const HANGING_MS = 60_000;
 /** This many failures of each client are remembered. By default, Java's client holds no more messages at a time. */
 const MAX_REPORTS = 1024;
+/** For this many messages of each client, the handle is remembered that it got when it asked for more time. */
+const MAX_EXTENDED = 1024;
 
 export interface Taken {
   readonly held: Held;
@@ -61,6 +63,8 @@ export class AutoRenewal {
   readonly #deps: ClientsDependencies;
   readonly #clients = new Map<ClientSession, OfClient>();
   readonly #reports = new WeakMap<ClientSession, Map<string, Report>>();
+  /** The newest handles of messages that are not renewed, by `keyOf` the handle that the client has sent. */
+  readonly #extended = new WeakMap<ClientSession, Map<string, string>>();
   readonly #timer: Timer;
   readonly #scanning: InTurns;
   readonly #warnings: RateLimitedWarning;
@@ -86,11 +90,31 @@ export class AutoRenewal {
   /** Stops renewing a message, and returns its current handle: immediately, or after the renewal that is under way. */
   take(session: ClientSession, held: Held): Taken | Promise<Taken> {
     const messages = this.#clients.get(session);
-    if (messages === undefined) return { held };
+    if (messages === undefined) return this.#unrenewed(session, held);
     const key = keyOf(held);
     const entry = messages.get(key);
     messages.delete(key);
-    return entry?.renewing?.then(() => entry) ?? entry ?? { held };
+    return entry?.renewing?.then(() => entry) ?? entry ?? this.#unrenewed(session, held);
+  }
+
+  /**
+   * The C# client keeps its first handle after it has asked for more time. The broker follows such a handle, but the proxy
+   * refuses one that has expired, and so must know its successor.
+   */
+  #unrenewed(session: ClientSession, held: Held): Taken {
+    const extended = this.#extended.get(session);
+    const isExpired = extended !== undefined && visibleAt(held.handle) <= this.#deps.clock.now();
+    const newest = isExpired ? extended.get(keyOf(held)) : undefined;
+    return { held: newest === undefined ? held : { ...held, handle: readHandle(newest) } };
+  }
+
+  async #extend(session: ClientSession, held: Held, change: (taken: Taken) => Promise<string>): Promise<string> {
+    const key = keyOf(held);
+    const newest = await change(this.#unrenewed(session, held));
+    const extended = this.#extended.get(session) ?? new Map<string, string>();
+    this.#extended.set(session, extended);
+    setNewest(extended, key, newest, MAX_EXTENDED);
+    return newest;
   }
 
   /**
@@ -107,7 +131,8 @@ export class AutoRenewal {
     const key = `${askedMs} ${keyOf(held)}`;
     const reports = this.#reports.get(session);
     const earlier = reports?.get(key);
-    if (earlier === undefined && !this.#clients.get(session)?.has(keyOf(held))) return change({ held });
+    if (earlier === undefined && !this.#clients.get(session)?.has(keyOf(held)))
+      return this.#extend(session, held, change);
     const taken = earlier?.taken ?? this.take(session, held);
     const attempt = async (): Promise<string> => await change(await taken);
     const answer = earlier?.answer.catch(attempt) ?? attempt();

@@ -77,7 +77,8 @@ export class Receipts {
 
   /** Returns whether a receipt stands for a delayed retry, which can be acknowledged after its message has expired. */
   hasDelayedRetry(receipt: Receipt, offset: number): boolean {
-    return this.#deps.jobs.hasDelayedRetry(receipt, offset);
+    const { jobs } = this.#deps;
+    return jobs.hasDelayedRetry({ ...receipt, handle: jobs.latestHandle(receipt, offset) }, offset);
   }
 
   /**
@@ -124,7 +125,7 @@ export class Receipts {
    */
   overdueLease(change: Change): PopCheckPoint | undefined {
     const { clock, jobs } = this.#deps;
-    const { invisibleTimeMs, popTime } = jobs.latestHandle(change);
+    const { invisibleTimeMs, popTime } = jobs.latestHandle(change, change.offset);
     if (clock.now() < popTime + invisibleTimeMs) return undefined;
     return jobs.checkPointOf(change, change.offset, { popTime, invisibleTimeMs, isLease: true });
   }
@@ -135,7 +136,7 @@ export class Receipts {
    */
   reportUnseen(change: Change): void {
     const { jobs, late } = this.#deps;
-    late.report({ ...change, handle: jobs.latestHandle(change) }, change.offset, 'unseen');
+    late.report({ ...change, handle: jobs.latestHandle(change, change.offset) }, change.offset, 'unseen');
   }
 }
 

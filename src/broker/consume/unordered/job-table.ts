@@ -246,6 +246,14 @@ export class JobTable {
     return this.#older?.get(offset)?.find((job) => job.hasHandle(handle));
   }
 
+  /** Returns the delivery of a message that has this handle, or else the one whose handle has replaced it. */
+  follow(offset: number, handle: JobHandle): Job | undefined {
+    const newest = this.#newest.get(offset);
+    if (newest === undefined || newest.popTime === handle.popTime) return newest;
+    const all = this.all(offset);
+    return all.find(({ popTime }) => popTime === handle.popTime) ?? all.find((job) => job.replaces(handle));
+  }
+
   /** Returns every unfinished delivery of a message, the newest first. */
   all(offset: number): Job[] {
     const newest = this.#newest.get(offset);

@@ -181,6 +181,23 @@ export class JobTracker implements Tracker<Taken> {
    * RocketMQ.
    */
   acknowledge(receipt: Receipt, offsets: readonly number[], isBatch: boolean = offsets.length > 1): string | undefined {
+    let current = 0;
+    while (current < offsets.length && this.latestHandle(receipt, offsets[current]!) === receipt.handle) current++;
+    if (current === offsets.length) return this.#acknowledgeExactly(receipt, offsets, isBatch);
+    const { group, queueId, topic } = receipt;
+    const rest: number[] = [];
+    for (const offset of offsets) {
+      const handle = this.latestHandle(receipt, offset);
+      if (handle === receipt.handle) rest.push(offset);
+      else {
+        const fault = this.#acknowledgeExactly({ group, topic, queueId, handle }, [offset], false);
+        if (fault !== undefined) return fault;
+      }
+    }
+    return rest.length === 0 ? undefined : this.#acknowledgeExactly(receipt, rest, isBatch);
+  }
+
+  #acknowledgeExactly(receipt: Receipt, offsets: readonly number[], isBatch: boolean): string | undefined {
     const { revive } = this.#deps;
     if (this.acknowledgeInMemory(receipt, offsets)) return undefined;
     for (let at = 0; at < offsets.length; at += MAX_OFFSETS) {
@@ -288,15 +305,16 @@ export class JobTracker implements Tracker<Taken> {
   // --- Changes
 
   /**
-   * Returns the receipt handle to which a change of the invisible time applies. A consumer that has missed the answer
-   * to its last renewal sends the old handle again, and the result is then the handle that replaced it. Otherwise the
-   * result is the handle in the request.
+   * Returns the receipt handle to which a request for the message at `offset` applies. A change of the invisible time
+   * replaces the handle, but a consumer may have missed the answer, and RocketMQ's C# client ignores it. The result is
+   * then the newest handle of the same delivery, and otherwise the handle in the request. Only memory links the two, so
+   * after a restart an old handle ends nothing, and its job runs again.
    */
-  latestHandle(change: Change): Change['handle'] {
-    const { handle, isLease, offset } = change;
-    const jobs = isLease ? this.#find(change)?.jobs.all(offset) : undefined;
-    const job = jobs?.find((one) => one.isAnswerTo(handle));
-    return job === undefined ? handle : { ...job.handle, reviveQueueId: handle.reviveQueueId };
+  latestHandle(receipt: Receipt, offset: number): Receipt['handle'] {
+    const { handle } = receipt;
+    const job = this.#find(receipt)?.jobs.follow(offset, handle);
+    if (job === undefined) return this.#retryHandles.follow(receipt, offset) ?? handle;
+    return job.popTime === handle.popTime ? handle : job.handle;
   }
 
   /**
@@ -314,14 +332,17 @@ export class JobTracker implements Tracker<Taken> {
    */
   #coversWholeBatch(change: Change): boolean {
     if (this.#deps.topics.select(change.topic)?.isBatchQueue !== true) return false;
-    return this.#find(change)?.jobs.find(change.offset, this.latestHandle(change))?.namesMembers === false;
+    return (
+      this.#find(change)?.jobs.find(change.offset, this.latestHandle(change, change.offset))?.namesMembers === false
+    );
   }
 
   change(asked: Change): Changed | string {
     const { config, failing, groups, logger, offsets, queues, rebuild, revive, store, traffic } = this.#deps;
     const { group, invisibleTimeMs, isLease, offset, queueId, topic } = asked;
     const { kind, lastError } = asked.reason;
-    const handle = this.latestHandle(asked);
+    const handle = this.latestHandle(asked, offset);
+    const replaced = { group, topic, queueId, handle };
     const popTime = this.#nextPopTime(handle, invisibleTimeMs);
     const queue = groups.has(group) ? queues.of(topic, group, queueId) : this.#find(asked);
     const inMemory = queue && this.unstored.change(queue, asked, popTime);
@@ -341,8 +362,8 @@ export class JobTracker implements Tracker<Taken> {
     // A row of kvStore reaches the disk and the replicas apart from the log. A crash or a failover could therefore keep
     // the cancellation of a delayed retry, and lose the row that replaces that retry.
     const staysInLog = rebuild.knows(group)
-      ? this.hasDelayedRetry(asked, offset)
-      : this.#mayBeOfDelayedRetry(asked, offset);
+      ? this.hasDelayedRetry(replaced, offset)
+      : this.#mayBeOfDelayedRetry(replaced, offset);
     const { reviveQueueId } = handle;
     const isStored = staysInLog ? revive.loggedCheckPoint(ck, reviveQueueId) : revive.checkPoint(ck, reviveQueueId);
     if (!isStored) return revive.reason;
@@ -356,8 +377,8 @@ export class JobTracker implements Tracker<Taken> {
     // The message stays attributed to the connection that popped it, as long as that is open, because a proxy sends
     // renewals over a connection of its own.
     job.continues({ holder: held?.holder?.isOpen ? held.holder : asked.holder, sinceMs: held?.sinceMs ?? popTime });
-    if (isLease) job.answers(asked.handle);
-    const durability = this.#replace({ group, topic, queueId, handle }, queue, offset, job, job.logEnd);
+    job.answers(asked.handle);
+    const durability = this.#replace(replaced, queue, offset, job, job.logEnd);
     if (kind === 'failure') failing.popFailed(topic, group, handle.popTime, 'reported');
     traffic.checkPointed(topic, group, 1);
     traffic.acknowledged(topic, group, 1);
@@ -388,7 +409,7 @@ export class JobTracker implements Tracker<Taken> {
   #waitAsDelayedRetry(change: Change, retry: InternalMessage): Changed | undefined {
     const { config, failing, queues, rebuild } = this.#deps;
     const { group, invisibleTimeMs, offset, queueId, topic } = change;
-    const handle = this.latestHandle(change);
+    const handle = this.latestHandle(change, offset);
     const isKnown = rebuild.knows(group);
     const repeated = isKnown ? this.#answerIfEnded(change, handle, retry) : undefined;
     if (repeated !== undefined) return repeated;
@@ -402,6 +423,8 @@ export class JobTracker implements Tracker<Taken> {
     if (entry === undefined) return undefined;
     const { jobs } = queues.of(entry.queue.topic, group, entry.queue.queueId);
     jobs.changeRetry(Step.DELAY, undefined, entry.retry);
+    // The consumer of a lease reports a failure only when its handler has ended, so no acknowledgement follows.
+    if (!change.isLease) this.#retryHandles.noteReplaced(change, offset, { popTime, invisibleTimeMs });
     failing.popFailed(topic, group, handle.popTime, 'reported');
     const durability = this.endByRecord({ group, topic, queueId, handle }, offset);
     return { outcome: 'changed', popTime, invisibleTimeMs, ...durability };
@@ -415,9 +438,9 @@ export class JobTracker implements Tracker<Taken> {
   #answerIfEnded(change: Change, handle: Change['handle'], retry: InternalMessage): Changed | undefined {
     const { clock, leases, store } = this.#deps;
     const { group, invisibleTimeMs, offset } = change;
-    if (this.#find(change)?.jobs.find(offset, handle) !== undefined || this.hasDelayedRetry(change, offset)) {
-      return undefined;
-    }
+    if (this.#find(change)?.jobs.find(offset, handle) !== undefined) return undefined;
+    const isRepetition = handle !== change.handle && invisibleTimeMs === handle.invisibleTimeMs;
+    if (!isRepetition && this.hasDelayedRetry({ ...change, handle }, offset)) return undefined;
     const isInTime = clock.now() < handle.popTime + handle.invisibleTimeMs;
     const waiting = this.#find({ group, topic: retry.topic, queueId: retry.queueId })?.jobs.retries;
     const stored = isInTime && waiting ? sameAttemptIn(waiting, retry) : undefined;

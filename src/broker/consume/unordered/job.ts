@@ -162,15 +162,17 @@ export class Job extends UnfinishedMessage {
   }
 
   /**
-   * Remembers the old handle with which the consumer requested this change of the invisible time. If the answer is
-   * lost, the consumer sends the old handle again, and `isAnswerTo` recognizes it.
+   * Remembers the old handle with which the consumer requested this change of the invisible time. A consumer that has
+   * missed or ignored the answer sends the old handle again, and `replaces` recognizes it.
    */
   answers({ popTime }: JobHandle): void {
     this.#replacedMs = span(this.popTime - popTime);
   }
 
-  isAnswerTo({ popTime }: JobHandle): boolean {
-    return this.#replacedMs !== 0 && this.popTime - this.#replacedMs === popTime;
+  /** Returns whether this delivery has had the handle before: either for its last change, or from its pop. */
+  replaces({ popTime }: JobHandle): boolean {
+    const ageMs = this.popTime - popTime;
+    return ageMs !== 0 && (ageMs === this.#replacedMs || ageMs === this.#heldMs);
   }
 
   /**

@@ -122,6 +122,25 @@ for (const [setUp, options] of Object.entries(SET_UPS)) {
     assert.deepEqual(await retriesAfterHours(w), ['b']);
   });
 
+  for (const times of [
+    [90_000],
+    [90_000, 120_000],
+    [2 * HOUR_MS],
+    [2 * HOUR_MS, 90_000],
+    [90_000, 2 * HOUR_MS, 3 * HOUR_MS],
+  ]) {
+    test(`the first handle still changes and ends a job after changes of ${times} ms, with ${setUp}`, async () => {
+      const { a, b, w } = await withJobs(options);
+      for (const ms of times) {
+        await w.pass(100, 100);
+        for (const job of [a, b]) await extend(w, job, ms);
+      }
+      await acknowledge(w, a);
+      await restart(w);
+      assert.deepEqual(await retriesAfterHours(w), ['b']);
+    });
+  }
+
   for (const ms of [600_000, 3 * HOUR_MS]) {
     test(`a further change of ${ms} ms replaces a delayed retry, with ${setUp}`, async () => {
       const { a, b, w } = await withJobs(options);
@@ -157,6 +176,55 @@ for (const [before, after] of [
     await restart(w);
     assert.deepEqual(waitingIds(w), ['b']);
     assert.deepEqual(await retriesAfterHours(w), ['b']);
+  });
+}
+
+test('acknowledgements of one pop end both a job whose handle was replaced twice and one that has kept it', async () => {
+  const { a, b, w } = await withJobs();
+  let newest = a;
+  for (let i = 0; i < 2; i++) {
+    const { ext } = await w.settle(w.change(newest, 90_000));
+    newest = { ...a, handle: [0, ext['popTime'], 90_000, ...a.handle.split(' ').slice(3)].join(' ') };
+  }
+  await w.settle(w.ackTogether([a, b]));
+  assert.deepEqual(await retriesAfterHours(w), []);
+});
+
+test('a batch acknowledgement follows a replaced handle too', async () => {
+  const { a, w } = await withJobs();
+  await w.settle(w.change(a, 90_000));
+  await acknowledgeAsBatch(w, a);
+  assert.deepEqual(await retriesAfterHours(w), ['b']);
+});
+
+for (const ms of [90_000, 2 * HOUR_MS]) {
+  test(`an old handle does not end another delivery of its message that has asked for ${ms} ms`, async () => {
+    const { a, b, w } = await withJobs();
+    await acknowledge(w, b);
+    await extend(w, a, 90_000);
+    await w.pass(100, 100);
+    w.context.offsets.assignReset('G', 'T', 0, 0);
+    await extend(w, (await w.settle(w.pop({ maxMsgNums: 1 }))).popped[0]!, ms);
+    for (let times = 0; times < 2; times++) await acknowledge(w, a);
+    assert.deepEqual(await retriesAfterHours(w), ['a']);
+  });
+}
+
+for (const gantryOrder of ['queue', 'key']) {
+  test(`in order by ${gantryOrder}, the first handle counts until the message is delivered again`, async () => {
+    const w = await PopBroker.open();
+    await w.send(['a', 'b']);
+    const pop = async () => (await w.pop({ order: true, gantryOrder, maxMsgNums: 1 })).popped[0]!;
+    const a = await pop();
+    for (const ms of [90_000, 120_000]) await w.change(a, ms);
+    await w.pass(100_000, 50_000);
+    await acknowledge(w, a);
+    const b = await pop();
+    await w.change(b, 1000);
+    await w.pass(2000);
+    assert.equal((await pop()).body, 'b');
+    await w.ack(b);
+    assert.equal(w.context.offsets.query('G', 'T', 0), 1);
   });
 }
 

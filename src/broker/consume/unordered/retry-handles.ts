@@ -5,13 +5,14 @@
 // handle. Instead, the retry's timer id is computed from it, so any master finds the retry without a record of the pop.
 
 import { createHash } from 'node:crypto';
+import { setNewest } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import { slotOf } from '../../produce/timer/timer-put.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import type { Receipt } from '../popped/tracker.ts';
+import { deliveryKey, type Receipt } from '../popped/tracker.ts';
 import type { DelayedEntry } from './delayed-retries.ts';
 import type { JobRebuild } from './job-rebuild.ts';
 import { Step } from './job-table.ts';
@@ -31,6 +32,7 @@ export type RetryTerms = Pick<Receipt['handle'], 'invisibleTimeMs' | 'popTime'>;
 
 /** A timer id has the length of a generated message id, since RocketMQ delivers a retry under its timer id. */
 const TIMER_ID_CHARS = 32;
+const MAX_REPLACED = 4096;
 
 /** Returns the timer id for the retry of the message at `offset`, whose failure is answered with these terms. */
 export function timerIdOf({ group, queueId, topic }: GroupQueue, offset: number, terms: RetryTerms): string {
@@ -40,6 +42,8 @@ export function timerIdOf({ group, queueId, topic }: GroupQueue, offset: number,
 
 export class RetryHandles {
   readonly #deps: RetryHandleDependencies;
+  /** The terms of the newest retries, by the delivery and the old handle with which their consumers asked for them. */
+  readonly #replaced = new Map<string, RetryTerms>();
 
   constructor(deps: RetryHandleDependencies) {
     this.#deps = deps;
@@ -58,6 +62,18 @@ export class RetryHandles {
       }
     }
     return undefined;
+  }
+
+  noteReplaced(old: Receipt, offset: number, terms: RetryTerms): void {
+    setNewest(this.#replaced, deliveryKey(old, offset, old.handle.popTime), terms, MAX_REPLACED);
+  }
+
+  /** Returns the handle of the delayed retry that has replaced a receipt's handle, if that retry still waits. */
+  follow(old: Receipt, offset: number): Receipt['handle'] | undefined {
+    if (this.#replaced.size === 0) return undefined;
+    const terms = this.#replaced.get(deliveryKey(old, offset, old.handle.popTime));
+    if (terms === undefined || this.find(old, offset, terms) === undefined) return undefined;
+    return { ...terms, startOffset: offset, reviveQueueId: old.handle.reviveQueueId };
   }
 
   /**
