@@ -20,7 +20,7 @@ import { renameFileSync } from './node-rename.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { cachedPages } from './page-cache.ts';
 import { Advice, advise } from './read-advice.ts';
-import { syncDescriptor, syncInPool } from './sync-descriptor.ts';
+import { lacksFolderSync, syncDescriptor, syncInPool } from './sync-descriptor.ts';
 import { syncMany } from './sync-many.ts';
 
 class NodeFileHandle implements FileHandle {
@@ -147,6 +147,8 @@ async function syncFolderOf(path: string): Promise<void> {
   const folder = await fs.promises.open(path.slice(0, path.lastIndexOf('/')), fs.constants.O_RDONLY);
   try {
     await syncDescriptor(folder.fd, 'all');
+  } catch (error) {
+    if (!lacksFolderSync(error)) throw error;
   } finally {
     await folder.close();
   }
@@ -212,6 +214,8 @@ export const nodeFileSystem: FileSystem = {
       const fd = fs.openSync(path, fs.constants.O_RDONLY);
       try {
         fs.fsyncSync(fd);
+      } catch (error) {
+        if (!lacksFolderSync(error)) throw error;
       } finally {
         fs.closeSync(fd);
       }
@@ -224,7 +228,7 @@ export const nodeFileSystem: FileSystem = {
       done(error !== null && error.code !== 'ENOENT' ? ioError(error, 'sync the directory', path) : undefined);
     fs.open(path, fs.constants.O_RDONLY, (openError, fd) => {
       if (openError !== null) return end(openError);
-      syncInPool(fd, 'all', (error) => fs.close(fd, () => end(error)));
+      syncInPool(fd, 'all', (error) => fs.close(fd, () => end(lacksFolderSync(error) ? null : error)));
     });
   },
 

@@ -41,3 +41,29 @@ test('syncs that stall leave a thread of the pool free, and the others follow in
     ['rejected', 'fulfilled', 'fulfilled', 'fulfilled', 'fulfilled'],
   );
 });
+
+test('a file system that cannot sync folders is usable, and any other failure of such a sync is an error', async (t) => {
+  if (process.platform === 'win32') return t.skip('Windows syncs no folders');
+  const folder = await mkdtemp(`${tmpdir()}/gantry-`);
+  let code = 'EINVAL';
+  const failure = (): Error => Object.assign(new Error(code), { code });
+  t.mock.method(fs, 'fsync', (_fd: number, done: (error: Error) => void) => queueMicrotask(() => done(failure())));
+  t.mock.method(fs, 'fsyncSync', () => {
+    throw failure();
+  });
+  syncBuiltinESMExports();
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+    return rm(folder, { recursive: true });
+  });
+  const changes: Array<() => Promise<unknown>> = [
+    async () => nodeFileSystem.syncDirectory(folder),
+    () => promised((done) => nodeFileSystem.syncDirectoryLater(folder, done)),
+    () => promised((done) => nodeFileSystem.createSized(`${folder}/file`, 100, done)),
+    () => promised((done) => nodeFileSystem.removeLater(`${folder}/file`, done)),
+  ];
+  for (const change of changes) await change();
+  code = 'EIO';
+  for (const change of changes) await assert.rejects(change, { code: 'IO', message: /EIO/ });
+});

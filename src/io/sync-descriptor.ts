@@ -33,6 +33,14 @@ export function syncDescriptor(fd: number, what: Extent): Promise<void> {
   return promised((done) => syncInPool(fd, what, (error) => done(error ?? undefined)));
 }
 
+/**
+ * Tells whether the sync of a folder has failed only because its file system has no such operation, as with a shared
+ * folder of VirtualBox. Names are then as durable as that file system makes them. RocketMQ never syncs a folder.
+ */
+export function lacksFolderSync(error: unknown): boolean {
+  return (error as NodeJS.ErrnoException | null)?.code === 'EINVAL';
+}
+
 function poolThreads(): number {
   return Number(process.env['UV_THREADPOOL_SIZE']) || DEFAULT_POOL_THREADS;
 }

@@ -7,6 +7,7 @@ import { closeSync, fstatSync, fsyncSync, openSync, statfsSync } from 'node:fs';
 import { release } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { attempt, bufferOf, loadKoffi } from '../common/index.ts';
+import { lacksFolderSync } from './sync-descriptor.ts';
 import type { SyncProgress } from './sync-many.ts';
 
 /** The write-back of this many files begins before the first sync, so that they share one commit of the journal. */
@@ -41,7 +42,7 @@ for (let at = 0, count = 0; at < paths.length; ) {
     }
     for (const fd of batch) {
       // Without a journal, syncfs may write metadata after its flush of the device. The first fsync covers that.
-      if (count === 0 || fstatSync(fd).dev !== syncedDevice) fsyncSync(fd);
+      if (count === 0 || fstatSync(fd).dev !== syncedDevice) syncOne(fd);
       else if (system!.syncRange(fd, 0, 0, WRITE_AND_WAIT) !== 0) {
         throw Object.assign(new Error('its write-back has failed'), { code: 'EIO', syscall: 'fsync' });
       }
@@ -54,6 +55,14 @@ for (let at = 0, count = 0; at < paths.length; ) {
     break;
   } finally {
     for (const fd of batch) closeSync(fd);
+  }
+}
+
+function syncOne(fd: number): void {
+  try {
+    fsyncSync(fd);
+  } catch (error) {
+    if (!lacksFolderSync(error) || !fstatSync(fd).isDirectory()) throw error;
   }
 }
 

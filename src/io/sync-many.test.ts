@@ -21,5 +21,7 @@ test('the thread syncs up to the first path that it cannot open or sync', {
     });
   assert.deepEqual(await syncWith(folder), [600, undefined]);
   assert.deepEqual(await syncWith(`${folder}/missing`), [64, undefined]);
+  // The folders of /proc answer a sync with EINVAL, as /dev/null does.
+  assert.deepEqual(await syncWith('/proc/sys'), [600, undefined]);
   assert.deepEqual(await syncWith('/dev/null'), [70, 'IO']);
 });
