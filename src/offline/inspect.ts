@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { HOUR_MS } from '../common/index.ts';
 import type { FileStat } from '../io/index.ts';
 import { isSystemGroup } from '../protocol/index.ts';
-import { type FolderUsage, usageOfFolders } from '../store/index.ts';
+import { closedAt, type FolderUsage, firstStoreTime, usageOfFolders } from '../store/index.ts';
 import { BROADCAST_SUFFIX, type TableLayout } from '../store/tables/index.ts';
 import { fileFaults } from './check.ts';
 import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
@@ -103,14 +103,12 @@ export function inspectStore(store: StoreDirectory): Inspection {
 
 function watermarksOf(store: StoreDirectory, wrote: number): Inspection['watermarks'] {
   const { fs, root, log, marks, queues } = store;
-  const keptFrom = store.clock.now() - { ...defaultSettings(root), ...store.given }.fileReservedTime * HOUR_MS;
-  const oldestKept = log.files.find(({ base, modifiedMs }) => modifiedMs >= keptFrom || base + log.fileBytes >= wrote);
   const syncedTime = marks.checkpoint.physicMsgTimestamp;
   const newestKey = listIndexFiles(fs, root).findLast(({ header }) => header.unitCount > 0)?.header.endPhyOffset;
   const cursor = new LogCursor(log);
   return {
     minimum: log.start,
-    expired: oldestKept?.base ?? log.start,
+    expired: expiredTo(store, wrote),
     wrote,
     flushed: marks.flushed ?? (syncedTime > 0 ? store.offsetAt(syncedTime + 1) : undefined),
     dispatched: store.savedQueues.isReadable
@@ -118,6 +116,15 @@ function watermarksOf(store: StoreDirectory, wrote: number): Inspection['waterma
       : undefined,
     indexed: newestKey !== undefined && cursor.at(newestKey) ? cursor.position : undefined,
   };
+}
+
+/** Returns where the log would begin without its expired files. */
+function expiredTo({ clock, given, log, root }: StoreDirectory, wrote: number): number {
+  const now = clock.now();
+  const keptFrom = now - { ...defaultSettings(root), ...given }.fileReservedTime * HOUR_MS;
+  const files = log.files.filter(({ base }) => base < wrote);
+  const times = files.map(({ base }) => firstStoreTime(base, (head) => log.read(base, head)));
+  return files.find((_, at) => (closedAt(times.slice(at), now) ?? Infinity) > keptFrom)?.base ?? log.start;
 }
 
 function partsOf(store: StoreDirectory): Inspection['parts'] {

@@ -25,7 +25,7 @@ export function logExtentOf(table: Readonly<Record<string, unknown>> | undefined
  * fileReservedTime and gantryLocalReservedBytes.
  */
 export function lacksOldLog(log: LogExtent, begin: number, hours: number, bytes: number, nowMs: number): boolean {
-  // A member that has copied its log keeps expired messages longer, since the age of a file counts from its last write.
+  // Members remove expired messages at different moments, so one may still have messages that another has removed.
   const hasExpired = log.firstMs > 0 && log.firstMs <= nowMs - hours * HOUR_MS;
   const holdsEnough = bytes > 0 && log.end - log.begin >= bytes;
   return begin >= 0 && log.begin > begin && !hasExpired && !holdsEnough;

@@ -2,23 +2,21 @@
 // or a topic was deleted. A replica on a new disk can't derive that from the log, and must have it all the same.
 
 import assert from 'node:assert/strict';
-import { readdirSync, utimesSync } from 'node:fs';
-import { join } from 'node:path';
 import type { AdminRequests } from '../../src/client/index.ts';
 import { errorText } from '../../src/common/index.ts';
 import { decodeMessages, propertiesTextInJavaOrder } from '../../src/message/index.ts';
 import { until } from '../interop/wait.ts';
-import type { Mode, Plan } from './plan.ts';
+import type { Plan } from './plan.ts';
 import type { Server } from './server.ts';
 import { LOG_FILE_BYTES, type Servers } from './servers.ts';
-import { logFolder, logRange } from './stores.ts';
+import { logRange } from './stores.ts';
 
 const IDLE_MESSAGES = 7;
 const KEYS = ['a', 'b', 'c'];
 /** The load uses the second delay level, so the queue of the first stays idle. */
 const DELAYED = { DELAY: '1' };
 const FILLER_BYTES = 200_000;
-const AGE_MS = 100 * 3_600_000;
+const RESERVED_HOURS = 72;
 const LIMIT_MS = 60_000;
 
 export class Past {
@@ -32,7 +30,7 @@ export class Past {
     this.#hasUsers = credentials !== undefined;
   }
 
-  async make({ firstProgram, mode }: Plan, master: string): Promise<void> {
+  async make({ firstProgram }: Plan, master: string): Promise<void> {
     for (const topic of ['idle', 'deleted', 'again', 'filler']) await this.#create(master, topic);
     await this.#create(master, 'compacted', '+cleanup.policy=COMPACTION');
     await this.#onAll('the topic compacted', async (addr) => (await this.#topics(addr)).includes('compacted'));
@@ -40,7 +38,7 @@ export class Past {
     await this.#send(master, 'idle', 'delayed', DELAYED);
     for (const key of KEYS) await this.#send(master, 'compacted', key, { KEYS: key });
     await this.#onAll('the delayed message', async (addr) => (await this.#end(addr, 'idle')) === IDLE_MESSAGES);
-    await this.#expire(mode, master);
+    await this.#expire(master);
 
     // The records of these two stay in the log.
     for (const topic of ['deleted', 'again']) {
@@ -94,25 +92,28 @@ export class Past {
   }
 
   /** Fills two files of the log, and has all brokers remove them, as retention does after three days. */
-  async #expire(mode: Mode, master: string): Promise<void> {
+  async #expire(master: string): Promise<void> {
     const minimum = 2 * LOG_FILE_BYTES;
     while ((await logRange(this.#requests, master)).end <= minimum) {
       await this.#send(master, 'filler', 'f'.repeat(FILLER_BYTES));
     }
-    const then = new Date(Date.now() - AGE_MS);
-    await this.#onAll('the expiry of two files', async (addr, at) => {
-      const folder = logFolder(mode, this.#brokers[at]!, at);
-      for (const name of readdirSync(folder)) if (Number(name) < minimum) utimesSync(join(folder, name), then, then);
+    await this.#onAll('the expiry of two files', async (addr) => {
+      await this.#reserve(addr, 0);
       await this.#requests.ask(addr, 'DELETE_EXPIRED_COMMITLOG', null);
       return (await logRange(this.#requests, addr)).begin >= minimum;
     });
+    for (const { addr } of this.#brokers) await this.#reserve(addr, RESERVED_HOURS);
   }
 
-  /** A failed look counts as "not yet": a file may be removed while it is being aged. */
-  async #onAll(what: string, holds: (addr: string, at: number) => Promise<boolean>): Promise<void> {
+  #reserve(addr: string, hours: number): Promise<unknown> {
+    return this.#requests.ask(addr, 'UPDATE_BROKER_CONFIG', null, { body: `fileReservedTime=${hours}` });
+  }
+
+  /** A failed look counts as "not yet". */
+  async #onAll(what: string, holds: (addr: string) => Promise<boolean>): Promise<void> {
     await Promise.all(
-      this.#brokers.map(({ addr, name }, at) =>
-        until(`${what} on ${name}`, () => holds(addr, at).catch(() => false), LIMIT_MS),
+      this.#brokers.map(({ addr, name }) =>
+        until(`${what} on ${name}`, () => holds(addr).catch(() => false), LIMIT_MS),
       ),
     );
   }

@@ -27,7 +27,7 @@ export async function commonLogEnd(requests: AdminRequests, brokers: readonly Se
 }
 
 /** `at` is the place of the broker in its group. */
-export function logFolder(mode: Mode, { store }: Server, at: number): string {
+function logFolder(mode: Mode, { store }: Server, at: number): string {
   return join(store, mode === 'dledger' ? `dledger-n${at}/data` : 'commitlog');
 }
 

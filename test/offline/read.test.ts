@@ -2,9 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeededRandom } from '../../src/common/index.ts';
+import { FakeClock, HOUR_MS, SeededRandom } from '../../src/common/index.ts';
 import { describeRecord } from '../../src/message/index.ts';
-import { type Difference, diffStores, inspectStore, MessageFinder, type Selection } from '../../src/offline/index.ts';
+import {
+  type Difference,
+  diffStores,
+  inspectStore,
+  MessageFinder,
+  type Selection,
+  StoreDirectory,
+} from '../../src/offline/index.ts';
 import { type GoldenMessage, overwrite, unpack } from '../compat/golden.ts';
 import { flipInLog, golden, messagesOf, ROOT } from './stores.ts';
 
@@ -117,3 +124,19 @@ test('the fields of a record cover all its bytes, also if any one of them is dam
     );
   }
 });
+
+for (const name of ['497-plain-clean', '550-dledger']) {
+  test(`${name}: inspect dates the files of the log by their messages`, () => {
+    const { manifest, open } = golden(name);
+    const store = open();
+    const { fileBytes, start } = store.log;
+    const second = manifest.messages.find(({ physicalOffset }) => physicalOffset >= start + fileBytes)!;
+    const expiredAt = (ms: number): number => {
+      const clock = new FakeClock(second.storeTimestamp + HOUR_MS + ms, { manual: true });
+      const settings = { ...store.given, fileReservedTime: 1 };
+      return inspectStore(new StoreDirectory(store.writableFs, ROOT, settings, clock)).watermarks.expired;
+    };
+    assert.equal(expiredAt(-1), start);
+    assert.ok(expiredAt(0) >= start + fileBytes);
+  });
+}

@@ -21,6 +21,11 @@ async function filled(files: number, settings: Partial<MessageStoreConfig> = {})
   return small;
 }
 
+/** Lets the log of `filled` grow by some files. */
+async function fill(small: SmallStore, files: number): Promise<void> {
+  await small.sendMany(files * 3, () => ({ body: THIRD_OF_A_FILE }));
+}
+
 /** Lets everything happen that does not wait for time. */
 async function idle(small: SmallStore): Promise<void> {
   for (let quiet = 0; quiet < 3; quiet++) {
@@ -81,12 +86,14 @@ describe('which files go, and when', () => {
   });
 
   it('expired ones at any hour from diskMaxUsedSpaceRatio on; below diskSpaceCleanForciblyRatio nothing else, and nothing is said', async () => {
-    const small = await filled(4);
+    const small = await filled(3);
+    small.world.jump(71 * HOUR);
+    await fill(small, 1);
     small.fs.reportedUsedFraction = 0.84;
     await pass(small, 10 * 60_000);
     assert.deepEqual(onDisk(small), [0, 1, 2, 3], 'nothing is expired');
     assert.deepEqual(small.log.texts('warn'), []);
-    for (const file of [0, 1]) small.fs.setModified(pathOf(file), small.world.clock.now() - 73 * HOUR);
+    small.world.jump(2 * HOUR);
     small.fs.reportedUsedFraction = 0.75;
     await pass(small, 60_000);
     assert.deepEqual(onDisk(small), [0, 1, 2, 3], '75 % is not beyond 75 %');
@@ -536,10 +543,68 @@ it('a mapped file that has left the log is let go of: nothing opens it again whi
   assert.equal(handles[1], handles[0]);
 });
 
+describe('the age of a file', () => {
+  it('is that of its messages, whatever its modification time says', async () => {
+    const small = await filled(3);
+    for (const file of [0, 1, 2]) small.fs.setModified(pathOf(file), 0);
+    await request(small);
+    assert.deepEqual(onDisk(small), [0, 1, 2]);
+    small.world.jump(73 * HOUR);
+    for (const file of [0, 1, 2]) small.fs.setModified(pathOf(file), small.world.clock.now());
+    await request(small);
+    assert.deepEqual(onDisk(small), [2]);
+    await small.stop();
+  });
+
+  it('counts from its newest message, also if the clock was set back before the next file began', async () => {
+    const small = await filled(1);
+    small.world.jump(100 * HOUR);
+    await small.send({ body: THIRD_OF_A_FILE });
+    small.world.jump(-200 * HOUR);
+    await fill(small, 1);
+    small.world.jump(271 * HOUR);
+    await small.stop();
+    await small.start();
+    await request(small);
+    assert.deepEqual(onDisk(small), [0, 1]);
+    small.world.jump(2 * HOUR);
+    await request(small);
+    assert.deepEqual(onDisk(small), [1]);
+    await small.stop();
+  });
+
+  it('counts from a later message if its own are dated in the future', async () => {
+    const small = await filled(3);
+    small.world.jump(-10_000 * HOUR);
+    await small.send();
+    await request(small);
+    assert.deepEqual(onDisk(small), [0, 1, 2]);
+    small.world.jump(73 * HOUR);
+    await request(small);
+    assert.deepEqual(onDisk(small), [2]);
+    await small.stop();
+  });
+
+  it('is not taken from a corrupt record', async () => {
+    const small = await filled(1);
+    small.world.jump(73 * HOUR);
+    await fill(small, 2);
+    small.overwrite(pathOf(1), 0, Buffer.alloc(64).fill(1, 63));
+    await request(small);
+    assert.deepEqual(onDisk(small), [0, 1, 2]);
+    small.world.jump(73 * HOUR);
+    await request(small);
+    assert.deepEqual(onDisk(small), [2]);
+    await small.stop();
+  });
+});
+
 describe('a hole in the middle of the log', () => {
   it('a file whose time is over stays behind one whose time is not', async () => {
-    const small = await filled(5);
-    small.fs.setModified(pathOf(1), small.world.clock.now() - 240 * HOUR);
+    const small = await filled(2);
+    small.world.jump(-240 * HOUR);
+    await fill(small, 3);
+    small.world.jump(240 * HOUR);
     await request(small);
     await pass(small, 120_000);
     assert.deepEqual(onDisk(small), [0, 1, 2, 3, 4]);

@@ -84,6 +84,11 @@ export class StoreHost {
     });
   }
 
+  /** Sets the wall clock forward or back. No timer notices that. */
+  jump(ms: number): void {
+    this.#time.jump(ms);
+  }
+
   /** Makes the next synchronous operation on a path take so many milliseconds, in which nothing else happens. */
   stall(operation: Operation, path: string, ms: number): void {
     this.#stall = (attempted, where) => {

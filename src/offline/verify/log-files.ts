@@ -20,7 +20,6 @@ export interface LogFile {
   readonly path: string;
   readonly base: number;
   readonly size: number;
-  readonly modifiedMs: number;
   /** False for a file that begins with zeros, like one that a broker has made in advance. */
   readonly isUsed: boolean;
 }
@@ -146,10 +145,10 @@ export class LogFiles {
 
   #identify(folder: string, name: string, headBytes: number): LogFile {
     const path = `${folder}/${name}`;
-    const { size = 0, modifiedMs = 0, isDirectory = false } = this.#fs.stat(path) ?? {};
+    const { size = 0, isDirectory = false } = this.#fs.stat(path) ?? {};
     const head = (at: number): DataView =>
       viewOf(readAt(this.#fs, path, at + headBytes, new Uint8Array(PHYSICAL_OFFSET_AT + 8)));
-    if (isDirectory) return { path, base: -1, size, modifiedMs, isUsed: false };
+    if (isDirectory) return { path, base: -1, size, isUsed: false };
     const first = head(0);
     let base = SEGMENT_NAME.test(name) ? Number(name) : -1;
     const named = peekI64(first, PHYSICAL_OFFSET_AT) - headBytes;
@@ -159,7 +158,7 @@ export class LogFiles {
       // name.
       if (base < 0 || peekI64(head(next), PHYSICAL_OFFSET_AT) === named + next + headBytes) base = named;
     }
-    return { path, base: Number.isSafeInteger(base) ? base : -1, size, modifiedMs, isUsed: peekI64(first, 0) !== 0 };
+    return { path, base: Number.isSafeInteger(base) ? base : -1, size, isUsed: peekI64(first, 0) !== 0 };
   }
 
   /**

@@ -600,7 +600,7 @@ test('a queue whose messages only the compaction log has is not removed as expir
   const b = await filled(3);
   for (let i = 0; i < 20; i++) await b.put('filler', 'x'.repeat(1000), 'Other');
   await b.store.compaction!.flush();
-  b.fs.setModified(`${ROOT}/commitlog/${'0'.repeat(20)}`, 0);
+  b.store.config.fileReservedTime = 0;
   b.store.retention.request();
   await until(() => b.store.watermarks.minimum > 0);
   await b.store.retention.removeExpiredQueues(() => true);
@@ -615,7 +615,7 @@ test('a compaction log that is not open goes with its topic', async () => {
   await again(b);
   await b.settle(b.store.deleteTopics([TOPIC]));
   for (let i = 0; i < 20; i++) await b.put('filler', 'x'.repeat(1000), 'Other');
-  b.fs.setModified(`${ROOT}/commitlog/${'0'.repeat(20)}`, 0);
+  b.store.config.fileReservedTime = 0;
   b.store.retention.request();
   await until(() => b.store.watermarks.minimum > 0);
   b.isCompacted = true;

@@ -1,5 +1,6 @@
 // Removes expired files of the log, and the queues of deleted topics.
 
+export { closedAt } from './file-age.ts';
 export { type Limit, nextLimit } from './grace.ts';
 export { isTimeToDelete, parseHours } from './hours.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './removal.ts';

@@ -34,6 +34,7 @@ import type { TieredReads } from '../read/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { type Checkpointer, DiskLevel, type DiskMonitor } from '../write/flush/index.ts';
 import type { MessageAppender } from '../write/put/index.ts';
+import { FileAge } from './file-age.ts';
 import { DiskGrace, type DiskLimits } from './grace.ts';
 import { isTimeToDelete } from './hours.ts';
 import { beginsBelow, findQueueStart, type QueueStart } from './queue-minimum.ts';
@@ -82,6 +83,7 @@ export class Retention {
   isStillNeeded = false;
   readonly grace: DiskGrace;
   readonly #deps: RetentionDependencies;
+  readonly #age: FileAge;
   readonly #warnings: RateLimitedWarning;
   readonly #floors: RetentionFloor[] = [];
   /** These floors let a file go if a source of older messages holds it. */
@@ -105,6 +107,7 @@ export class Retention {
   constructor(deps: RetentionDependencies) {
     this.#deps = deps;
     this.#waiter = new Waiter(deps.clock);
+    this.#age = new FileAge(deps);
     this.grace = new DiskGrace(deps);
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
@@ -276,7 +279,7 @@ export class Retention {
     const file = log.files[0]!;
     // Unlike RocketMQ, which removes up to deleteFileBatchMax files by force, this measures the disk before each file.
     const forced = config.cleanFileForciblyEnable && disk.probe() >= DiskLevel.FORCED;
-    const expired = this.#isExpired(file);
+    const expired = this.#timeLeft() <= 0 || this.#isSurplus(file);
     if (log.files.length < 2 || !(expired || forced)) return false;
     if (!(await checkpointer.makeDurable(file.end))) return false;
     for (const floor of this.#floorsOf(file.base, file.end)) {
@@ -302,7 +305,7 @@ export class Retention {
   async #forecast(): Promise<void> {
     const { log, clock, config } = this.#deps;
     const file = log.files[0]!;
-    const left = this.#timeLeft(file);
+    const left = this.#timeLeft();
     const reserved = config.fileReservedTime * HOUR_MS;
     const isAnnounced = this.#forecastAt !== undefined && clock.monotonic() - this.#forecastAt < HOUR_MS;
     if (isAnnounced || log.files.length < 2 || left > reserved / FORECAST_PART) return;
@@ -311,10 +314,6 @@ export class Retention {
       left > 0 ? `in ${(left / HOUR_MS).toFixed(1)} h or later` : `when deleteWhen=${config.deleteWhen} comes`;
     const starts = await this.#queueStarts(file.end);
     if (!this.#stopped) this.#listener({ ...this.#removalOf(file, false, starts), soon });
-  }
-
-  #isExpired(file: SegmentFile): boolean {
-    return this.#timeLeft(file) <= 0 || this.#isSurplus(file);
   }
 
   /**
@@ -352,14 +351,10 @@ export class Retention {
     this.#warnings.warn('kinds', `the minimum of a batch queue or of ext units stays (${error.message})`);
   }
 
-  /**
-   * Returns the milliseconds until a file expires. As in RocketMQ, expiry depends on its last write, not on the time of
-   * its messages.
-   */
-  #timeLeft(file: SegmentFile): number {
-    const { fs, clock } = this.#deps;
-    const modified = fs.stat(file.path)?.modifiedMs ?? 0;
-    return modified + this.#limits.fileReservedTime * HOUR_MS - clock.now();
+  /** Returns the milliseconds until the oldest file expires. */
+  #timeLeft(): number {
+    const now = this.#deps.clock.now();
+    return this.#age.ofOldest(now) + this.#limits.fileReservedTime * HOUR_MS - now;
   }
 
   /** Returns the queues that will begin later if the log begins at `logMinimum`, and where. */

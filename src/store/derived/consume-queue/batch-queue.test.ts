@@ -197,7 +197,7 @@ test('retention tells which messages of a batch queue go, and takes files and qu
   b.store.retention.onRemoval((removal) => {
     for (const { topic, from, to } of removal.moves) moves.push({ topic, from, to });
   });
-  for (const name of b.fs.list(`${ROOT}/commitlog`)) b.fs.setModified(`${ROOT}/commitlog/${name}`, 0);
+  b.store.config.fileReservedTime = 0;
   const filesBefore = b.fs.list(FOLDER).length;
   b.store.retention.request();
   for (let i = 0; i < 200; i++) {

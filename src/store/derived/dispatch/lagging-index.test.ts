@@ -13,7 +13,7 @@ test('an index that has failed goes on behind the files that retention has remov
   });
   for (let i = 0; i < 5; i++) await b.put('T', { KEYS: 'k' }, 5000);
   await store.whenDispatched(store.watermarks.wrote);
-  b.fs.setModified(`${ROOT}/commitlog/${'0'.repeat(20)}`, 0);
+  b.store.config.fileReservedTime = 0;
   store.retention.request();
   await until(() => store.watermarks.minimum > 0);
   assert.equal(store.watermarks.indexed, 0);

@@ -164,7 +164,6 @@ test('retention deletes the rows of expired messages, and a compaction follows',
   const compact = t.mock.method(SimulatedEngine.prototype, 'compact');
   const disk = new Disk();
   const store = await disk.send({ ...ROCKSDB, fileReservedTime: 0 }, 'T', 300);
-  for (const name of disk.fs.list(`${ROOT}/commitlog`)) disk.fs.setModified(`${ROOT}/commitlog/${name}`, 0);
   store.retention.request();
   for (let minutes = 0; compact.mock.callCount() === 0; minutes++) {
     assert.ok(minutes < 200);

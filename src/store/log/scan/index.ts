@@ -5,5 +5,5 @@ export { isPlaceholder, type Lost, minBytes, type Placeholder, placeholderBytes 
 export { bytesAt, type DamagedRun, damagedRun, frameAt, isFiller, nextIntact, recordLike } from './resync.ts';
 export { type ScanResult, scanLog, scanProgress } from './scan-log.ts';
 export { ScanPool } from './scan-pool.ts';
-export { STORE_TIME_HEAD_BYTES, storeTimeIn } from './store-time.ts';
+export { firstStoreTime, STORE_TIME_HEAD_BYTES, storeTimeIn } from './store-time.ts';
 export { hasLostBytes, looksTorn } from './torn-records.ts';

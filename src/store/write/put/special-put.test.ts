@@ -207,7 +207,7 @@ test('the quota counts light queues that came from a master, and not those that 
   assert.equal(third(), PutMessageStatus.LMQ_CONSUME_QUEUE_NUM_EXCEEDED);
 
   for (let i = 0; i < 5; i++) await b.put('T', {}, 5000);
-  b.fs.setModified(`${ROOT}/commitlog/${'0'.repeat(20)}`, 0);
+  b.store.config.fileReservedTime = 0;
   b.store.retention.request();
   await until(() => b.store.watermarks.minimum > 0);
   assert.equal(await b.store.retention.removeExpiredQueues(() => true), 2);

@@ -1,0 +1,74 @@
+// Dates a file of the log by its messages. RocketMQ goes by the file's modification time, which says little: a copy
+// renews it, and on Windows the writes to a mapped file leave it as it was when the file was created.
+//
+// Finding the last record of a file would take a scan. But a file is closed when the first record of the next one is
+// stored, so that record gives its date.
+
+import { attempt } from '../../common/index.ts';
+import type { LogDispatcher } from '../derived/dispatch/index.ts';
+import type { CommitLog } from '../log/commit-log/index.ts';
+import { firstStoreTime } from '../log/scan/index.ts';
+import type { SegmentFile } from '../log/segment/index.ts';
+
+/**
+ * Returns when the first of some consecutive files was closed, or undefined if no record tells. `firstTimes` has the
+ * store time of each file's first record, unless that is unreadable. `knownTimes` are those of any other records up to
+ * the end of the first file. They matter if the clock was set back before the next file began.
+ */
+export function closedAt(
+  firstTimes: Iterable<number | undefined>,
+  nowMs: number,
+  knownTimes: readonly number[] = [],
+): number | undefined {
+  // A time in the future is from a clock that has been set back since. It must not keep the whole log until that day.
+  const isPast = (time: number | undefined): time is number => time !== undefined && time <= nowMs;
+  let upToEnd: number[] | undefined;
+  for (const time of firstTimes) {
+    if (upToEnd === undefined) upToEnd = [time, ...knownTimes].filter(isPast);
+    else if (isPast(time)) return Math.max(time, ...upToEnd);
+  }
+  return undefined;
+}
+
+interface FileAgeDependencies {
+  readonly log: CommitLog;
+  readonly dispatcher: LogDispatcher;
+}
+
+export class FileAge {
+  readonly #deps: FileAgeDependencies;
+  /** The head of a file is read only once, unless a truncation may have changed it. */
+  #firstTimes = new WeakMap<SegmentFile, number>();
+  #cuts = 0;
+
+  constructor(deps: FileAgeDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Returns the date of the log's oldest file. It is Infinity as long as that is not known. */
+  ofOldest(nowMs: number): number {
+    const { log, dispatcher } = this.#deps;
+    const { end } = log.files[0]!;
+    if (log.files.length < 2) return Number.POSITIVE_INFINITY;
+    const stretches = dispatcher.times.stretches(log.minimum);
+    const ended = stretches.filter((_, at) => (stretches[at + 1]?.start ?? Number.POSITIVE_INFINITY) <= end);
+    const knownTimes = ended.map(({ newest }) => newest);
+    return closedAt(this.#times(end), nowMs, knownTimes) ?? Number.POSITIVE_INFINITY;
+  }
+
+  *#times(end: number): Generator<number | undefined> {
+    const { log, dispatcher } = this.#deps;
+    if (this.#cuts !== log.cuts) this.#firstTimes = new WeakMap();
+    this.#cuts = log.cuts;
+    for (const file of log.files) if (file.base < log.committed) yield this.#firstTimeOf(file);
+    // The newest record stands in if no later file begins with a usable one.
+    if (dispatcher.dispatched >= end) yield dispatcher.lastStoreTimestamp || undefined;
+  }
+
+  #firstTimeOf(file: SegmentFile): number | undefined {
+    const read = (head: Uint8Array) => file.handle().readSync(head, 0, head.length, 0);
+    const time = this.#firstTimes.get(file) ?? attempt(() => firstStoreTime(file.base, read));
+    if (time !== undefined) this.#firstTimes.set(file, time);
+    return time;
+  }
+}
