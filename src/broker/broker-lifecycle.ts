@@ -144,6 +144,9 @@ export class BrokerLifecycle {
     const { timer, transactions } = this.#parts.context;
     const ofDuties: ConfigManager[] = [schedule.offsets, timer.metrics, transactions.metrics];
     for (const service of this.#services.values()) service.start();
+    // A cold tier may still have the messages of missing files, and does not know that until its bucket answers.
+    const { backup, store } = this.#parts.context;
+    if (backup?.cold === undefined) store.retention.announceMissing();
     this.#timers.push(
       ...watchCertificates(this.#parts.server.tls, peerClock, findings),
       clock.every(config.flushConsumerOffsetInterval, () => {

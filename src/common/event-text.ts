@@ -6,6 +6,7 @@ import { countOf, listText, timeText } from './units.ts';
 const OUTCOMES: Readonly<Record<LossKind, string>> = {
   'expired-unread': 'expired unread',
   'deleted-for-space': 'deleted unread',
+  'deleted-externally': 'deleted unread',
   skipped: 'skipped',
   parked: 'parked, and not delivered',
   discarded: 'discarded',

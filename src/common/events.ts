@@ -5,6 +5,7 @@
 export const LOSS_KINDS = [
   'expired-unread',
   'deleted-for-space',
+  'deleted-externally',
   'skipped',
   'parked',
   'discarded',

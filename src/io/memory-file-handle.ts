@@ -92,6 +92,13 @@ export class MemoryFileHandle implements FileHandle {
     return this.node.seen.length;
   }
 
+  isReplaced(): boolean {
+    this.#require('look at', false);
+    const named = this.#disk.stat(this.path);
+    if (named === undefined) throw ioError('look at', this.path, 'ENOENT');
+    return named.id !== this.#disk.idOf(this.node);
+  }
+
   close(): void {
     if (!this.#open) return;
     this.#open = false;

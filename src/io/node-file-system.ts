@@ -123,9 +123,28 @@ class NodeFileHandle implements FileHandle {
     return withIoError('look at', this.path, () => fs.fstatSync(this.fd).size);
   }
 
+  isReplaced(): boolean {
+    return withIoError('look at', this.path, () => {
+      if (isAtPath(this.fd, this.path)) return false;
+      // Some file systems invent their inode numbers. There, even a file that has just been opened differs from its path.
+      const fresh = fs.openSync(this.path, FLAGS.read);
+      try {
+        return isAtPath(fresh, this.path) && !isAtPath(this.fd, this.path);
+      } finally {
+        fs.closeSync(fresh);
+      }
+    });
+  }
+
   close(): void {
     fs.closeSync(this.fd);
   }
+}
+
+function isAtPath(fd: number, path: string): boolean {
+  // The ids of Windows may be too large for a number.
+  const [open, named] = [fs.fstatSync(fd, { bigint: true }), fs.statSync(path, { bigint: true })];
+  return open.ino === named.ino && open.dev === named.dev;
 }
 
 const FLAGS: Record<OpenMode, number> = {

@@ -75,6 +75,7 @@ function unchangeable(real: FileSystem, refuse: (path: string) => never): FileSy
       refusesCachedReads: () => file.refusesCachedReads(),
       readNoMore: () => file.readNoMore(),
       size: () => file.size(),
+      isReplaced: () => file.isReplaced(),
       close: () => file.close(),
       syncSync: nothing,
       sync: (done) => queueMicrotask(() => done(undefined)),

@@ -56,6 +56,11 @@ export class FileAge {
     return closedAt(this.#times(end), nowMs, knownTimes) ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Returns the date of the file that came before the oldest. It is 0 if that is not known. */
+  beforeOldest(): number {
+    return this.#firstTimeOf(this.#deps.log.files[0]!) ?? 0;
+  }
+
   *#times(end: number): Generator<number | undefined> {
     const { log, dispatcher } = this.#deps;
     if (this.#cuts !== log.cuts) this.#firstTimes = new WeakMap();

@@ -15,6 +15,8 @@ export interface Removal {
   readonly end: number;
   /** The disk is so full that the file goes although it is not expired, or although somebody needs it. */
   readonly forced: boolean;
+  /** Another program has deleted the files already. Such a removal is `forced` too. */
+  readonly isExternal?: boolean;
   /** If the file is not removed yet but soon will be, this says when ("in 5 h"). Nothing is counted then. */
   readonly soon?: string;
   /**
@@ -23,6 +25,12 @@ export interface Removal {
   readonly what?: string;
   /** These queues will begin later. */
   readonly moves: readonly QueueMove[];
+}
+
+/** The oldest files that the log had when the queues' bounds were last saved, and that a start has not found. */
+export interface MissingFiles extends Pick<Removal, 'start' | 'end' | 'moves'> {
+  /** Whether the bounds are from a graceful shutdown. Otherwise retention may have removed the files afterwards. */
+  readonly isCertain: boolean;
 }
 
 /**
@@ -55,6 +63,6 @@ export interface RetentionCounts {
   forcedFiles: number;
   queueFiles: number;
   indexFiles: number;
-  /** How much each floor, by its name, has lost because the disk was full. */
+  /** How much each floor, by its name, has lost to forced removals. */
   readonly lost: Map<string, number>;
 }

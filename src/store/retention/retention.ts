@@ -7,6 +7,8 @@
 //                                                          ├─► does a floor (removal.ts) need it? who has not read it?
 //                                                          └─► leave the log, wait for readers, remove the file
 //
+// A file that another program has deleted (file-watch.ts) takes the same steps, at once.
+//
 // The next file is considered only when the first is durably gone, so no stop can leave a hole in the log. The newest
 // file stays. So do files with messages that are not durable in the queues, because those queues would begin at 0
 // again. The log and its queues get their new beginnings in the same step, so that no reader sees one without the
@@ -29,16 +31,18 @@ import type { FileSystem } from '../../io/index.ts';
 import type { ConsumeQueue } from '../derived/consume-queue/index.ts';
 import type { LogDispatcher, LogParts } from '../derived/dispatch/index.ts';
 import type { IndexService } from '../derived/index-file/index.ts';
+import type { LogFolders } from '../log/disks/index.ts';
 import type { SegmentFile } from '../log/segment/index.ts';
 import type { TieredReads } from '../read/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { type Checkpointer, DiskLevel, type DiskMonitor } from '../write/flush/index.ts';
 import type { MessageAppender } from '../write/put/index.ts';
 import { FileAge } from './file-age.ts';
+import { FileWatch } from './file-watch.ts';
 import { DiskGrace, type DiskLimits } from './grace.ts';
 import { isTimeToDelete } from './hours.ts';
 import { beginsBelow, findQueueStart, type QueueStart } from './queue-minimum.ts';
-import type { QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFloor } from './removal.ts';
+import type { MissingFiles, QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFloor } from './removal.ts';
 
 /**
  * A look is one check for files to remove, made every cleanResourceInterval. As in RocketMQ, the first one comes a
@@ -55,6 +59,8 @@ export interface RetentionDependencies extends LogParts {
   readonly findings: Findings;
   readonly failStop: FailStop;
   fs: FileSystem;
+  folders: LogFolders;
+  missing: MissingFiles | undefined;
   /** The settings are read at each use, since most may change while the store runs. */
   config: MessageStoreConfig;
   index: IndexService | undefined;
@@ -82,6 +88,7 @@ export class Retention {
   /** Whether `obstacle` says that the file is still needed. Otherwise its removal has failed. */
   isStillNeeded = false;
   readonly grace: DiskGrace;
+  readonly watch: FileWatch;
   readonly #deps: RetentionDependencies;
   readonly #age: FileAge;
   readonly #warnings: RateLimitedWarning;
@@ -101,6 +108,8 @@ export class Retention {
   /** This file has left the log and is still on disk. */
   #dropped: { file: SegmentFile; since: number; retryAt: number } | undefined;
   #forecastAt: number | undefined;
+  /** What another program has deleted while the store was closed. */
+  #deletedBeforeStart: Removal | undefined;
   /** The log's minimum up to which queue and index files have been removed. */
   #cleanedTo = -1;
 
@@ -109,11 +118,14 @@ export class Retention {
     this.#waiter = new Waiter(deps.clock);
     this.#age = new FileAge(deps);
     this.grace = new DiskGrace(deps);
+    this.watch = new FileWatch(deps, () => this.#run('log', () => this.#followDeletions()));
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   start(): void {
-    const { clock, config } = this.#deps;
+    const { clock, config, missing } = this.#deps;
+    if (missing !== undefined) this.#noteMissing(missing);
+    this.watch.start();
     this.#timer = clock.after(FIRST_CHECK_MS, () => {
       this.#check();
       this.#timer = clock.every(config.cleanResourceInterval, () => this.#check());
@@ -127,6 +139,7 @@ export class Retention {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
+    this.watch.stop();
     this.#waiter.wakeAll();
     await Promise.all(this.#lanes.values());
   }
@@ -170,6 +183,31 @@ export class Retention {
   /** Notifies the listener that a source of older messages is removing messages. */
   announce(removal: Removal): void {
     this.#listener(removal);
+  }
+
+  /**
+   * Notifies the listener of the files that another program has deleted while the store was closed. Call this once,
+   * before any consumer moves its offset past their messages.
+   */
+  announceMissing(): void {
+    const removal = this.#deletedBeforeStart;
+    this.#deletedBeforeStart = undefined;
+    if (removal !== undefined && !this.#deps.older.holds(removal.start, removal.end)) this.#listener(removal);
+  }
+
+  #noteMissing({ isCertain, ...missing }: MissingFiles): void {
+    const { clock, config, disk, log } = this.#deps;
+    if (!isCertain) {
+      const isExpired = this.#age.beforeOldest() + config.fileReservedTime * HOUR_MS <= clock.now();
+      const isSurplus = log.committed - missing.end >= (config.gantryLocalReservedBytes || Infinity);
+      if (isExpired || isSurplus || disk.probe() >= DiskLevel.EXPIRED) return;
+    }
+    this.#deletedBeforeStart = { ...missing, forced: true, isExternal: true };
+    this.#warnOfDeletion(`the CommitLog from ${missing.start} to ${missing.end}`);
+  }
+
+  #warnOfDeletion(what: string): void {
+    this.#deps.logger.warn(`another program has deleted ${what}; the log goes on without those messages`);
   }
 
   #floorsOf(start: number, end: number): RetentionFloor[] {
@@ -237,9 +275,7 @@ export class Retention {
     const { clock, config, disk } = this.#deps;
     const requested = this.#requested > 0;
     if (requested) this.#requested--;
-    if (this.#dropped !== undefined && (clock.monotonic() < this.#dropped.retryAt || !(await this.#removeDropped()))) {
-      return;
-    }
+    if (this.#dropped !== undefined && !(await this.#retryDropped())) return;
     this.obstacle = undefined;
     const level = requested ? undefined : disk.probe();
     this.#skipsGrace = level === undefined || level >= DiskLevel.FORCED;
@@ -252,6 +288,20 @@ export class Retention {
       // Queue and index files are removed while the next log file is considered.
       this.#run('derived', () => this.#cleanDerived());
     }
+  }
+
+  /** Takes the files that another program has deleted out of the log. */
+  async #followDeletions(): Promise<void> {
+    if (this.#dropped !== undefined && !(await this.#retryDropped())) return;
+    while (!this.#stopped && this.watch.isOldestDeleted() && (await this.#removeFirst())) {
+      this.#run('derived', () => this.#cleanDerived());
+      // The flush saves the new minimum, so that a start after a crash does not report the same files again.
+      if (!this.watch.isOldestDeleted()) this.#deps.checkpointer.flush();
+    }
+  }
+
+  async #retryDropped(): Promise<boolean> {
+    return this.#deps.clock.monotonic() >= this.#dropped!.retryAt && (await this.#removeDropped());
   }
 
   /**
@@ -278,7 +328,9 @@ export class Retention {
     const { log, checkpointer, config, disk, dispatcher, failStop } = this.#deps;
     const file = log.files[0]!;
     // Unlike RocketMQ, which removes up to deleteFileBatchMax files by force, this measures the disk before each file.
-    const forced = config.cleanFileForciblyEnable && disk.probe() >= DiskLevel.FORCED;
+    const isDiskFull = config.cleanFileForciblyEnable && disk.probe() >= DiskLevel.FORCED;
+    const isExternal = this.watch.isOldestDeleted();
+    const forced = isDiskFull || isExternal;
     const expired = this.#timeLeft() <= 0 || this.#isSurplus(file);
     if (log.files.length < 2 || !(expired || forced)) return false;
     if (!(await checkpointer.makeDurable(file.end))) return false;
@@ -289,14 +341,16 @@ export class Retention {
     // From here to the end of this step there must be no `await`.
     if (this.#stopped || log.files.length < 2 || log.files[0] !== file || checkpointer.durableTo < file.end)
       return false;
-    const removal = this.#removalOf(file, forced, starts);
+    if (isExternal && !this.watch.isOldestDeleted()) return false;
+    const removal = { ...this.#removalOf(file, forced, starts), isExternal };
     if (!this.#mayGo(removal)) return false;
     assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', failStop);
     if (!this.#deps.older.holds(file.base, file.end)) this.#listener(removal);
     log.dropFirst();
     for (const { queue, start } of starts) moveMinimum(queue, start);
     this.#moveOtherKinds(log.minimum, starts);
-    if (!expired) this.counts.forcedFiles++;
+    if (isExternal) this.#warnOfDeletion(file.path);
+    else if (!expired) this.counts.forcedFiles++;
     this.#dropped = { file, since: this.#deps.clock.monotonic(), retryAt: 0 };
     return await this.#removeDropped();
   }
@@ -399,10 +453,8 @@ export class Retention {
         return false;
       }
       this.counts.lost.set(floor.name, (this.counts.lost.get(floor.name) ?? 0) + needed);
-      this.#warnings.warn(
-        `lost ${floor.name}`,
-        `${where} goes since the disk is full, ${amount} are still needed by ${floor.name}`,
-      );
+      const fate = removal.isExternal ? 'was deleted by another program' : 'goes since the disk is full';
+      this.#warnings.warn(`lost ${floor.name}`, `${where} ${fate}, ${amount} are still needed by ${floor.name}`);
     }
     return true;
   }

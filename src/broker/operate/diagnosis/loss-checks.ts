@@ -12,6 +12,7 @@ const SEND_AGAIN = 'If you still need the messages, send them again from the sys
 const ADVICE: Readonly<Record<LossKind, string>> = {
   'expired-unread': `${SEND_AGAIN} Raise fileReservedTime, or run "gantry groups silence GROUP" if the group is abandoned.`,
   'deleted-for-space': `${SEND_AGAIN} Add disk space, or set cleanFileForciblyEnable=false.`,
+  'deleted-externally': `${SEND_AGAIN} Find the job or the person that deletes files in the store. Only the broker may do that.`,
   skipped: 'Give all consumers of the group the same subscription. "gantry reset" delivers the messages again.',
   parked:
     '"gantry transactions list --parked" lists the transactions that the broker ' +

@@ -52,7 +52,8 @@ export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
       text: `The broker refuses all sends: ${reason}.`,
       advice: isReadOnly
         ? 'Run "gantry config set brokerPermission 6".'
-        : 'Sends resume when the cause is gone. If an fsync has failed, check the disk and restart the broker.',
+        : 'Sends resume when the cause is gone. If an fsync has failed, or another program has changed the files ' +
+          'of the store, check the disk and restart the broker.',
     };
   } else if (refused > 0) {
     const causes = Object.keys(broker.refusals);

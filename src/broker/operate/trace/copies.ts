@@ -167,7 +167,8 @@ export class Search {
       (topic === undefined ? store.watermarks.minimum > 0 : usedQueues(this.#context, topic).some(isShortened))
     ) {
       const isUnread = (event: RecordedEvent): boolean =>
-        ['expired-unread', 'deleted-for-space'].includes(event.kind) && (topic ?? event.topic) === event.topic;
+        ['expired-unread', 'deleted-for-space', 'deleted-externally'].includes(event.kind) &&
+        (topic ?? event.topic) === event.topic;
       const more = this.#context.history.all().some(isUnread)
         ? ' Some of them had not been consumed; see "gantry events".'
         : '';

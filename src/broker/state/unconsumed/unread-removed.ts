@@ -182,7 +182,11 @@ export class UnreadRemoved implements RetentionFloor {
   }
 }
 
-function recordLoss(recordEvent: RecordEvent, { forced }: Removal, unread: Unread): void {
+function recordLoss(recordEvent: RecordEvent, { forced, isExternal }: Removal, unread: Unread): void {
+  if (isExternal) {
+    const text = 'Another program has deleted the oldest files of the CommitLog.';
+    return recordEvent({ kind: 'deleted-externally', text, ...unread });
+  }
   const before =
     unread.topic === dlqTopic(unread.group) ? 'anybody had replayed these dead letters' : 'the group had consumed them';
   const [kind, text] = forced

@@ -469,6 +469,7 @@ export const CHINESE = {
   silenced: '已静默',
   'expired unread': '未消费即过期',
   'deleted for space': '因磁盘不足删除',
+  'deleted by another program': '被其他程序删除',
   discarded: '已丢弃',
   'possibly lost': '可能丢失',
   'offsets reset': '位点已重置',

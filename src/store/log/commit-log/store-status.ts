@@ -9,13 +9,14 @@
 
 import type { GantryError } from '../../../common/index.ts';
 
-export type FailureCause = 'sync' | 'write' | 'shortened' | 'truncation' | 'queues' | 'invariant';
+export type FailureCause = 'sync' | 'write' | 'shortened' | 'replaced' | 'truncation' | 'queues' | 'invariant';
 
 /** The error of a broken invariant describes itself. */
 const DESCRIPTIONS: Record<Exclude<FailureCause, 'invariant'>, string> = {
   sync: 'a sync of the CommitLog failed',
   write: 'a failed write of the CommitLog cannot be undone',
   shortened: 'a file of the CommitLog was shortened',
+  replaced: 'another program has moved, deleted or replaced the CommitLog',
   truncation: 'a truncation of the CommitLog failed halfway',
   queues: 'the ConsumeQueues could not be rebuilt',
 };

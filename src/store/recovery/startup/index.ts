@@ -5,4 +5,4 @@ export { type RecoveryReport, Stopwatch } from './report.ts';
 export { SAVE_EVERY_MS } from './save-progress.ts';
 export { type ScanLimit, scanSince } from './scan-since.ts';
 export { startStore } from './start.ts';
-export { findQueues, readNotes, type SavedStore, type StartDependencies } from './survey.ts';
+export { type FoundStore, findQueues, readNotes, type SavedStore, type StartDependencies } from './survey.ts';

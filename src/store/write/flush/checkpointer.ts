@@ -103,6 +103,8 @@ export class Checkpointer {
   /** The positions of dispatch and index when the last thorough flush began. */
   #covered = -1;
   #coveredIndex = -1;
+  /** Where the log began at that time. */
+  #coveredMinimum = -1;
   /** A flush or a sync of pages is running, or `pause` keeps them from starting. */
   #isBusy = false;
   readonly #whenIdle: Array<() => void> = [];
@@ -166,9 +168,11 @@ export class Checkpointer {
     });
   }
 
-  /** Tells whether nothing was dispatched since the last thorough flush. */
+  /** Tells whether nothing was dispatched or removed since the last thorough flush. */
   #isCovered(): boolean {
-    const { dispatcher, queueStores } = this.#deps;
+    const { dispatcher, log, queueStores } = this.#deps;
+    // The bounds must follow retention, or a start after a crash could blame another program for its removals.
+    if (log.minimum !== this.#coveredMinimum) return false;
     return (
       dispatcher.dispatched === this.#covered && dispatcher.indexed === this.#coveredIndex && queueStores.isDurable
     );
@@ -221,7 +225,8 @@ export class Checkpointer {
   async #flushAndCheckpoint(): Promise<void> {
     const { queueStores, index, log, dispatcher, compaction } = this.#deps;
     const { lastStoreTimestamp, lastPhysicalOffset, dispatched, indexed } = dispatcher;
-    dispatcher.times.dropBelow(log.minimum);
+    const { minimum } = log;
+    dispatcher.times.dropBelow(minimum);
     const times = dispatcher.times.saved;
     const compactionFlush = compaction === undefined || compaction.isEmpty ? true : compaction.flush();
 
@@ -238,6 +243,7 @@ export class Checkpointer {
     this.trouble = undefined;
     this.#covered = waitsForCompaction ? -1 : dispatched;
     this.#coveredIndex = indexed;
+    this.#coveredMinimum = minimum;
     this.durableTo = Math.max(this.durableTo, dispatched);
     if (waitsForCompaction) return;
     this.#publish(lastStoreTimestamp, lastPhysicalOffset);

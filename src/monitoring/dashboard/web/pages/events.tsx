@@ -15,6 +15,7 @@ const SPANS: Array<[minutes: string, label: Phrase]> = [
 const KINDS: Record<string, Phrase> = {
   'expired-unread': 'expired unread',
   'deleted-for-space': 'deleted for space',
+  'deleted-externally': 'deleted by another program',
   skipped: 'skipped',
   parked: 'transaction parked',
   discarded: 'discarded',
