@@ -1,6 +1,7 @@
 // Findings of `gantry doctor` that need a cluster. Each test begins with one that it calls healthy.
 
 import assert from 'node:assert/strict';
+import type { Broker } from '../../../src/broker/index.ts';
 import { PushConsumer } from '../../../src/client/index.ts';
 import type { NameServer } from '../../../src/cluster/namesrv/index.ts';
 import { RequestCode, ResponseCode, toJsonBytes } from '../../../src/remoting/index.ts';
@@ -115,8 +116,15 @@ scenario('a slave that gets the log but not the tables says so', PAIR, async (s)
   await lacks(s, 'snapshot-not-copied');
   slave.replaceDisk();
   slave.start();
-  await s.sees('snapshot-not-copied', slave);
+  await s.until(async () => (await s.findings(slave)).some(({ text }) => text.includes('it cannot be asked whether')));
+  let isRefusing = true;
+  (master.server as Broker).server.setGate((request, handle) => {
+    if (!isRefusing || request.code !== RequestCode.GANTRY_GET_STATE_CHANGES) handle(request);
+    else request.respond(ResponseCode.SYSTEM_BUSY, 'refused by the test');
+  });
   heal();
+  await s.sees('snapshot-not-copied', slave);
+  isRefusing = false;
   await s.healthy();
 });
 

@@ -1,6 +1,6 @@
 // Follows one master as its slave. RocketMQ calls this DefaultHAClient and AutoSwitchHAClient.
 //
-//   connect ─► with elections: cut by epoch ─► ask for our last record ─► compare ─► append what follows
+//   connect ─► is it our master? ─► with elections: cut by epoch ─► ask for our last record ─► compare ─► append the rest
 //
 // By contrast, a RocketMQ slave asks only for what follows the end of its own log, and so appends to a log that may not
 // be the master's. If the first record differs, the next connection asks for an earlier place. That works with a Java
@@ -14,6 +14,8 @@
 // - the master has removed what the slave needs next ─► the master sends it from its bucket. If no bucket has it, the
 //   slave keeps its log, and says that its store must be emptied or copied.
 // - that bucket cannot be read ─► the master closes without a heartbeat, and logs why. The slave connects again.
+// - the master does not answer at its port for clients, so the connection is not proved (master-proof.ts) ─► a log with
+//   records goes on if its last one matches, and is never truncated. An empty log waits.
 // - an epoch has no messages ─► it and the next are both saved, with the same start. RocketMQ does not save the next.
 
 import {
@@ -29,6 +31,7 @@ import type { MessageStore } from '../../../store/index.ts';
 import { commonEnd, type Epoch, follows, LogComparer, withEnds } from '../../../store/log/history/index.ts';
 import type { EpochFile } from './epoch-file.ts';
 import { MasterLink, type Piece } from './master-link.ts';
+import { type Check, MasterProof, type Peer, type Witness } from './master-proof.ts';
 import type { HANetwork } from './network.ts';
 import { PASSING_TROUBLE_MS } from './passing-trouble.ts';
 
@@ -54,6 +57,8 @@ export interface FollowerOptions extends BaseDependencies {
   masterMinimum?: (() => Promise<number | undefined>) | undefined;
   /** Returns another address of the master that advertises `address`, after checking that it leads to that master. */
   ownAddress?: ((address: string) => Promise<string | undefined>) | undefined;
+  /** Returns the broker that must be at the other end of a connection to `address`, if that is known. */
+  witness?: ((address: string) => Witness | undefined) | undefined;
   /** This exists only with elections. */
   election: { epochs: EpochFile; brokerId: number } | undefined;
 }
@@ -106,6 +111,9 @@ export class Follower {
   #dialed: string;
   /** The last connection that has appended. */
   #followedOver: MasterLink | undefined;
+  readonly #proof: MasterProof;
+  /** What is known of the peer of the present connection. It is undefined until the master has been asked. */
+  #peer: Peer | undefined;
 
   /** Begins when `ready` resolves. */
   constructor(options: FollowerOptions, address: string, ready: Promise<void>) {
@@ -113,6 +121,7 @@ export class Follower {
     this.#store = options.store;
     this.#warnings = new RateLimitedWarning(options.clock, options.logger);
     this.#pauses = new Waiter(options.clock);
+    this.#proof = new MasterProof(options.clock, this.#pauses);
     this.address = address;
     this.#dialed = address;
     this.#troubleSince = options.clock.monotonic();
@@ -183,7 +192,8 @@ export class Follower {
   /**
    * Waits before the next connection, and returns its address. The master's own address is used in place of the
    * advertised address only if the master confirms it during this pause. So a master that is down delays nothing, and
-   * an address that has changed hands is never used.
+   * an address that has changed hands is never used. But if the advertised address leads to another broker, the pause
+   * lasts until the master has answered.
    */
   async #pause(seeksOwnAddress: boolean): Promise<string> {
     let own: string | undefined;
@@ -192,6 +202,9 @@ export class Follower {
       own = found;
     });
     await this.#pauses.sleep(this.#backOff.failed());
+    if (seeking !== undefined && this.#peer === 'foreign' && !this.#isStopped) {
+      await this.#pauses.sleep(this.#store.config.haHousekeepingInterval, seeking);
+    }
     return own ?? this.address;
   }
 
@@ -207,11 +220,15 @@ export class Follower {
   async #connect(search: Search): Promise<Search> {
     const { network, clock, election } = this.#options;
     const { config, replication } = this.#store;
+    this.#peer = undefined;
     await replication.settle();
+    if (this.#isStopped) return {};
+    const check = await this.#proof.prepare(this.#options.witness?.(this.address));
     if (this.#isStopped) return {};
     const link = new MasterLink({ network, clock, config, elected: election !== undefined }, this.#dialed);
     this.link = link;
     try {
+      await this.#checkPeer(link, check);
       if (election !== undefined) await this.#cutByEpoch(link, election.epochs, election.brokerId);
       const { minimum, wrote } = this.#store.watermarks;
       return await (wrote === minimum ? this.#beginEmpty(link, search) : this.#locate(link, search));
@@ -222,6 +239,24 @@ export class Follower {
       this.#hasBegunTogether = false;
       link.closed('this slave connects again');
     }
+  }
+
+  async #checkPeer(link: MasterLink, check: Check): Promise<void> {
+    this.#peer = await check(link);
+    if (this.#peer === 'foreign') {
+      this.#proof.failed();
+      const advice = 'give each broker of a host its own haListenPort, or set brokerIP2';
+      throw new GantryError('RESPONSE', `it has not seen this connection, which may lead to another broker; ${advice}`);
+    }
+    const { minimum, wrote } = this.#store.watermarks;
+    if (wrote === minimum) this.#expectProof();
+  }
+
+  #expectProof(): void {
+    if (typeof this.#peer !== 'object') return;
+    const { unanswered } = this.#peer;
+    this.#proof.failed();
+    throw new GantryError('REMOTING_CLOSED', `it cannot be asked whether this connection leads to it: ${unanswered}`);
   }
 
   async #cutByEpoch(link: MasterLink, own: EpochFile, brokerId: number): Promise<void> {
@@ -245,6 +280,7 @@ export class Follower {
   }
 
   async #cut(offset: number): Promise<Search> {
+    this.#expectProof();
     const { minimum, wrote } = this.#store.watermarks;
     // If the epochs say that the master has all of this log, and a record differs all the same, then our record is
     // damaged.

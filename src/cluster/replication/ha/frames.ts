@@ -51,6 +51,13 @@ export class Gatherer {
     if (this.isWhole) this.#length = 0;
     return count;
   }
+
+  /** Begins again if exactly these bytes have been collected, and returns whether it did. */
+  drop(bytes: Uint8Array): boolean {
+    if (this.#length === 0 || Buffer.compare(this.#bytes.subarray(0, this.#length), bytes) !== 0) return false;
+    this.#length = 0;
+    return true;
+  }
 }
 
 export function encodeHello({ brokerId, syncFromLastFile, asyncLearner }: Hello): Uint8Array {

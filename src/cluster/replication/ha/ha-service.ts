@@ -35,6 +35,8 @@ export interface HAOptions extends BaseDependencies {
   masterMinimum?: FollowerOptions['masterMinimum'];
   /** Finds another address of the master. Without this, a slave tries only the advertised address. */
   ownAddress?: FollowerOptions['ownAddress'];
+  /** Reaches the master by another way. Without this, a slave follows whoever answers at the address. */
+  witness?: FollowerOptions['witness'];
 }
 
 export abstract class HAService {
@@ -56,9 +58,19 @@ export abstract class HAService {
   #isClosed = false;
 
   protected constructor(options: HAOptions, epochs?: EpochFile) {
-    const { store, clock, logger, failStop, network = tcpNetwork, readOlder, masterMinimum, ownAddress } = options;
+    const {
+      store,
+      clock,
+      logger,
+      failStop,
+      network = tcpNetwork,
+      readOlder,
+      masterMinimum,
+      ownAddress,
+      witness,
+    } = options;
     this.store = store;
-    this.#options = { store, clock, logger, failStop, network, readOlder, masterMinimum, ownAddress };
+    this.#options = { store, clock, logger, failStop, network, readOlder, masterMinimum, ownAddress, witness };
     this.#epochs = epochs;
     this.#warnings = new RateLimitedWarning(clock, logger);
     this.#tickedAt = clock.monotonic();
@@ -94,6 +106,11 @@ export abstract class HAService {
   async listen(host: string | undefined, port: number): Promise<number> {
     this.#listener = await this.#options.network.listen(host, port, (socket) => this.#accept(socket));
     return this.#listener.port;
+  }
+
+  /** Tells whether a new connection has brought this token. It is true only once. */
+  takeToken(token: Uint8Array): boolean {
+    return [...this.#connections].some((connection) => connection.takeToken(token));
   }
 
   /** Call this before the store is closed. */

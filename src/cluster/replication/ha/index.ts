@@ -2,6 +2,7 @@ export { AutoSwitchHAService } from './auto-switch-ha-service.ts';
 export { DefaultHAService } from './default-ha-service.ts';
 export { EpochFile, epochFilePath } from './epoch-file.ts';
 export type { HAOptions } from './ha-service.ts';
+export { TOKEN_BYTES, type Witness } from './master-proof.ts';
 export {
   guardedNetwork,
   type HANetwork,

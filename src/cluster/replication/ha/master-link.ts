@@ -133,6 +133,23 @@ export class MasterLink implements HAReceiver {
     } else if (this.#acked >= 0 && now - this.wroteAt >= haSendHeartbeatInterval) this.#report(this.#acked);
   }
 
+  sendToken(token: Uint8Array): void {
+    this.#socket.write(token);
+  }
+
+  /** Waits for `work`, unless the connection ends first. */
+  async whileOpen<T>(work: Promise<T>): Promise<T> {
+    let isOver = false;
+    const end = (): void => {
+      isOver = true;
+      this.#wake();
+    };
+    work.then(end, end);
+    while (!isOver) await this.#moreInput();
+    if (this.#failure !== undefined) throw this.#failure;
+    return await work;
+  }
+
   /** Returns the master's epochs and the end of its log. Like all waits here, it rejects when the connection ends. */
   async handshake(hello: Hello): Promise<{ epochs: Epoch[]; end: number }> {
     this.#socket.write(encodeHello(hello));

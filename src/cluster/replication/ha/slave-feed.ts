@@ -127,6 +127,11 @@ export class SlaveFeed implements HAReceiver {
     }
   }
 
+  /** Returns whether the slave has sent this token and nothing else (master-proof.ts). Its first frame may then follow. */
+  takeToken(token: Uint8Array): boolean {
+    return this.next < 0 && this.hello === undefined && this.#input.drop(token);
+  }
+
   closed(reason: string, isRefused = false): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

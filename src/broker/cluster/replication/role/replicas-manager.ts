@@ -107,7 +107,7 @@ export class ReplicasManager implements Elector {
     deps: ControllerRoleDependencies,
     client: RemotingClient,
     network: HANetwork,
-    ownAddress?: HAOptions['ownAddress'],
+    master: Pick<HAOptions, 'ownAddress' | 'witness'> = {},
   ) {
     const { config, fs, logger, failStop, peerClock: clock, role, store } = deps;
     this.#deps = deps;
@@ -127,7 +127,7 @@ export class ReplicasManager implements Elector {
       failStop,
       fs,
       readOlder: deps.backup?.readOlder,
-      ownAddress,
+      ...master,
       alterSyncStateSet: (...spec) => this.#alter(...spec),
       electsUnclean: () => this.#electsUnclean(),
     });

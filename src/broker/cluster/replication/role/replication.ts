@@ -7,6 +7,7 @@ import {
   type AutoSwitchHAService,
   DefaultHAService,
   guardedNetwork,
+  type Witness,
 } from '../../../../cluster/replication/ha/index.ts';
 import { errorText, Rounds, waitFor } from '../../../../common/index.ts';
 import {
@@ -22,6 +23,7 @@ import type { EpochEntry } from '../../../../store/log/history/index.ts';
 import { readInteger, readList, readObject, toInteger } from '../../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import type { Elector } from './elector.ts';
+import { tokenFields, witnessOf } from './link-tokens.ts';
 import type { Registration } from './member.ts';
 import { MemberGroup, type MemberGroupDependencies } from './member-group.ts';
 import { type OwnAddressDependencies, OwnAddresses } from './own-address.ts';
@@ -86,11 +88,14 @@ export class Replication {
     this.#deps = deps;
     this.#registration = registration;
     this.#ownAddresses = ownHosts && new OwnAddresses(deps, ownHosts);
-    const ownAddress = (haAddress: string) => this.#ownAddressOf(haAddress);
+    const ways = {
+      ownAddress: (haAddress: string) => this.#ownAddressOf(haAddress),
+      witness: (haAddress: string) => this.#witnessOf(haAddress),
+    };
     const isElected = store.config.enableControllerMode;
-    this.#replicas = isElected ? new ReplicasManager(deps, client, network, ownAddress) : undefined;
+    this.#replicas = isElected ? new ReplicasManager(deps, client, network, ways) : undefined;
     const master = { masterForks: () => this.#masterForks(), masterMinimum: () => this.#masterMinimum() };
-    const fixed = { store, network, clock, logger, failStop, enableSlaveActingMaster, ownAddress, ...master };
+    const fixed = { store, network, clock, logger, failStop, enableSlaveActingMaster, ...ways, ...master };
     this.ha =
       this.#replicas?.ha ?? new DefaultHAService({ ...fixed, readOlder: deps.backup?.readOlder, leadsLater: true });
     if (this.ha instanceof DefaultHAService && !role.isSlave) this.#copyBack = copyBack(this.ha);
@@ -227,8 +232,20 @@ export class Replication {
     return { gantryLogEnd: store.watermarks.committed, gantryHaAddress: this.haAddress, gantryIncomplete };
   }
 
+  /** The address for clients of the broker whose log this one copies. */
+  get #source(): string | undefined {
+    return this.#copyBack?.lender ?? this.#deps.role.masterAddr;
+  }
+
+  #witnessOf(haAddress: string): Witness | undefined {
+    const { reach, store } = this.#deps;
+    // With haMasterAddress, the operator has said whose log to copy.
+    if (this.#source === undefined || haAddress === store.config.haMasterAddress) return undefined;
+    return witnessOf(new PeerBroker(reach.invoke, this.#source));
+  }
+
   async #ownAddressOf(haAddress: string): Promise<string | undefined> {
-    const peer = this.#copyBack?.lender ?? this.#deps.role.masterAddr;
+    const peer = this.#source;
     return peer === undefined ? undefined : await this.#ownAddresses?.find(peer, haAddress);
   }
 
@@ -249,7 +266,7 @@ export class Replication {
 
   /** A request with `masterHaAddress` announces that the master is back. One without it asks for that address. */
   #exchange(request: Request): void {
-    const { brokerAddress, role, store } = this.#deps;
+    const { brokerAddress, random, role, store } = this.#deps;
     const haAddress = request.header.get('masterHaAddress');
     if (haAddress === undefined) {
       const own = {
@@ -258,7 +275,7 @@ export class Replication {
         masterHaAddress: this.haAddress,
       };
       const fields = { ...(role.isSlave ? this.#offerLog(request) : own), ...this.#ownAddresses?.fieldsFor(request) };
-      return request.respond(ResponseCode.SUCCESS, null, fields);
+      return request.respond(ResponseCode.SUCCESS, null, { ...fields, ...tokenFields(request, random, this.ha) });
     }
     const masterAddr = request.header.get('masterAddress');
     answerLater(request, async (responder) => {
