@@ -5,6 +5,8 @@ import type { Broker } from '../../../src/broker/index.ts';
 import { Producer } from '../../../src/client/index.ts';
 import { HOUR_MS } from '../../../src/common/index.ts';
 import { popRetryTopicV1 } from '../../../src/protocol/index.ts';
+import { storeLetters } from '../../../src/testing/dead-letters.test.support.ts';
+import { BROKER_PORT } from './cluster.ts';
 import { REVIVED_MS } from './master-faults.ts';
 import { createGroup, readQueue } from './model/feature.ts';
 import { type Popped, RawPops } from './raw-pops.ts';
@@ -152,3 +154,26 @@ for (const mode of ['controller', 'dledger', 'single'] as const) {
     });
   }
 }
+
+const ASYNCHRONOUS = { allAckInSyncStateSet: 'false', minInSyncReplicas: '1' };
+scenario(
+  'a dead letter whose copy no slave has stays one',
+  { mode: 'controller', settings: ASYNCHRONOUS },
+  async (s) => {
+    const { admin } = s.operator;
+    const { pops, popped } = await popAll(s, 1);
+    await s.until(() => pops.change(popped[0]!, HOUR_MS / 2, FAILED));
+    await storeLetters(await internalsOfMaster(s), { group: GROUP, topic: TOPIC }, ['kept', 'wanted']);
+    await s.time.sleep(6000);
+    const master = await s.master();
+    for (const slave of await s.slaves()) s.network.cut(slave, master, BROKER_PORT + 1);
+    s.network.forget(({ localPort }) => localPort === BROKER_PORT + 1);
+    const replaying = admin.retryDeadJobs(GROUP, { error: 'wanted' }).catch(() => {});
+    // The change feed runs twice in this time, and the slaves still count as in sync.
+    await s.time.sleep(500);
+    assert.equal((await admin.listDeadJobs(GROUP)).dead, 1);
+    await killMaster(s);
+    await replaying;
+    assert.equal((await s.until(() => admin.listDeadJobs(GROUP).catch(() => undefined))).dead, 2);
+  },
+);

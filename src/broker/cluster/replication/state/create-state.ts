@@ -82,7 +82,8 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     subscriptionKind(deps),
     tableKind(peerClock, 'rollbacks', 'rollbacks by operators', deps.transactions.outcomes.rollbacks),
     tableKind(peerClock, 'cancelled', 'cancelled messages', deps.schedule.cancelled),
-    tableKind(peerClock, 'replayed', 'replayed dead letters', deps.replayed),
+    // A letter must not count as replayed before its copy has arrived. A rollback or a cancellation makes no copy.
+    { ...tableKind(peerClock, 'replayed', 'replayed dead letters', deps.replayed), needsLog: true },
     ...queueKinds({ ...deps, fs, note, beginSnapshot: () => state.beginSnapshot() }),
     ...progressKinds(deps),
     eventKind(peerClock, deps.history),
