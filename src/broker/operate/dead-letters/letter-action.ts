@@ -29,6 +29,10 @@ export interface AskedAction {
   readonly replay: LetterReplay | undefined;
 }
 
+/** The copies of at most so many letters, or bytes of their bodies, are stored together and share a sync. */
+const MAX_WAITING_LETTERS = 256;
+const MAX_WAITING_BYTES = 1024 * 1024;
+
 export class LetterAction {
   /** The offset id of the last copy that has been stored. */
   lastCopyId: string | undefined;
@@ -39,6 +43,9 @@ export class LetterAction {
   /** The letters that this request has replayed or dropped, by the id of their queue. */
   readonly #ranges = new Map<number, LetterRange[]>();
   readonly #firstIds: string[] = [];
+  /** The letters that are chosen for a replay, and whose copies are not stored yet. */
+  #waiting: StoredMessage[] = [];
+  #waitingBytes = 0;
 
   constructor(context: ActionContext, asked: AskedAction, tally: JobTally, position: Position) {
     this.#context = context;
@@ -51,6 +58,9 @@ export class LetterAction {
 
   async change(batch: LetterBatch): Promise<void> {
     const { isPreview, limit, replay } = this.#asked;
+    // A waiting letter counts against the limit only if its topic takes the copy.
+    const mayReachLimit = this.#tally.changed + this.#waiting.length + batch.letters.length > limit;
+    if (mayReachLimit) await this.#replayWaiting();
     const chosen: StoredMessage[] = [];
     for (const letter of batch.letters) {
       const way = await replay?.wayOf(letter);
@@ -60,7 +70,15 @@ export class LetterAction {
     for (const { queueOffset } of chosen) this.#expectRoom(batch, queueOffset);
     if (isPreview) this.#tally.changed += chosen.length;
     else if (replay === undefined) this.#drop(batch.queueId, chosen);
-    else await this.#replay(replay, chosen);
+    else for (const letter of chosen) await this.#replayLater(letter);
+  }
+
+  async #replayLater(letter: StoredMessage): Promise<void> {
+    const isFull = this.#waiting.length >= MAX_WAITING_LETTERS;
+    if (isFull || this.#waitingBytes + letter.body.length > MAX_WAITING_BYTES) await this.#replayWaiting();
+    // The letter's bytes are a part of all that was read with it, which must not stay in memory.
+    this.#waiting.push({ ...letter, body: Buffer.from(letter.body) });
+    this.#waitingBytes += letter.body.length;
   }
 
   /** Counts the ranges that the table would have with one more letter, and refuses the request if they are too many. */
@@ -92,8 +110,12 @@ export class LetterAction {
     for (const letter of letters) this.#note(letter);
   }
 
-  async #replay(replay: LetterReplay, letters: readonly StoredMessage[]): Promise<void> {
-    const results = await replay.store(letters);
+  async #replayWaiting(): Promise<void> {
+    const letters = this.#waiting;
+    if (letters.length === 0) return;
+    this.#waiting = [];
+    this.#waitingBytes = 0;
+    const results = await this.#asked.replay!.store(letters);
     for (const [at, result] of results.entries()) {
       if (result.status === 'rejected') continue;
       if ('left' in result.value) {
@@ -115,10 +137,14 @@ export class LetterAction {
   }
 
   /**
-   * Marks the changed letters as settled. This must be called even if the action has failed, since it may have stored some
-   * copies. The answer to the request waits until the marks are saved and replicated.
+   * Stores the last copies, and marks the changed letters as settled. This must be called even if the action has failed,
+   * since it may have stored some copies. The answer to the request waits until the marks are saved and replicated.
    */
-  async commit(): Promise<void> {
+  commit(): Promise<void> {
+    return this.#replayWaiting().finally(() => this.#settle());
+  }
+
+  async #settle(): Promise<void> {
     const { logger, recordEvent, replayed, role, state, store } = this.#context;
     const { by, group, replay } = this.#asked;
     if (this.#ranges.size === 0) return;

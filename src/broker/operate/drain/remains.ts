@@ -3,6 +3,7 @@
 import { countOf, GantryError, listText, sumBy, timeText } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import {
+  DLQ_GROUP_TOPIC_PREFIX,
   isReviveTopic,
   type Remainder,
   SCHEDULE_TOPIC,
@@ -67,9 +68,11 @@ async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnaps
     kind: 'topic',
     name: topic,
     // The store is asked, because a topic no longer lists the queues that were taken away from it.
-    count: source.store.replication.queues
-      .endsOf(topic)
-      .reduce((sum, { maxOffset, queueId }) => sum + maxOffset - source.store.minOffsetInQueue(topic, queueId), 0),
+    count: sumBy(source.store.replication.queues.endsOf(topic), ({ maxOffset, queueId }) => {
+      const from = source.store.minOffsetInQueue(topic, queueId);
+      if (kind !== 'deadLetter') return maxOffset - from;
+      return source.unconsumed.deadLetters(topic.slice(DLQ_GROUP_TOPIC_PREFIX.length), queueId, from, maxOffset).count;
+    }),
     text: UNREAD[kind],
     // A new retry topic is not stuck: its consumer finds it when it next fetches routes.
     isStuck: kind !== 'retry',

@@ -403,7 +403,7 @@ export class SendMessageProcessor {
         `broker unable to service, until ${start} (startAcceptSendRequestTimeStamp)`,
       );
     }
-    if (request.now >= this.#context.drain.closesAtMs) {
+    if (this.#context.drain.refuses(request.channel, request.now)) {
       const remark = `${config.brokerName} is being drained, and takes no more messages (gantry cluster drain)`;
       return this.#refuse(request, ResponseCode.SERVICE_NOT_AVAILABLE, remark);
     }

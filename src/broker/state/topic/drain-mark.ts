@@ -3,7 +3,7 @@
 //
 // A drained broker registers its queues without the permission to write, so that producers choose other brokers. It
 // still accepts sends until the producers' cached routes have expired, and refuses sends only after that. Unlike
-// brokerPermission=4, a drain lets consumers hand messages back for a retry.
+// brokerPermission=4, a drain lets consumers hand messages back for a retry, and operators replay dead letters.
 
 import { type Findings, GantryError, type Logger, timeText } from '../../../common/index.ts';
 import { type FileSystem, StateFile } from '../../../io/index.ts';
@@ -26,6 +26,7 @@ export class DrainMark {
   closesAtMs: number = Number.POSITIVE_INFINITY;
   readonly #deps: DrainMarkDependencies;
   readonly #file: StateFile;
+  readonly #exempt = new WeakSet<object>();
   #listener: (() => void) | undefined;
 
   constructor(deps: DrainMarkDependencies) {
@@ -64,6 +65,15 @@ export class DrainMark {
     else this.#file.save(`${JSON.stringify({ closesAtMs })}\n`);
     this.#take(closesAtMs ?? Number.POSITIVE_INFINITY);
     this.#deps.changed();
+  }
+
+  /** Lets the sends of one of this broker's own connections through. */
+  exempt(channel: object): void {
+    this.#exempt.add(channel);
+  }
+
+  refuses(channel: object, nowMs: number): boolean {
+    return nowMs >= this.closesAtMs && !this.#exempt.has(channel);
   }
 
   #take(closesAtMs: number): void {
