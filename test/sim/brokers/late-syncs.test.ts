@@ -159,6 +159,19 @@ scenario('repeats of a send-back whose replicas are late make one dead letter', 
   assert.deepEqual(await deadLetters(s), ['job', 'job'], 'another message with the same id and body has its own');
 });
 
+scenario('a master whose disk hangs answers its pops before it loses its role', { mode: 'controller' }, async (s) => {
+  const broker = await s.master();
+  await createGroup(s, GROUP);
+  await s.send(2);
+  stall(s, broker);
+  void send(s, broker, 'late');
+  await s.time.sleep(4900);
+  assert.equal((await ask(s, broker, 'POP_MESSAGE', POP)).code, SUCCESS);
+  assert.equal((await ask(s, broker, 'POP_MESSAGE', POP)).code, SUCCESS);
+  assert.equal(s.cluster.leader, broker);
+  await s.until(() => s.cluster.leader !== broker);
+});
+
 scenario('repeats of a send-back that wait for the save of a new topic make one dead letter', SINGLE, async (s) => {
   const broker = await s.master();
   await createGroup(s, GROUP);

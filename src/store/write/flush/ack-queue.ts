@@ -17,6 +17,7 @@ import { PutMessageStatus } from '../put/index.ts';
 
 /** Answers that wait for replicas are checked for their deadline this often. */
 const SWEEP_MS = 50;
+const HANGS = 'not synced to disk, which hangs';
 
 /**
  * Says what an answer waits for. Each level includes the one before it. `replicated` means on the replicas that the
@@ -101,6 +102,8 @@ export class AckQueue {
   #flushedTo = 0;
   /** The bytes below this offset should have been synced by now. */
   #lateTo = 0;
+  /** Set from `stopWaitingForSync` until a sync ends. */
+  #hangs = false;
   /** The list at index n - 1 holds those who wait for n replicas. */
   readonly #replicated: Array<Fifo<Waiter>> = [];
   /** The offsets up to which the connected replicas have copied the log, the furthest first. */
@@ -151,6 +154,7 @@ export class AckQueue {
       target.settle(PutMessageStatus.PUT_OK, '');
       return;
     }
+    if (flush && this.#hangs) return this.#endLate({ offset, target }, HANGS);
     const deadline = flush ? this.#clock.monotonic() + this.#timeouts.syncFlushTimeout : 0;
     add(flush ? this.#flushed : this.#committed, { offset, deadline, target });
   }
@@ -179,6 +183,7 @@ export class AckQueue {
     // copies of new messages.
     if (committed < this.#committedTo) this.#replicas = this.#replicas.map((offset) => Math.min(offset, committed));
     this.#lateTo = Math.min(this.#lateTo, committed);
+    if (flushed !== this.#flushedTo) this.#hangs = false;
     this.#committedTo = committed;
     this.#flushedTo = flushed;
     release(this.#committed, committed);
@@ -203,10 +208,21 @@ export class AckQueue {
     const { syncFlushTimeout } = this.#timeouts;
     if (syncingMs > syncFlushTimeout) this.#lateTo = Math.max(this.#lateTo, this.#flushedTo + 1);
     for (let waiter = takeLate(this.#flushed, now); waiter !== undefined; waiter = takeLate(this.#flushed, now)) {
-      this.timedOut += waiter.target.count ?? 1;
-      this.#lateTo = Math.max(this.#lateTo, waiter.offset);
-      waiter.target.settle(PutMessageStatus.FLUSH_DISK_TIMEOUT, `not synced to disk within ${syncFlushTimeout} ms`);
+      this.#endLate(waiter, `not synced to disk within ${syncFlushTimeout} ms`);
     }
+  }
+
+  /** Treats all waits for a sync as late at once, also new ones, until the running sync has ended. */
+  stopWaitingForSync(): void {
+    this.#hangs = true;
+    this.#lateTo = Math.max(this.#lateTo, this.#flushedTo + 1);
+    for (const waiter of this.#flushed.drain()) this.#endLate(waiter, HANGS);
+  }
+
+  #endLate({ offset, target }: Pick<Waiter, 'offset' | 'target'>, reason: string): void {
+    this.timedOut += target.count ?? 1;
+    this.#lateTo = Math.max(this.#lateTo, offset);
+    target.settle(PutMessageStatus.FLUSH_DISK_TIMEOUT, reason);
   }
 
   #sweepLater(): void {

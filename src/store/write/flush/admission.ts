@@ -114,7 +114,7 @@ export class AdmissionControl {
       case 'dispatchBehind':
         return `dispatch is ${this.#behind} bytes behind, the limit gantryMaxDispatchBehindBytes is ${config.gantryMaxDispatchBehindBytes}`;
       case 'syncOverdue':
-        return `a sync of the CommitLog is overdue: the disk has not finished it within syncFlushTimeout, which is ${config.syncFlushTimeout} ms`;
+        return `a sync of the CommitLog is overdue (syncFlushTimeout is ${config.syncFlushTimeout} ms)`;
       default:
         return disk.reason ?? cause;
     }

@@ -100,12 +100,21 @@ export class WritePipeline {
   start(): void {
     this.#lastThoroughFlush = this.#deps.clock.monotonic();
     this.#timer = this.#syncFlush
-      ? this.#deps.clock.every(ACK_SWEEP_MS, () => this.#deps.acks.expire(this.#log.syncingMs))
+      ? this.#deps.clock.every(ACK_SWEEP_MS, () => this.#expireWaits())
       : everyLive(
           this.#deps.clock,
           () => this.#deps.config.flushIntervalCommitLog,
           () => this.#flushByTime(),
         );
+  }
+
+  #expireWaits(): void {
+    const { acks, config, replicas } = this.#deps;
+    const { syncingMs } = this.#log;
+    acks.expire(syncingMs);
+    // An elected master is about to lose its role. Its successor has the check points of the pops that still wait here,
+    // and would count an attempt for messages that no consumer has seen.
+    if (replicas.isShared && syncingMs >= config.gantryDiskStallMillis) acks.stopWaitingForSync();
   }
 
   stop(): void {

@@ -12,6 +12,7 @@ import { isDatabase } from '../../../../io/rocksdb/index.ts';
 import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../../message/index.ts';
 import {
   type AckTarget,
+  isConfirmedByOthers,
   isInForce,
   type MessageStore,
   PutMessageStatus,
@@ -85,17 +86,19 @@ class LogAndRows extends OwnLog {
   override park(offset: number, level: WaitLevel, target: AckTarget): void {
     const { clock, store } = this.#deps;
     const deadline = clock.monotonic() + store.config.syncFlushTimeout;
+    // Changes stay in force if their write is late, but reach the replicas only after it. A successor of this master
+    // would count a job as failed if it lacked the acknowledgement, so that must stay unanswered, and be repeated there.
+    const waitsOn = level !== 'synced' && isConfirmedByOthers(store.config);
     const settle: AckTarget['settle'] = (status, reason) => {
       let isSettled = false;
       const end = (failure?: string): void => {
         if (isSettled) return;
         isSettled = true;
-        timer.cancel();
+        timer?.cancel();
         if (failure === undefined) target.settle(status, reason);
         else target.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, failure);
       };
-      // The changes stay in force if their write is late.
-      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => end());
+      const timer = waitsOn ? undefined : clock.after(Math.max(0, deadline - clock.monotonic()), () => end());
       this.#rows.whenTried(end, level === 'synced');
     };
     if (offset === ONLY_ROWS) settle(PutMessageStatus.PUT_OK, '');
