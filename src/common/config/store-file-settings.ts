@@ -137,7 +137,7 @@ export const FILES = {
     unit: 'ms',
     min: 1,
     live: true,
-    text: 'With SYNC_FLUSH: how long a send waits for the disk before it fails. Further sends are refused until that sync has ended. A pop waits as long, and then delivers its messages. Keep it below the send timeout of your producers, which is usually 3 seconds.',
+    text: 'With SYNC_FLUSH: how long a send waits for the disk before it fails. Further sends are refused until that sync has ended. A pop waits as long, but at most 5 s, and then delivers its messages. Keep it below the send timeout of your producers, which is usually 3 seconds.',
   },
   flushCommitLogTimed: {
     type: 'bool',

@@ -236,6 +236,18 @@ for (const [place, settings] of Object.entries({ 'the log': {}, kvStore: KV_STOR
   );
 }
 
+scenario(
+  'a pop is delivered while its client still waits, however long syncFlushTimeout is',
+  { ...SINGLE, settings: { syncFlushTimeout: '60000' } },
+  async (s) => {
+    const broker = await s.master();
+    await createGroup(s, GROUP);
+    await s.send();
+    stall(s, broker);
+    assert.equal((await ask(s, broker, 'POP_MESSAGE', POP)).code, SUCCESS);
+  },
+);
+
 const PROGRESS: Readonly<Record<string, { settings?: SettingTexts; pop?: ExtFields }>> = {
   'offsets in a file': {},
   'offsets in RocksDB': { settings: { configManagerVersion: 'v2' } },

@@ -19,7 +19,7 @@ import {
   RequestCode,
   ResponseCode,
 } from '../../../remoting/index.ts';
-import { GetResult, isInForce } from '../../../store/index.ts';
+import { GetResult, isInForce, PutMessageStatus } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
@@ -37,6 +37,9 @@ import { stagesOf } from './pop-stages.ts';
 import { QueueVisit } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
 import type { VisitContext, VisitDependencies } from './visit-dependencies.ts';
+
+/** A pop waits at most this long for its check point, whatever the settings are. Its client would give up on it later. */
+const MAX_SYNC_WAIT_MS = 5000;
 
 type Context = VisitContext & Pick<BrokerContext, 'isGiven' | 'peerClock' | 'quotas' | 'random' | 'stats'>;
 
@@ -434,14 +437,20 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       body?.release();
       return;
     }
+    const { clock, pop: pops, store } = this.context;
+    let isAnswered = false;
     // The pop is in force by now. If a late sync refused it, its messages would stay hidden, and lose an attempt.
-    this.context.pop.revive.log.park(pop.logEnd, 'synced', {
-      settle: (status, reason) => {
-        if (isInForce(status)) send();
-        else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${reason}`);
-        body?.release();
-      },
-    });
+    const settle = (status: PutMessageStatus, reason: string): void => {
+      if (isAnswered) return;
+      isAnswered = true;
+      timer?.cancel();
+      if (isInForce(status)) send();
+      else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${reason}`);
+      body?.release();
+    };
+    const mayWaitTooLong = Math.max(store.config.syncFlushTimeout, store.config.slaveTimeout) > MAX_SYNC_WAIT_MS;
+    const timer = mayWaitTooLong ? clock.after(MAX_SYNC_WAIT_MS, () => settle(PutMessageStatus.PUT_OK, '')) : undefined;
+    pops.revive.log.park(pop.logEnd, 'synced', { settle });
   }
 
   #log({ group, queueId, topic }: Pop, what: string): void {

@@ -85,6 +85,8 @@ export function isTooLate(context: Context, request: Request, held: HeldInput): 
   const { config, store, stats } = context;
   const { waitTimeMillsInSendQueue: limit } = config;
   if (!config.brokerFastFailureEnable || held.heldMs < limit || !store.pressed) return false;
+  // The store refuses it with a code that more clients retry.
+  if (store.overdueReason !== undefined) return false;
   stats.putFailed++;
   stats.putTooLate++;
   const remark =
