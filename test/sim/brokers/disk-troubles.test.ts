@@ -15,6 +15,8 @@ const KV_STORE = { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable:
 /** Each keeps the progress of consumers in another place. There are three, so that each mode meets all of them. */
 const PLACES: readonly SettingTexts[] = [{}, KV_STORE, { configManagerVersion: 'v2' }];
 
+const CLIENTS_FOLLOW_MS = 2000;
+
 function optionsOf(seed: number) {
   const settings = { flushDiskType: 'SYNC_FLUSH', ...PLACES[seed % PLACES.length] };
   return { mode: MODES[seed % MODES.length]!, settings };
@@ -48,6 +50,8 @@ for (let seed = 0; seed < seedCount(20); seed++) {
         s.trace(`--- ${name}`);
         await trouble(s, random, jobs);
         await s.healthy();
+        // Clients close their connections to a former master, and with them any pop that a stalled disk holds up.
+        await s.time.sleep(CLIENTS_FOLLOW_MS);
       }
       await jobs.finish();
     },

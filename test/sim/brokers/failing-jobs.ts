@@ -16,7 +16,7 @@ import { attempt, defaultClientOptionsOf, type Operator } from './operator.ts';
 import { hasElections } from './stage.ts';
 
 const TOPIC = 'chores';
-const PULLING = 'pulling';
+const PULLING = 'pulled-tries';
 const QUEUES = 2;
 const FAILURES = [0, 0, 0, 1, 2, 3];
 const RETRY_DELAY_MS = 1000;
