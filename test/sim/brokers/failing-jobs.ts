@@ -13,6 +13,7 @@ import { Machine, type Surroundings } from './machine.ts';
 import { internalsOf } from './master-faults.ts';
 import { createGroup, createTopic, nameIn, pick, readQueue } from './model/feature.ts';
 import { attempt, defaultClientOptionsOf, type Operator } from './operator.ts';
+import { waitsForSyncs } from './slow-parts.ts';
 import { hasElections } from './stage.ts';
 
 const TOPIC = 'chores';
@@ -133,8 +134,10 @@ export class FailingJobs {
         assert.ok(this.hasCrashed || count === 0 || (failures > 0 && runs > 0), `${what}, is a dead letter`);
         if (!isExact || (runs === 0 && !this.#acknowledged.has(job))) continue;
         const { maxReconsumeTimes } = group;
-        // If the replicas are late, a consumer that pulls gets an error for its retry, and runs the job again by itself.
-        if (group.name === PULLING && hasElections(this.#stage.cluster.setUp)) {
+        // A consumer that pulls runs a job again by itself if its retry gets an error. That happens if the replicas are
+        // late, and if sends under ASYNC_FLUSH take the small files of the log too far ahead of the stalled checkpoint.
+        const { setUp } = this.#stage.cluster;
+        if (group.name === PULLING && (hasElections(setUp) || !waitsForSyncs(setUp))) {
           assert.ok(runs <= 2 * failures + 1 && count <= 1, `${what}, has ${runs} runs and ${count} dead letters`);
           continue;
         }

@@ -153,10 +153,12 @@ scenario('repeats of a send-back whose replicas are late make one dead letter', 
   const heal = healAll((await s.slaves()).map((slave) => stall(s, slave)));
   assert.deepEqual([await job.sendBack(), await job.ownRetry()], [SYSTEM_ERROR, SYSTEM_ERROR]);
   heal();
-  assert.deepEqual([await job.sendBack(), await job.sendBack()], [SUCCESS, SUCCESS]);
+  assert.equal(await job.sendBack(), SUCCESS);
   assert.deepEqual(await deadLetters(s), ['job']);
   assert.equal(await twin.sendBack(), SUCCESS);
   assert.deepEqual(await deadLetters(s), ['job', 'job'], 'another message with the same id and body has its own');
+  assert.equal(await job.sendBack(), SUCCESS);
+  assert.deepEqual(await deadLetters(s), ['job', 'job'], 'the client may have missed the success');
 });
 
 scenario('a master whose disk hangs answers its pops before it loses its role', { mode: 'controller' }, async (s) => {

@@ -6,13 +6,13 @@
 // Clients then try again in both ways. So they do after a time-out, as while a stalled disk holds up the save of a new
 // dead-letter topic. Such a repeat waits for the first copy, and stores no further one.
 
-import { type Clock, crc32 } from '../../../common/index.ts';
+import { type Clock, crc32, setNewest } from '../../../common/index.ts';
 import { isInForce, type MessageStore, PutMessageStatus, PutResult } from '../../../store/index.ts';
 import { lacksFixedSlaves } from '../../base/requests/connection-answers.ts';
 
 /** Clients repeat within seconds. Each repeat begins this time once more. */
 const REMEMBER_MS = 20_000;
-const MAX_REMEMBERED = 10_000;
+const MAX_REMEMBERED = 20_000;
 
 /** What both ways of handing back tell of a failure. They may disagree on its attempt, as for an ordered pop. */
 export interface Failure {
@@ -23,22 +23,24 @@ export interface Failure {
   readonly original?: string;
 }
 
-/** A copy that is not confirmed yet, or for which a consumer has asked more than once. */
 interface Copy {
   readonly result: PutResult;
-  original: string | undefined;
   atMs: number;
-  /** Such a copy is remembered after a success too, since its client may have given up on that answer. */
-  isRepeated?: boolean;
-  isConfirmed?: boolean;
+  /** Whether a send-back has named its original. */
+  isNamed: boolean;
+  isRepeated: boolean;
 }
 
 /** `status` is PUT_OK if the consumer may finish the original. */
-type Done = (status: PutMessageStatus, reason: string) => void;
+type Done = (status: PutMessageStatus, reason: string, result: PutResult) => void;
 
 export class RetryCopies {
   readonly #deps: { readonly clock: Clock; readonly store: MessageStore };
-  /** The oldest comes first. */
+  /**
+   * The oldest comes first. A copy is found by its content until it is confirmed, and no longer, because its next failure
+   * or its replay has the same content. It is also found by its original. After a repeat that stays so, since the client
+   * may have given up on the answer.
+   */
   readonly #copies = new Map<string, Copy>();
 
   constructor(deps: { readonly clock: Clock; readonly store: MessageStore }) {
@@ -47,57 +49,45 @@ export class RetryCopies {
   }
 
   /**
-   * Returns the place of the copy that an earlier request has stored for this failure. Pass it to `whenSafe`. A replayed
-   * dead letter looks like its original, so a confirmed copy counts only for a request that names the same message.
+   * Calls `append`, unless an earlier request has stored a copy for this failure. `done` is called when the copy is safe,
+   * when the wait for that has failed, or at once after a refusal. `failure` and the result of `append` may be reused
+   * once this returns.
    */
-  earlier(failure: Failure): PutResult | undefined {
-    if (this.#copies.size === 0) return undefined;
+  store(failure: Failure, append: () => PutResult, done: Done): void {
+    const { clock, store } = this.#deps;
     this.#forgetOld();
-    const copy = this.#copies.get(keyOf(failure));
-    if (copy === undefined) return undefined;
-    const areNamed = failure.original !== undefined && copy.original !== undefined;
-    const isSame = areNamed ? failure.original === copy.original : !copy.isConfirmed;
-    return isSame ? copy.result : undefined;
-  }
-
-  /** Waits for a copy that has been appended. Both arguments may be reused once this returns. */
-  whenSafe(failure: Failure, stored: PutResult, done: Done): void {
-    const { store } = this.#deps;
-    const key = keyOf(failure);
-    const earlier = this.#copies.get(key);
-    const copy: Copy =
-      earlier?.result === stored
-        ? Object.assign(earlier, { original: earlier.original ?? failure.original, isRepeated: true })
-        : { result: Object.assign(new PutResult(), stored), original: failure.original, atMs: 0 };
-    this.#remember(key, copy);
-    const settle: Done = (status, reason) => {
+    const content = contentOf(failure);
+    const original = failure.original && `${failure.group} at ${failure.original}`;
+    const alike = this.#copies.get(content);
+    const earlier = original ? (this.#copies.get(original) ?? (alike?.isNamed ? undefined : alike)) : alike;
+    const result = earlier?.result ?? Object.assign(new PutResult(), append());
+    if (result.status !== PutMessageStatus.PUT_OK) return done(result.status, result.reason, result);
+    const copy = earlier ?? { result, atMs: 0, isNamed: false, isRepeated: false };
+    copy.atMs = clock.monotonic();
+    copy.isNamed ||= original !== undefined;
+    copy.isRepeated = earlier !== undefined;
+    for (const key of original ? [content, original] : [content]) setNewest(this.#copies, key, copy, MAX_REMEMBERED);
+    const forget = (key: string | undefined): unknown =>
+      key && this.#copies.get(key) === copy && this.#copies.delete(key);
+    const settle = (status: PutMessageStatus, reason: string): void => {
       const isConfirmed = status === PutMessageStatus.PUT_OK || lacksFixedSlaves(store, status);
-      copy.isConfirmed ||= isConfirmed;
-      if (this.#copies.get(key) === copy && (!isInForce(status) || (isConfirmed && !copy.isRepeated))) {
-        this.#copies.delete(key);
-      }
-      done(isConfirmed ? PutMessageStatus.PUT_OK : status, isConfirmed ? '' : reason);
+      if (isConfirmed || !isInForce(status)) forget(content);
+      if (isConfirmed ? !copy.isRepeated : !isInForce(status)) forget(original);
+      done(isConfirmed ? PutMessageStatus.PUT_OK : status, isConfirmed ? '' : reason, result);
     };
-    store.park(stored.wroteOffset + stored.wroteBytes, 'replicated', { settle });
-  }
-
-  #remember(key: string, copy: Copy): void {
-    copy.atMs = this.#deps.clock.monotonic();
-    this.#copies.delete(key);
-    this.#copies.set(key, copy);
-    this.#forgetOld();
+    store.park(result.wroteOffset + result.wroteBytes, 'replicated', { settle });
   }
 
   #forgetOld(): void {
     const oldestMs = this.#deps.clock.monotonic() - REMEMBER_MS;
     for (const [key, { atMs }] of this.#copies) {
-      if (atMs >= oldestMs && this.#copies.size <= MAX_REMEMBERED) return;
+      if (atMs >= oldestMs) return;
       this.#copies.delete(key);
     }
   }
 }
 
 /** Applications may choose the id, so it can be long, and need not be unique without the body. */
-function keyOf({ body, group, messageId = '' }: Failure): string {
+function contentOf({ body, group, messageId = '' }: Failure): string {
   return `${group} ${body.length} ${crc32(body)} ${crc32(Buffer.from(messageId))}`;
 }

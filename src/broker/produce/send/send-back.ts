@@ -135,13 +135,13 @@ async function storeCopy(context: Context, message: StoredMessage, spec: Spec, q
   // The members of a batch share their physical offset.
   const original = `${spec.offset} ${message.queueOffset}`;
   const failure = { group, messageId: message.messageId, body: copy.body, original };
-  const result = context.retryCopies.earlier(failure) ?? append(context, message, copy, spec);
-  const [status, reason] =
-    result.status === PutMessageStatus.PUT_OK
-      ? await new Promise<[PutMessageStatus, string]>((resolve) =>
-          context.retryCopies.whenSafe(failure, result, (...outcome) => resolve(outcome)),
-        )
-      : [result.status, result.reason];
+  const [status, reason] = await new Promise<[PutMessageStatus, string, PutResult]>((resolve) =>
+    context.retryCopies.store(
+      failure,
+      () => append(context, message, copy, spec),
+      (...outcome) => resolve(outcome),
+    ),
+  );
   if (status === PutMessageStatus.PUT_OK) return;
   context.logger.warn(`message ${message.messageId} of group ${group} is not taken back: ${reason}`);
   refuse(ResponseCode.SYSTEM_ERROR, putStatusName(status));

@@ -247,16 +247,19 @@ export class SendMessageProcessor {
     const { retryCopies } = this.#context;
     const { body, bodyEnd, bodyStart } = this.#put;
     const { more, queueId } = this.#rules;
+    const logic = this.#logicOf(topic);
     const group = topic.name.slice(RETRY_GROUP_TOPIC_PREFIX.length);
     const failure = { group, messageId, body: body.subarray(bodyStart, bodyEnd) };
-    const earlier = retryCopies.earlier(failure);
-    if (earlier === undefined && !this.#append(request, topic, queueId)) return;
-    const result = earlier ?? this.#result;
-    const fields = { ...this.#fieldsOf(topic, queueId, messageId, result), ...more };
     const responder = request.defer();
-    retryCopies.whenSafe(failure, result, (status, reason) => {
-      answerPut(this.#context, responder, status, reason, () => fields);
-    });
+    retryCopies.store(
+      failure,
+      () => this.#append(topic, queueId),
+      (status, reason, result) => {
+        if (result.status !== PutMessageStatus.PUT_OK) return refuseStatus(this.#context, responder, status, reason);
+        const place = () => ({ ...this.#fieldsOf(logic, queueId, messageId, result), ...more });
+        answerPut(this.#context, responder, status, reason, place);
+      },
+    );
   }
 
   /** Notes who waits for the reply to a message. */
@@ -297,33 +300,36 @@ export class SendMessageProcessor {
     idEnd: number,
     more: Record<string, string> | undefined,
   ): void {
-    if (!this.#append(request, topic, queueId) || request.oneway) return;
+    const { queueOffset, reason, status, wroteOffset } = this.#append(topic, queueId);
+    if (status !== PutMessageStatus.PUT_OK) return refuseStatus(this.#context, request, status, reason);
+    if (request.oneway) return;
     request.takeOver();
     const { channel, opaque } = request;
-    const { queueOffset, wroteOffset } = this.#result;
     const answers = this.#answersOf(channel);
     const isUsual = more === undefined && topic.mapping === undefined && channel.local === undefined;
     if (isUsual && this.#answer.write(answers.writer, opaque, wroteOffset, queueId, queueOffset, id, idStart, idEnd)) {
       return;
     }
-    const fields = this.#fieldsOf(topic, queueId, bufferOf(id).toString('utf8', idStart, idEnd), this.#result);
+    const fields = this.#fieldsOf(
+      this.#logicOf(topic),
+      queueId,
+      bufferOf(id).toString('utf8', idStart, idEnd),
+      this.#result,
+    );
     answers.response(ResponseCode.SUCCESS, opaque, null, more === undefined ? fields : { ...fields, ...more });
   }
 
-  /** Stores and counts `#put`. Returns false if it has refused the send. */
-  #append(request: Request, topic: SendTopic, queueId: number): boolean {
+  /** Stores and counts `#put`. Returns `#result`. */
+  #append(topic: SendTopic, queueId: number): PutResult {
     const put = this.#put;
     const result = this.#result;
     this.#queueId = queueId;
     this.#context.store.put(put, result);
-    if (result.status !== PutMessageStatus.PUT_OK) {
-      refuseStatus(this.#context, request, result.status, result.reason);
-      return false;
-    }
+    if (result.status !== PutMessageStatus.PUT_OK) return result;
     if (put.topic === topic.name) this.#context.stats.stored(topic.puts, result);
     else this.#storedElsewhere();
     this.#context.stats.events?.stored(put.topic, this.#isFifo ? 'fifo' : 'normal', result);
-    return true;
+    return result;
   }
 
   /**
@@ -331,13 +337,12 @@ export class SendMessageProcessor {
    * or with an id that needs escapes.
    */
   #fieldsOf(
-    topic: SendTopic,
+    logic: LogicQueue | undefined,
     queueId: number,
     transactionId: string,
     { queueOffset, wroteOffset }: PutResult,
   ): ExtFields {
     const { config } = this.#context;
-    const logic = this.#logicOf(topic);
     return {
       MSG_REGION: config.regionId,
       TRACE_ON: config.traceOn,
