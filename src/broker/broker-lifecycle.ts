@@ -99,7 +99,7 @@ export class BrokerLifecycle {
     await this.#step('the DLedger group', this.#parts.ledger?.close());
     await this.#step('the changes of primary state', context.state.idle());
     await this.#step('the store', context.store.close());
-    if (context.failStop.failure === undefined) await this.#saveLast();
+    if (context.failStop.failure === undefined && !context.store.isReplaced) await this.#saveLast();
     else {
       context.timer.release();
       await this.#step('the pops', context.pop.close());

@@ -377,8 +377,11 @@ export abstract class ConfigManager {
   #makeFolder(): void {
     const { fs, folder } = this.deps;
     if (fs.stat(folder) !== undefined) return;
+    const root = folder.slice(0, folder.lastIndexOf('/')) || '/';
+    // A folder in the place of a store that was moved would block the way back, and let a start open an empty store.
+    if (fs.stat(root) === undefined) throw new GantryError('IO', `the store ${root} no longer exists`);
     fs.makeDirectory(folder);
-    fs.syncDirectory(folder.slice(0, folder.lastIndexOf('/')) || '/');
+    fs.syncDirectory(root);
   }
 
   #complain(error: unknown): void {

@@ -4,11 +4,12 @@
 //
 //   the file that is being written is gone, or its path leads to another file ─► fatal: the store becomes read-only
 //   the oldest file is gone ─► retention takes it out of the log, and reports what was lost
+//   a file in between is gone ─► a finding, because the next start refuses a log with a hole
 //
 // The store's own changes, such as a truncation, update the list of files in the same step. A look is one step too, so
 // it never sees them halfway.
 
-import { attempt, GantryError, type Timer } from '../../common/index.ts';
+import { attempt, type Findings, GantryError, listText, type Timer } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import type { CommitLog } from '../log/commit-log/index.ts';
 import { allFolders, type LogFolders } from '../log/disks/index.ts';
@@ -17,9 +18,13 @@ import { type SegmentFile, segmentName, segmentNames } from '../log/segment/inde
 const LOOK_MS = 1000;
 /** The oldest file counts as deleted after this many looks in a row. Somebody may be replacing it with a link. */
 const LOOKS_UNTIL_DELETED = 3;
+/** Each look examines this many of the files between the oldest and the newest, in turn. */
+const FILES_PER_LOOK = 16;
+const HOLE = 'missing file';
 const REMEDY = 'Stop the broker, make sure that its whole store is in place, and start it again';
 
 export interface FileWatchDependencies extends DiskDependencies {
+  readonly findings: Findings;
   readonly log: CommitLog;
   readonly folders: LogFolders;
 }
@@ -33,6 +38,8 @@ export class FileWatch {
   /** The log was written up to here at the last look. */
   #lookedAt = 0;
   #looksWithoutOldest = 0;
+  #nextBetween = 0;
+  #holes: SegmentFile[] = [];
 
   constructor(deps: FileWatchDependencies, onOldestDeleted: () => void) {
     this.#deps = deps;
@@ -80,6 +87,29 @@ export class FileWatch {
     this.checkWritten();
     this.#looksWithoutOldest = this.#lacksOldest() ? this.#looksWithoutOldest + 1 : 0;
     if (this.#looksWithoutOldest >= LOOKS_UNTIL_DELETED) this.#onOldestDeleted();
+    else if (this.#looksWithoutOldest === 0 && this.#deps.log.status.error === undefined) this.#lookForHoles();
+  }
+
+  #lookForHoles(): void {
+    const { findings, log } = this.#deps;
+    const between = log.files.slice(1).filter(({ end, ready }) => ready && end <= log.committed);
+    if (this.#nextBetween >= between.length) this.#nextBetween = 0;
+    const examined = between.slice(this.#nextBetween, this.#nextBetween + FILES_PER_LOOK);
+    this.#nextBetween += FILES_PER_LOOK;
+    const before = this.#holes;
+    const suspects = new Set([...before.filter((file) => between.includes(file)), ...examined]);
+    this.#holes = [...suspects].filter((file) => attempt(() => this.#isDeleted(file)) === true);
+    if (this.#holes.length === before.length) return;
+    if (this.#holes.length === 0) return findings.clear('log-damaged', HOLE);
+    findings.raise({
+      id: 'log-damaged',
+      subject: HOLE,
+      severity: 'error',
+      text: `Another program has deleted ${listText(this.#holes.map(({ path }) => path))} from the middle of the CommitLog.`,
+      advice:
+        'Put a copy from a replica or a backup in its place. The broker does not start again with this hole, unless ' +
+        '"gantry store repair DIRECTORY --skip-damaged" gives up the messages in it.',
+    });
   }
 
   #lacksOldest(): boolean {

@@ -23,6 +23,7 @@ import {
   HOUR_MS,
   nextTurn,
   RateLimitedWarning,
+  type RecordEvent,
   reportBroken,
   TimeSlice,
   Waiter,
@@ -57,6 +58,7 @@ const QUEUES_PER_TURN = 256;
 
 export interface RetentionDependencies extends LogParts {
   readonly findings: Findings;
+  readonly recordEvent: RecordEvent;
   readonly failStop: FailStop;
   fs: FileSystem;
   folders: LogFolders;
@@ -455,6 +457,11 @@ export class Retention {
       this.counts.lost.set(floor.name, (this.counts.lost.get(floor.name) ?? 0) + needed);
       const fate = removal.isExternal ? 'was deleted by another program' : 'goes since the disk is full';
       this.#warnings.warn(`lost ${floor.name}`, `${where} ${fate}, ${amount} are still needed by ${floor.name}`);
+      if (removal.isExternal && !floor.countsBytes) {
+        const text = `Another program has deleted ${where}, although ${amount} were still needed by ${floor.name}.`;
+        // Not each of these records is a message, so the event has no count.
+        this.#deps.recordEvent({ kind: 'deleted-externally', text });
+      }
     }
     return true;
   }
