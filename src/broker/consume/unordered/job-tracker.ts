@@ -377,7 +377,8 @@ export class JobTracker implements Tracker<Taken> {
     // The message stays attributed to the connection that popped it, as long as that is open, because a proxy sends
     // renewals over a connection of its own.
     job.continues({ holder: held?.holder?.isOpen ? held.holder : asked.holder, sinceMs: held?.sinceMs ?? popTime });
-    job.answers(asked.handle);
+    // The handle of the pop is recognized anyway. A consumer that has asked twice with it may use the first answer.
+    job.answers(asked.handle.popTime === job.sinceMs ? handle : asked.handle);
     const durability = this.#replace(replaced, queue, offset, job, job.logEnd);
     if (kind === 'failure') failing.popFailed(topic, group, handle.popTime, 'reported');
     traffic.checkPointed(topic, group, 1);
