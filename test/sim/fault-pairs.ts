@@ -206,7 +206,9 @@ class FaultyRun {
     for (const { id, offset, status, truncation } of this.#sent) {
       const isDurable = status === PutMessageStatus.PUT_OK && (plan.mode === 'SYNC_FLUSH' || offset < flushed);
       if (isDurable && truncation === undefined) assert.ok(found.has(id), `message ${id} is lost`);
-      if (truncation === 'done' || !isStored(status!)) assert.ok(!found.has(id), `message ${id} has come back`);
+      // The fate of a message whose sync has failed is unknown.
+      const isRefused = !isStored(status!) && status !== PutMessageStatus.UNKNOWN_ERROR;
+      if (truncation === 'done' || isRefused) assert.ok(!found.has(id), `message ${id} has come back`);
     }
     for (const id of [ids[0], ids.at(-1)]) {
       assert.equal((await query(world, store, 'T', `k${id}`)).length, 1, `the key of message ${id} is found`);

@@ -133,12 +133,13 @@ test('poisoned delayed messages are set aside, each named and counted, and stop 
 test('while the store takes nothing, due messages wait and are delivered afterwards, once', async () => {
   const w = await new DelayBroker().start();
   for (const body of numbered(5)) await w.send(LEVEL_30S, body);
-  w.fs.reportedUsedFraction = 0.99;
+  const noProbe = w.fs.fail({ operation: 'write', path: 'probe', code: 'DISK_FULL', times: Infinity });
+  w.fs.fail({ operation: 'write', path: 'commitlog', code: 'DISK_FULL' });
   await w.pass(31_000);
-  assert.match(w.broker.context.store.unwritableReason ?? '', /disk is full/);
+  assert.match(w.broker.context.store.writeRefusal ?? '', /cannot be written/);
   assert.deepEqual(await w.bodies(), []);
   await w.send(1, 'refused');
-  w.fs.reportedUsedFraction = 0.1;
+  noProbe.clear();
   await w.pass(11_000);
   assert.deepEqual(await w.bodies(), numbered(5));
   await w.stop();
@@ -265,9 +266,9 @@ test('with asynchronous delivery, the waits between tries grow after the set num
   for (const enableScheduleAsyncDeliver of [false, true]) {
     const w = await new DelayBroker({}, { enableScheduleAsyncDeliver }).start();
     await w.send(LEVEL_30S, 'm');
-    w.fs.reportedUsedFraction = 0.99;
     await w.pass(25_000);
     const { store } = w.broker.context;
+    store.replication.shortage = 'too few replicas';
     const put = store.put.bind(store);
     let count = 0;
     store.put = (request, result) => {
@@ -276,7 +277,7 @@ test('with asynchronous delivery, the waits between tries grow after the set num
     };
     await w.pass(15_000);
     tries.push(count);
-    w.fs.reportedUsedFraction = 0.1;
+    store.replication.shortage = undefined;
     await w.pass(70_000);
     assert.deepEqual(await w.bodies(), ['m']);
     await w.stop();

@@ -158,10 +158,20 @@ test('a timer message that makes no sense is set aside, named and counted; those
 test('while the store takes nothing, due messages wait and are delivered afterwards, once', async () => {
   const w = await new TimerBroker().start();
   for (const body of numbered(5)) await w.at(w.clock.now() + 15_000, body);
-  w.fs.reportedUsedFraction = 0.99;
+  const noProbe = w.fs.fail({ operation: 'write', path: 'probe', code: 'DISK_FULL', times: Infinity });
+  w.fs.fail({ operation: 'write', path: 'commitlog', code: 'DISK_FULL' });
   await w.pass(20_000);
   assert.deepEqual(await w.bodies(), []);
-  w.fs.reportedUsedFraction = 0.1;
+  noProbe.clear();
+  await w.pass(20_000);
+  assert.deepEqual(await w.bodies(), numbered(5));
+  await w.stop();
+});
+
+test('due messages are delivered while the disk is too full for new sends', async () => {
+  const w = await new TimerBroker().start();
+  for (const body of numbered(5)) await w.at(w.clock.now() + 15_000, body);
+  w.fs.reportedUsedFraction = 0.99;
   await w.pass(20_000);
   assert.deepEqual(await w.bodies(), numbered(5));
   await w.stop();

@@ -136,6 +136,7 @@ export class RetryPut {
   #put(message: InternalMessage): number {
     const { warnings, deps } = this.#state;
     const request = toPutRequest(message, deps.storeHost);
+    request.isOwn = true;
     request.properties = Buffer.from(propertiesTextInJavaOrder(inJavaOrder(message.properties), MAP_CAPACITY), 'utf8');
     request.propertiesEnd = request.properties.length;
     const result = this.#result;
