@@ -13,6 +13,7 @@ import {
   reportExposure,
   tlsOf,
 } from '../auth/index.ts';
+import { readBrokerSettings } from '../common/config/index.ts';
 import { memoryLimit, withWallTime } from '../common/index.ts';
 import { hostField } from '../message/index.ts';
 import type { NameServerList } from '../remoting/discovery/index.ts';
@@ -26,7 +27,7 @@ import {
   RemotingServer,
   serverOptionsOf,
 } from '../remoting/index.ts';
-import { refuseHalfChangedStore } from '../store/index.ts';
+import { type IsGiven, refuseHalfChangedStore } from '../store/index.ts';
 import type { OpenTables } from '../store/tables/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
 import type { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
@@ -152,7 +153,10 @@ export async function assembleBroker(
   const shared: BrokerConfig = { ...config, listenPort: options.advertisedPort ?? port };
   const invoke: NameServers['invoke'] = (...request) => client.invoke(...request);
   const copies = new LogCopies({ ...options, ...deps, config: shared, invoke, hasReplicas: hasReplicaPort });
-  const opening = openStore(options.storeConfig, shared, { ...deps, repair: copies.forStore });
+  // Requests write to these settings, so a broker has them even if a program has passed none.
+  const live = settings ?? readBrokerSettings({});
+  const isGiven = deps.isGiven ?? givenIn({ ...options, settings: live });
+  const opening = openStore(options.storeConfig, shared, { ...deps, isGiven, repair: copies.forStore });
   const { store, tables, filters, useTopics } = await opening.finally(() => copies.endStart());
   undo.push(() => store.close());
   undo.push(() => tables.close());
@@ -176,7 +180,7 @@ export async function assembleBroker(
     storeHost: hostField(options.storeIp ?? shared.brokerIP1, shared.listenPort),
     filters,
     access,
-    ...(options.settings === undefined ? {} : { settings: options.settings }),
+    settings: live,
     reach: nameServers,
     createBackup: backups && ((parts) => new backups.BrokerBackup(parts, deps.bucket)),
     hasHaPort: options.haPort !== undefined,
@@ -287,6 +291,10 @@ export async function assembleBroker(
     follower: deduplication?.follower,
     ...serving,
   };
+}
+
+function givenIn({ config = {}, settings, storeConfig }: BrokerOptions): IsGiven {
+  return (key) => settings?.isGiven(key) === true || Object.hasOwn(config, key) || Object.hasOwn(storeConfig, key);
 }
 
 function createSuperUserPush(

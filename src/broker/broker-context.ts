@@ -17,7 +17,7 @@ import {
 } from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
 import { hostText } from '../message/index.ts';
-import { isConfirmedByOthers, type MessageStore } from '../store/index.ts';
+import { type IsGiven, isConfirmedByOthers, type MessageStore } from '../store/index.ts';
 import type { OpenTables } from '../store/tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
 import { BrokerStats } from './base/broker-stats.ts';
@@ -83,6 +83,7 @@ import { MovedQueues } from './state/unconsumed/moved-queues.ts';
 import { ReturningMembers } from './state/unconsumed/returning-members.ts';
 import { Subscriptions } from './state/unconsumed/subscriptions.ts';
 import { UnconsumedMessages } from './state/unconsumed/unconsumed-messages.ts';
+import { UnreadHolds } from './state/unconsumed/unread-holds.ts';
 import { UnreadRemoved } from './state/unconsumed/unread-removed.ts';
 
 export interface BrokerContext extends DiskDependencies, ConsumptionTables {
@@ -150,8 +151,9 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly timer: TimerMessageService;
   readonly pop: PopState;
   readonly keptJobs: KeptJobs;
-  /** Whether an operator has set a setting, even to its default. */
-  readonly isGiven: (setting: string) => boolean;
+  /** Keeps the messages that groups have yet to consume. */
+  readonly holds: UnreadHolds;
+  readonly isGiven: IsGiven;
   readonly revive: PopReviveService;
   /** Counts the messages that were removed before a group had consumed them. */
   readonly unread: UnreadRemoved;
@@ -281,7 +283,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     offsets,
     reach,
     stats,
-    isGiven: (setting: string): boolean => settings.isGiven(setting),
+    isGiven: store.isGiven,
   };
   const schedule = new ScheduleMessageService(deps, { ...shared, traffic });
   const secret = innerCredentials(options.settings)?.secretKey;
@@ -328,6 +330,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     late: pop.late,
   });
   const keptJobs = new KeptJobs({ ...shared, pending: pop.pending });
+  const holds = new UnreadHolds({ ...shared, subscriptions, unconsumed });
   for (const floor of [schedule, transactions, timer, revive, keptJobs, unread]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
@@ -349,6 +352,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       },
     }),
     keptJobs,
+    holds,
     mappings,
     peers,
     mappingCleaner: new MappingCleanService({ config, clock, logger, mappings, peers, deleteWhen: store.config }),

@@ -199,6 +199,7 @@ export class BrokerFixture {
     const clock = options.clock ?? new FakeClock();
     const fs = options.fs ?? new MemoryFileSystem({ clock, directories: ['/store/config'] });
     const logger = new CollectingLogger();
+    let fixture: BrokerFixture | undefined;
     const store = await MessageStore.open(
       {
         storePathRootDir: '/store',
@@ -214,16 +215,19 @@ export class BrokerFixture {
         logger,
         memoryBytes: 1 << 30,
         processId: 1,
+        isGiven: (key) =>
+          fixture?.context.settings.isGiven(key) === true || key in { ...options.store, ...options.broker },
         filterBits: (...record) => options.filters?.bitsOf(...record),
       },
     );
-    return new BrokerFixture(
+    fixture = new BrokerFixture(
       { fs, clock, logger },
       store,
       { ...defaultBrokerConfig(), ...options.broker },
       options.filters,
       options.reach,
     );
+    return fixture;
   }
 
   /** Stores a message without a handler, and waits until it is as durable as the settings promise. */

@@ -197,6 +197,7 @@ export async function openBroker(
       logger,
       failStop,
       isTaken: true,
+      isGiven: (key: string) => settings.isGiven(key),
       ...(memoryBytes && { memoryBytes }),
     },
   };

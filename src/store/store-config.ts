@@ -9,9 +9,19 @@ export interface MessageStoreConfig extends ConfigOf<typeof STORE_SETTINGS, 'sto
   storePathRootDir: string;
 }
 
+/** The settings that a program passes. The others take their defaults. */
+export type GivenStoreConfig = Partial<MessageStoreConfig> & Pick<MessageStoreConfig, 'storePathRootDir'>;
+
 export type FlushDiskType = MessageStoreConfig['flushDiskType'];
 export type BrokerRole = MessageStoreConfig['brokerRole'];
 export type DamagedRecordPolicy = MessageStoreConfig['gantryDamagedRecord'];
+
+/**
+ * Tells whether the user has written a setting, even if only with its default: in a file, as an option, in a request,
+ * or as a key that a program passes. Only such a setting gives up an acknowledged message. A request may write a
+ * setting at any time, so ask at each use.
+ */
+export type IsGiven = (setting: string) => boolean;
 
 /** Returns the defaults. They are those of RocketMQ 5.5.0, except where conf/broker.conf names another. */
 export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig {

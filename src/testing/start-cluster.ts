@@ -154,7 +154,7 @@ async function open(
   };
   const reach = {
     namesrvAddr: namesrvAddress,
-    clusterName: config.brokerClusterName,
+    clusterName: config.brokerClusterName ?? defaultBrokerConfig().brokerClusterName,
     refreshMs: REFRESH_MS,
     heartbeatMs: REFRESH_MS,
     config: { ...defaultProxyConfig(), ...options.proxyConfig },
@@ -202,13 +202,13 @@ async function startController(
 function settingsOf(
   options: StartClusterOptions,
   controller: Controller | undefined,
-): { config: BrokerConfig; storeConfig: MessageStoreConfig } {
+): { config: Partial<BrokerConfig>; storeConfig: Partial<MessageStoreConfig> } {
   const group = controller && replicaSettings({ controllers: [controller.address], replicas: options.replicas! });
   const settings = readBrokerSettings({ overrides: group ? overridesOf({ ...group.broker, ...QUICK_FAILOVER }) : [] });
   return {
-    config: { ...settings.fill(defaultBrokerConfig()), ...options.config },
+    config: { ...settings.givenOf(defaultBrokerConfig()), ...options.config },
     storeConfig: {
-      ...settings.fill(defaultStoreConfig(`${MEMORY_DIR}/store`)),
+      ...settings.givenOf(defaultStoreConfig(`${MEMORY_DIR}/store`)),
       ...SMALL_FILES,
       ...options.storeConfig,
     },

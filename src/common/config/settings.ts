@@ -164,8 +164,13 @@ export class Settings {
 
   /** Returns a copy of `defaults` in which each field whose setting was given has the given value. */
   fill<T extends object>(defaults: T): T {
-    const result: T = { ...defaults };
-    for (const key of Object.keys(defaults) as Array<keyof T & string>) {
+    return { ...defaults, ...this.givenOf(defaults) };
+  }
+
+  /** Returns the given values of those settings that are fields of `config`. */
+  givenOf<T extends object>(config: T): Partial<T> {
+    const result: Partial<T> = {};
+    for (const key of Object.keys(config) as Array<keyof T & string>) {
       const given = this.#given.get(key);
       if (given !== undefined) result[key] = given.value as T[keyof T & string];
     }

@@ -61,6 +61,13 @@ function startBroker(
     namesrvAddrs,
     host: IP,
     storeIp: IP,
-    deps: { ...deps, clock: serviceClock, peerClock: clock, memoryBytes: 2 ** 30, processId: 1 },
+    deps: {
+      ...deps,
+      isGiven: (key) => settings.isGiven(key),
+      clock: serviceClock,
+      peerClock: clock,
+      memoryBytes: 2 ** 30,
+      processId: 1,
+    },
   });
 }

@@ -280,6 +280,7 @@ export class Cluster {
       },
       deps: {
         ...deps,
+        isGiven: (key) => settings.isGiven(key),
         clock: process.serviceClock,
         peerClock: process.clock,
         bucket: this.bucketFor(machine),

@@ -229,8 +229,9 @@ export class SettingKind implements StateKind {
   #change(key: string, value: string, from: string): boolean {
     const { clock, findings, settings } = this.#deps;
     try {
-      // An earlier change may be in force without being in the file, if the disk was full.
-      if (value !== this.#valueOf(key) || this.#atStart.has(key)) {
+      // An earlier change may be in force without being in the file, if the disk was full. And a default means more
+      // once it is written.
+      if (value !== this.#valueOf(key) || this.#atStart.has(key) || !settings.isGiven(key)) {
         settings.change(Buffer.from(editProperties('', key, value)), from, clock.now());
       }
       findings.clear(FINDING, key);
