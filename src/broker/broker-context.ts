@@ -48,6 +48,7 @@ import { blockageOf } from './operate/diagnosis/blockage.ts';
 import { InheritedFailures } from './operate/diagnosis/inherited-failures.ts';
 import { type ServerState, Watch } from './operate/diagnosis/watch.ts';
 import { DoubleWriteCheck } from './operate/doublewrite/double-write-check.ts';
+import { Backlogs } from './operate/retention/backlogs.ts';
 import { ScheduleMessageService } from './produce/schedule/schedule-message-service.ts';
 import { RetryCopies } from './produce/send/retry-copies.ts';
 import { TimerMessageService } from './produce/timer/timer-message-service.ts';
@@ -79,6 +80,7 @@ import { DrainMark } from './state/topic/drain-mark.ts';
 import { liteParts } from './state/topic/lite-names.ts';
 import { TopicConfigManager, type TopicCreated, type TopicsChanged } from './state/topic/topic-config-manager.ts';
 import { TopicKeeping } from './state/topic/topic-keeping.ts';
+import { HeldLog } from './state/unconsumed/held-log.ts';
 import { MovedQueues } from './state/unconsumed/moved-queues.ts';
 import { ReturningMembers } from './state/unconsumed/returning-members.ts';
 import { Subscriptions } from './state/unconsumed/subscriptions.ts';
@@ -151,8 +153,9 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly timer: TimerMessageService;
   readonly pop: PopState;
   readonly keptJobs: KeptJobs;
-  /** Keeps the messages that groups have yet to consume. */
+  /** Says who has yet to consume the messages of a queue. */
   readonly holds: UnreadHolds;
+  readonly heldLog: HeldLog;
   readonly isGiven: IsGiven;
   readonly revive: PopReviveService;
   /** Counts the messages that were removed before a group had consumed them. */
@@ -331,6 +334,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   const keptJobs = new KeptJobs({ ...shared, pending: pop.pending });
   const holds = new UnreadHolds({ ...shared, subscriptions, unconsumed });
+  const heldLog = new HeldLog(store, holds);
+  store.retention.readers = heldLog;
   for (const floor of [schedule, transactions, timer, revive, keptJobs, unread]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
@@ -353,6 +358,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     }),
     keptJobs,
     holds,
+    heldLog,
     mappings,
     peers,
     mappingCleaner: new MappingCleanService({ config, clock, logger, mappings, peers, deleteWhen: store.config }),
@@ -453,6 +459,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   role.addMasterDuty(definitions.joining());
   role.addMasterDuty(keptJobs);
+  role.addMasterDuty(new Backlogs(context));
   pop.rebuild.whenDone(() => void context.keeping.checkAgain());
   role.isPlanned = context.store.recovery.clean;
   role.addMasterDuty({ start: () => members.start(role.isPlanned), stop: () => members.stop() });

@@ -9,6 +9,8 @@ export interface LogExtent {
   readonly end: number;
   /** The store time of the oldest message, or -1. */
   readonly firstMs: number;
+  /** See `KeptLog`. Only a master tells it. */
+  readonly heldFrom?: number;
 }
 
 /** `table` is from the answer to GET_BROKER_RUNTIME_INFO. */
@@ -17,16 +19,28 @@ export function logExtentOf(table: Readonly<Record<string, unknown>> | undefined
     begin: Number(table?.['commitLogMinOffset']),
     end: Number(table?.['commitLogMaxOffset']),
     firstMs: Number(table?.['earliestMessageTimeStamp']),
+    heldFrom: Number(table?.['gantryLogHeldFrom'] ?? Number.POSITIVE_INFINITY),
   };
 }
 
-/**
- * Tells whether `log` lacks unexpired messages of a log that begins at `begin`. `hours` and `bytes` are the master's
- * fileReservedTime and gantryLocalReservedBytes.
- */
-export function lacksOldLog(log: LogExtent, begin: number, hours: number, bytes: number, nowMs: number): boolean {
+/** What a master keeps. */
+export interface KeptLog {
+  /** These are its fileReservedTime and gantryLocalReservedBytes. */
+  readonly hours: number;
+  readonly bytes: number;
+  /** It keeps the log from this offset on although that has expired, because of unread messages. */
+  readonly heldFrom: number;
+}
+
+/** Tells whether `log` lacks unexpired or unread messages of a log that begins at `begin`. */
+export function lacksOldLog(
+  log: LogExtent,
+  begin: number,
+  { bytes, heldFrom, hours }: KeptLog,
+  nowMs: number,
+): boolean {
   // Members remove expired messages at different moments, so one may still have messages that another has removed.
-  const hasExpired = log.firstMs > 0 && log.firstMs <= nowMs - hours * HOUR_MS;
+  const hasExpired = log.firstMs > 0 && log.firstMs <= nowMs - hours * HOUR_MS && log.begin <= heldFrom;
   const holdsEnough = bytes > 0 && log.end - log.begin >= bytes;
   return begin >= 0 && log.begin > begin && !hasExpired && !holdsEnough;
 }
@@ -34,7 +48,7 @@ export function lacksOldLog(log: LogExtent, begin: number, hours: number, bytes:
 /** Where the log of a member begins. Elections compare a candidate's with the last master's. */
 export interface LogStart {
   readonly begin: number;
-  /** Whether the messages before `begin` would not have expired yet. */
+  /** Whether the messages before `begin` would not have expired yet, or may be unread. */
   readonly isPartial: boolean;
 }
 

@@ -13,7 +13,6 @@ import {
   type MessageStoreConfig,
   makeStoreDirectory,
   savedBrokerName,
-  UNCONFIGURED_FREE_BYTES,
 } from '../store/index.ts';
 import {
   type AdvertisedAddress,
@@ -178,7 +177,6 @@ export async function openBroker(
       ...((settings.isGiven('gantryCheckBytesPerSecond') || settings.isGiven('gantryCheckPauseMillis')) &&
         !settings.isGiven('gantryCheckPeriodHours') && { gantryCheckPeriodHours: 0 }),
       ...within('gantryColdCacheBytes', 16),
-      ...(settings.file === undefined && { gantryDiskMinFreeBytes: UNCONFIGURED_FREE_BYTES }),
       storePathRootDir: store,
       ...resolvedFolderSettings((key) => settings.text(key)),
     },

@@ -51,6 +51,20 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.node_id }} is {{ $value | humanizePercentage }} full."
           runbook_url: docs/operate/runbooks.md#disk-full
+      - alert: GantryLogHeld
+        expr: gantry_log_held_bytes > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node_id }} keeps {{ $value | humanize1024 }}B of its log for the waiting messages of {{ $labels.topic }} {{ $labels.consumer_group }}. Run gantry doctor."
+          runbook_url: docs/operate/runbooks.md#disk-full
+      - alert: GantryHeldLogFillsDisk
+        expr: gantry_disk_full_in_milliseconds / 1000 < 86400
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "Waiting messages will fill the disk of {{ $labels.node_id }} in {{ $value | humanizeDuration }}. Run gantry doctor."
+          runbook_url: docs/operate/runbooks.md#disk-full
       - alert: GantryDataCorrupt
         expr: gantry_damaged_places > 0
         for: 5m

@@ -2,7 +2,7 @@
 // against the space that they free (operate/retention/backlogs.ts).
 
 /** Messages of one owner that wait in the log, and keep retention from removing the files from the first one on. */
-export interface LogHolder {
+export interface Holding {
   readonly kind: 'group' | 'topic' | 'dead-letters' | 'timers' | 'transactions';
   /** The topic of the first message, as its producer has named it. */
   readonly topic: string;
@@ -11,8 +11,11 @@ export interface LogHolder {
   readonly count: number;
   /** The physical offset of the first message. */
   readonly position: number;
-  /** The store time of the first message. */
+  /** The store time of the first message, or -1 if it can't be read. */
   readonly sinceMs: number;
+}
+
+export interface LogHolder extends Holding {
   /**
    * Returns how many bytes `copyOut(end)` would write, or Infinity if the messages cannot be copied now. It may stop
    * counting above `maxBytes`.

@@ -2,7 +2,7 @@
 
 import { GantryError } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
-import type { MessageStore } from '../../store/index.ts';
+import type { MessageStore, TagFilter } from '../../store/index.ts';
 import { selectLater, splitMessagesOf } from './store-reads.ts';
 
 const READ_MESSAGES = 256;
@@ -18,11 +18,12 @@ export async function* batchesFrom(
   queueId: number,
   from: number,
   to: number = store.maxOffsetInQueue(topic, queueId, false),
+  filter?: TagFilter,
 ): AsyncGenerator<StoredMessage[]> {
   if (to > Math.max(from, store.maxOffsetInQueue(topic, queueId))) await store.whenDispatched(store.watermarks.wrote);
   for (let at = Math.max(from, store.minOffsetInQueue(topic, queueId)); at < to; ) {
     const maxMessages = Math.min(READ_MESSAGES, to - at);
-    const result = await selectLater(store, topic, queueId, at, maxMessages, READ_BYTES);
+    const result = await selectLater(store, topic, queueId, at, maxMessages, READ_BYTES, filter);
     if (result.nextBeginOffset <= at) throw new GantryError('IO', `${topic} queue ${queueId} cannot be read at ${at}`);
     const messages = await splitMessagesOf(store, result, { offset: at, maxMessages });
     at = result.nextBeginOffset;

@@ -105,8 +105,8 @@ function* diskOf({ diskUsed = 0, folders = [], watermarks }: Inspection, setting
       severity: 'warning',
       text:
         `The disk is ${percentText(diskUsed)} full. As it fills up, a broker first deletes ` +
-        'messages before their retention time is over, and then refuses sends.',
-      advice: `Add space, or lower fileReservedTime (now ${settings.fileReservedTime} hours).`,
+        'consumed messages before their retention time is over, and then refuses sends.',
+      advice: 'Add space, or let the consumers catch up.',
     };
   }
   if (watermarks.expired > watermarks.minimum) {
@@ -114,7 +114,9 @@ function* diskOf({ diskUsed = 0, folders = [], watermarks }: Inspection, setting
       id: 'files-not-deleted',
       severity: 'note',
       text: `${bytesText(watermarks.expired - watermarks.minimum)} of the CommitLog have expired, and are not deleted yet.`,
-      advice: `A broker deletes them at deleteWhen=${settings.deleteWhen}. To keep them, raise fileReservedTime.`,
+      advice:
+        `A broker deletes them at deleteWhen=${settings.deleteWhen}. It spares unread messages, unless ` +
+        'fileReservedTime is set. To keep all of them, set a higher fileReservedTime.',
     };
   }
 }

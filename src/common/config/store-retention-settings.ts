@@ -38,7 +38,7 @@ export const RECOVERY_AND_RETENTION = {
     important: true,
     min: 0,
     live: true,
-    text: 'How long messages are kept. A CommitLog file is deleted when its last message is older than this, whether it was consumed or not.',
+    text: 'How long messages are kept. A CommitLog file is deleted when its last message is older than this. If you set it, even to 72, that also deletes unread messages and dead letters. Otherwise they keep their file.',
   },
   gantryLocalReservedBytes: {
     type: 'long',
@@ -46,7 +46,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: 'bytes',
     min: 0,
     live: true,
-    text: 'How much of the CommitLog stays on disk. The oldest file is deleted, at any hour and before fileReservedTime, when the newer ones hold this much. Without gantryBucket its messages are then gone. 0 means no limit.',
+    text: 'How much of the CommitLog stays on disk. The oldest file is deleted, at any hour and before fileReservedTime, when the newer ones hold this much. Without gantryBucket its messages are then gone, whether they were consumed or not. 0 means no limit.',
   },
   gantryBucketReservedHours: {
     type: 'int',
@@ -54,7 +54,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: 'h',
     min: 0,
     live: true,
-    text: 'How long messages are kept in gantryBucket, where consumers can read them after they have left the disk. What is still on disk stays in the bucket, too.',
+    text: 'How long messages are kept in gantryBucket, where consumers can read them after they have left the disk. What is still on disk stays in the bucket, too. If you set it, that also deletes unread messages and dead letters. Otherwise they stay in the bucket.',
   },
   gantryRetentionGraceHours: {
     type: 'int',
@@ -93,7 +93,7 @@ export const RECOVERY_AND_RETENTION = {
     default: true,
     important: true,
     live: true,
-    text: 'Delete the oldest messages before their time if the disk is fuller than diskSpaceCleanForciblyRatio. With false no message is deleted early, and sends are refused once the disk is full.',
+    text: 'Delete the oldest messages before their time if the disk is fuller than diskSpaceCleanForciblyRatio. Unless it is set, only consumed messages are deleted. If you set it to true, unread and waiting messages are deleted too. With false no message is deleted early.',
   },
   diskSpaceWarningLevelRatio: {
     type: 'int',
@@ -101,7 +101,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: '%',
     live: true,
     clamped: [35, 90],
-    text: 'How full the disk may be before sends are refused. Values below 35 count as 35, and values above 90 as 90. See gantryDiskFullRatio for more than 90.',
+    text: 'How full the disk may be before sends are refused. Values below 35 count as 35, and values above 90 as 90. Unless it is set, gantryDiskMinFreeBytes can raise it. See gantryDiskFullRatio for more than 90.',
   },
   diskSpaceCleanForciblyRatio: {
     type: 'int',
@@ -109,7 +109,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: '%',
     live: true,
     clamped: [30, 85],
-    text: 'How full the disk may be before the oldest messages are deleted early. It applies only if cleanFileForciblyEnable is on. Values below 30 count as 30, and values above 85 as 85.',
+    text: 'How full the disk may be before the oldest messages are deleted early. It applies only if cleanFileForciblyEnable is on. Values below 30 count as 30, and values above 85 as 85. Unless it is set, gantryDiskMinFreeBytes can raise it.',
   },
   cleanResourceInterval: {
     type: 'int',

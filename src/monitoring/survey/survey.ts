@@ -449,7 +449,9 @@ function withMissingOld(one: MemberState, master: MemberState, logs: Map<MemberS
   const [holder, oldest] = sources.sort(([, a], [, b]) => a.begin - b.begin)[0] ?? [];
   if (log === undefined || oldest === undefined || bucket?.state === 'uploading') return one;
   const limit = (setting: string): number => Number(master.settings.get(setting));
-  if (!lacksOldLog(log, oldest.begin, limit('fileReservedTime'), limit('gantryLocalReservedBytes'), nowMs)) return one;
+  const heldFrom = logs.get(master)?.heldFrom ?? Number.POSITIVE_INFINITY;
+  const kept = { hours: limit('fileReservedTime'), bytes: limit('gantryLocalReservedBytes'), heldFrom };
+  if (!lacksOldLog(log, oldest.begin, kept, nowMs)) return one;
   return { ...one, missingOld: { bytes: log.begin - oldest.begin, holder: advertised(holder!) } };
 }
 

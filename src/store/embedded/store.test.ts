@@ -134,7 +134,7 @@ test('every way of opening takes the lock, and a broker keeps its name', async (
 test('free bytes raise only the limits that nobody has lowered, and a capped change says so', () => {
   const config = { ...defaultStoreConfig('/'), gantryDiskMinFreeBytes: 2 };
   const limits = (bytes: number, more = {}) => {
-    const { forced, full } = diskLimits({ ...config, ...more }, bytes);
+    const { forced, full } = diskLimits({ config: { ...config, ...more }, isGiven: () => true }, bytes, 0);
     return [forced, full];
   };
   assert.deepEqual(limits(500), [0.992, 0.996]);

@@ -38,7 +38,6 @@ import {
   queryHash,
   refuseHalfChangedStore,
   type StoreDependencies,
-  UNCONFIGURED_FREE_BYTES,
 } from '../index.ts';
 import { type Appended, Appender, MAX_QUEUE_ID, type NewMessage } from './appender.ts';
 
@@ -81,7 +80,6 @@ const DEFAULTS: Partial<MessageStoreConfig> = {
   osPageCacheBusyTimeOutMills: 2 ** 31 - 1,
   fileReservedTime: 2 ** 31 - 1,
   cleanFileForciblyEnable: false,
-  gantryDiskMinFreeBytes: UNCONFIGURED_FREE_BYTES,
 };
 const QUEUE_ID = is.whole(0, MAX_QUEUE_ID);
 const READ_RULES: Rules<ReadOptions> = {

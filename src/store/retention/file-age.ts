@@ -56,6 +56,21 @@ export class FileAge {
     return closedAt(this.#times(end), nowMs, knownTimes) ?? Number.POSITIVE_INFINITY;
   }
 
+  /**
+   * Returns about where the files end that were closed by `timeMs`. It reads only a few files, and assumes that their
+   * times ascend.
+   */
+  closedTo(timeMs: number): number {
+    const { files } = this.#deps.log;
+    let [low, high] = [0, files.length - 1];
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2);
+      if ((this.#firstTimeOf(files[middle]!) ?? Number.POSITIVE_INFINITY) <= timeMs) low = middle;
+      else high = middle - 1;
+    }
+    return files[low]!.base;
+  }
+
   /** Returns the date of the file that came before the oldest. It is 0 if that is not known. */
   beforeOldest(): number {
     return this.#firstTimeOf(this.#deps.log.files[0]!) ?? 0;

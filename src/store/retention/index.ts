@@ -3,6 +3,14 @@
 export { closedAt } from './file-age.ts';
 export { type Limit, nextLimit } from './grace.ts';
 export { isTimeToDelete, parseHours } from './hours.ts';
-export type { MissingFiles, QueueMove, Removal, RetentionCounts, RetentionFloor } from './removal.ts';
+export type {
+  HeldRange,
+  MissingFiles,
+  QueueMove,
+  Readers,
+  Removal,
+  RetentionCounts,
+  RetentionFloor,
+} from './removal.ts';
 export { Retention } from './retention.ts';
 export { TopicDeletion } from './topic-deletion.ts';

@@ -13,7 +13,7 @@ export interface QueueMove {
 export interface Removal {
   readonly start: number;
   readonly end: number;
-  /** The disk is so full that the file goes although it is not expired, or although somebody needs it. */
+  /** The file goes although somebody needs it, because the disk is short and cleanFileForciblyEnable is written. */
   readonly forced: boolean;
   /** Another program has deleted the files already. Such a removal is `forced` too. */
   readonly isExternal?: boolean;
@@ -33,9 +33,27 @@ export interface MissingFiles extends Pick<Removal, 'start' | 'end' | 'moves'> {
   readonly isCertain: boolean;
 }
 
+/** Retention would remove the log from `start` to `end`, but somebody needs its first file. */
+export interface HeldRange {
+  readonly start: number;
+  readonly end: number;
+  /** Whether sends will soon be refused unless files go. Otherwise the files have only expired. */
+  readonly isDiskShort: boolean;
+  /** Whether the first file is beyond a limit that the user has written, so that unread messages don't hold it. */
+  readonly isOverLimit: boolean;
+}
+
+/** Knows which messages are unread. These hold their files, unless the user has written a limit. */
+export interface Readers {
+  /** Tells whether a removal would take a message that somebody has yet to consume. It must not throw. */
+  hasUnread(removal: Removal): boolean;
+  /** Called whenever a file stays that was to go, whoever needs it. */
+  held(range: HeldRange): void;
+}
+
 /**
- * A floor stops retention from removing messages that a part of the broker still needs. Replicas, timers, delay levels
- * and open transactions each register one. Consumers don't.
+ * A floor stops retention from removing messages that a part of the broker still needs, even beyond a written limit.
+ * Replicas, timers, delay levels and open transactions each register one.
  */
 export interface RetentionFloor {
   /** Completes the sentence "... are still needed by". */

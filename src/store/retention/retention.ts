@@ -1,10 +1,11 @@
 // Removes old data: the oldest CommitLog file, one at a time, and then the queue and index files that belong to it.
 // RocketMQ calls this CleanCommitLogService and CleanConsumeQueueService.
 //
-//   the hour, a full disk or a request ─► the oldest file ─┬─► is it expired, or is the disk full enough?
+//   the hour, a full disk or a request ─► the oldest file ─┬─► is it expired, or is the disk short?
 //   (queues and index follow on their own)                 ├─► are all its messages durable in the queues?
 //                                                          ├─► where does each queue begin then?
-//                                                          ├─► does a floor (removal.ts) need it? who has not read it?
+//                                                          ├─► does a floor (removal.ts) need it?
+//                                                          ├─► has it unread messages, and is no limit written?
 //                                                          └─► leave the log, wait for readers, remove the file
 //
 // A file that another program has deleted (file-watch.ts) takes the same steps, at once.
@@ -35,7 +36,7 @@ import type { IndexService } from '../derived/index-file/index.ts';
 import type { LogFolders } from '../log/disks/index.ts';
 import type { SegmentFile } from '../log/segment/index.ts';
 import type { TieredReads } from '../read/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
+import type { IsGiven, MessageStoreConfig } from '../store-config.ts';
 import { type Checkpointer, DiskLevel, type DiskMonitor } from '../write/flush/index.ts';
 import type { MessageAppender } from '../write/put/index.ts';
 import { FileAge } from './file-age.ts';
@@ -43,7 +44,15 @@ import { FileWatch } from './file-watch.ts';
 import { DiskGrace, type DiskLimits } from './grace.ts';
 import { isTimeToDelete } from './hours.ts';
 import { beginsBelow, findQueueStart, type QueueStart } from './queue-minimum.ts';
-import type { MissingFiles, QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFloor } from './removal.ts';
+import type {
+  MissingFiles,
+  QueueMove,
+  Readers,
+  Removal,
+  RemovalListener,
+  RetentionCounts,
+  RetentionFloor,
+} from './removal.ts';
 
 /**
  * A look is one check for files to remove, made every cleanResourceInterval. As in RocketMQ, the first one comes a
@@ -55,6 +64,8 @@ const CHECKS_OF_A_REQUEST = 20;
 const FORECAST_PART = 12;
 /** Other work gets a turn after at most this many queues. */
 const QUEUES_PER_TURN = 256;
+/** A store without a broker knows of no consumer, so all of its messages count as unread. */
+const NO_READERS: Readers = { hasUnread: ({ moves }) => moves.length > 0, held() {} };
 
 export interface RetentionDependencies extends LogParts {
   readonly findings: Findings;
@@ -65,12 +76,15 @@ export interface RetentionDependencies extends LogParts {
   missing: MissingFiles | undefined;
   /** The settings are read at each use, since most may change while the store runs. */
   config: MessageStoreConfig;
+  isGiven: IsGiven;
   index: IndexService | undefined;
   disk: DiskMonitor;
   checkpointer: Checkpointer;
   dispatcher: LogDispatcher;
   appender: MessageAppender;
   older: TieredReads;
+  /** New messages to these topics are refused. */
+  copying: Set<string>;
   isCompactionTopic: (topic: string) => boolean;
 }
 
@@ -89,6 +103,7 @@ export class Retention {
   obstacle: string | undefined;
   /** Whether `obstacle` says that the file is still needed. Otherwise its removal has failed. */
   isStillNeeded = false;
+  readers: Readers = NO_READERS;
   readonly grace: DiskGrace;
   readonly watch: FileWatch;
   readonly #deps: RetentionDependencies;
@@ -162,24 +177,44 @@ export class Retention {
   }
 
   /**
-   * Adds a floor, which keeps the files that it needs until the disk is too full. With `readsOlder`, its owner can also
-   * read from a source of older messages. A file that such a source holds may then leave the disk, and the floor keeps
-   * the source from removing the messages instead.
+   * Adds a floor, which keeps the files that it needs unless their removal is forced. With `readsOlder`, its owner can
+   * also read from a source of older messages. A file that such a source holds may then leave the disk, and the floor
+   * keeps the source from removing the messages instead.
    */
   addFloor(floor: RetentionFloor, readsOlder = false): void {
     this.#floors.push(floor);
     if (readsOlder) this.#olderReaders.add(floor);
   }
 
-  /** Returns the name of a floor that still needs what a source of older messages wants to remove, if there is one. */
+  /** Returns who still needs what a source of older messages wants to remove, if anybody does. */
   async whoNeedsOlder(removal: Removal): Promise<string | undefined> {
+    const isOverLimit = this.#deps.isGiven('gantryBucketReservedHours');
+    const needer = await this.#olderNeeder(removal, isOverLimit);
+    if (needer !== undefined)
+      this.readers.held({ start: removal.start, end: removal.end, isDiskShort: false, isOverLimit });
+    return needer;
+  }
+
+  async #olderNeeder(removal: Removal, isOverLimit: boolean): Promise<string | undefined> {
     for (const floor of this.#olderReaders) {
       await floor.prepare?.(removal);
       if (floor.needed(removal) <= 0) continue;
       floor.moveOutOf?.(removal);
       return floor.name;
     }
-    return undefined;
+    return !isOverLimit && this.readers.hasUnread(removal) ? 'consumers' : undefined;
+  }
+
+  /** Says who keeps the disk from being freed, or that nobody is known to. A full disk adds that to its refusals. */
+  nameHolder(text: string | undefined): void {
+    this.#deps.disk.holder = text;
+  }
+
+  /** Refuses new messages to a topic until `work`, which copies its messages to the end of the log, has ended. */
+  async whileCopying(topic: string, work: () => Promise<void>): Promise<void> {
+    const { copying } = this.#deps;
+    copying.add(topic);
+    await work().finally(() => copying.delete(topic));
   }
 
   /** Notifies the listener that a source of older messages is removing messages. */
@@ -327,14 +362,18 @@ export class Retention {
 
   /** Removes the oldest file if possible. Returns false if it stays, or is still on disk. */
   async #removeFirst(): Promise<boolean> {
-    const { log, checkpointer, config, disk, dispatcher, failStop } = this.#deps;
+    const { log, checkpointer, config, disk, dispatcher, failStop, isGiven } = this.#deps;
     const file = log.files[0]!;
     // Unlike RocketMQ, which removes up to deleteFileBatchMax files by force, this measures the disk before each file.
-    const isDiskFull = config.cleanFileForciblyEnable && disk.probe() >= DiskLevel.FORCED;
+    const isDiskShort = disk.probe() >= DiskLevel.FORCED;
+    const isEarly = isDiskShort && config.cleanFileForciblyEnable;
     const isExternal = this.watch.isOldestDeleted();
-    const forced = isDiskFull || isExternal;
-    const expired = this.#timeLeft() <= 0 || this.#isSurplus(file);
-    if (log.files.length < 2 || !(expired || forced)) return false;
+    const forced = (isEarly && isGiven('cleanFileForciblyEnable')) || isExternal;
+    const isOld = this.#timeLeft() <= 0;
+    const isSurplus = this.#isSurplus(file);
+    const expired = isOld || isSurplus;
+    const isOverLimit = isSurplus || (isOld && isGiven('fileReservedTime'));
+    if (log.files.length < 2 || !(expired || isEarly || forced)) return false;
     if (!(await checkpointer.makeDurable(file.end))) return false;
     for (const floor of this.#floorsOf(file.base, file.end)) {
       await floor.prepare?.({ start: file.base, end: file.end, forced });
@@ -345,10 +384,16 @@ export class Retention {
       return false;
     if (isExternal && !this.watch.isOldestDeleted()) return false;
     const removal = { ...this.#removalOf(file, forced, starts), isExternal };
-    if (!this.#mayGo(removal)) return false;
+    const isInOlder = this.#deps.older.holds(file.base, file.end);
+    const sparesUnread = !forced && !isOverLimit && !isInOlder;
+    if (!this.#mayGo(removal) || (sparesUnread && this.readers.hasUnread(removal))) {
+      this.readers.held({ start: file.base, end: this.#removableTo(isEarly), isDiskShort, isOverLimit });
+      return false;
+    }
     assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', failStop);
-    if (!this.#deps.older.holds(file.base, file.end)) this.#listener(removal);
+    if (!isInOlder) this.#listener(removal);
     log.dropFirst();
+    disk.holder = undefined;
     for (const { queue, start } of starts) moveMinimum(queue, start);
     this.#moveOtherKinds(log.minimum, starts);
     if (isExternal) this.#warnOfDeletion(file.path);
@@ -357,9 +402,17 @@ export class Retention {
     return await this.#removeDropped();
   }
 
-  /** Announces the removal of the oldest file once an hour if it will expire soon. */
+  /** Returns up to where the log could go now if nobody needed it, given that its first file could. */
+  #removableTo(isEarly: boolean): number {
+    const { clock, config, log } = this.#deps;
+    const to = isEarly ? log.files.at(-1)!.base : this.#age.closedTo(clock.now() - config.fileReservedTime * HOUR_MS);
+    return Math.max(log.files[0]!.end, to, log.files.findLast((file) => this.#isSurplus(file))?.end ?? 0);
+  }
+
+  /** Announces the removal of the oldest file once an hour if it will expire soon, and take unread messages along. */
   async #forecast(): Promise<void> {
-    const { log, clock, config } = this.#deps;
+    const { log, clock, config, isGiven } = this.#deps;
+    if (!isGiven('fileReservedTime')) return;
     const file = log.files[0]!;
     const left = this.#timeLeft();
     const reserved = config.fileReservedTime * HOUR_MS;

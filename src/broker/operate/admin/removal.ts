@@ -47,7 +47,16 @@ export type TopicRemovalContext = Pick<
 export type GroupRemovalContext = TopicRemovalContext &
   Pick<
     BrokerContext,
-    'broadcasts' | 'coldData' | 'filters' | 'locks' | 'pop' | 'reach' | 'requestModes' | 'unordered' | 'unread'
+    | 'broadcasts'
+    | 'coldData'
+    | 'filters'
+    | 'holds'
+    | 'locks'
+    | 'pop'
+    | 'reach'
+    | 'requestModes'
+    | 'unordered'
+    | 'unread'
   >;
 
 const MAX_ASK_MS = 1000;
@@ -132,6 +141,7 @@ export async function removeGroup(
   for (const name of retries) offsets.of(group, name);
   if (isRepeated && forgetsOffsets) for (const { topicName } of topics.all()) offsets.of(group, topicName);
   const unread = retries.reduce((sum, retry) => sum + countMessages(context, retry, group), 0);
+  context.holds.beforeLeaving(group);
   offsets.starts.beingDeleted.add(group);
   groups.delete(group);
   // A crash must not leave the group without its offsets.

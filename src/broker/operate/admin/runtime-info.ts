@@ -175,12 +175,14 @@ function poolInfo({ settings }: Context): Lines {
 
 /** Returns Gantry's own keys. */
 function gantryInfo(
-  { config, revive, schedule, stats, store, transactions, unread }: Context,
+  { config, heldLog, revive, schedule, stats, store, transactions, unread }: Context,
   broker: BrokerSnapshot,
 ): Lines {
   const { counts } = store.retention;
+  const { heldFrom } = heldLog.kept;
   const lines: Lines = {
     gantryDispatchBehindMs: String(broker.log.dispatchBehind.ms),
+    gantryLogHeldFrom: Number.isFinite(heldFrom) ? String(heldFrom) : undefined,
     gantryRemovedCommitLogFiles: String(broker.retention.removedFiles),
     gantryRemovedCommitLogFilesForced: String(broker.retention.forcedFiles),
     gantrySendDeduplicationReachMs: stats.deduplicationReachMs?.().toString(),

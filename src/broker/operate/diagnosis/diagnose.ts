@@ -12,6 +12,7 @@ import {
   queuesNotReadable,
   timerBehind,
 } from './delivery-checks.ts';
+import { logHeld } from './held-log-checks.ts';
 import { keysBlocked, successorsExpire, tooManyOpenKeys } from './key-checks.ts';
 import { unacknowledgedLosses } from './loss-checks.ts';
 import {
@@ -34,6 +35,7 @@ type Check = (broker: BrokerSnapshot, groups: readonly GroupSnapshot[]) => Itera
 const CHECKS: readonly Check[] = [
   loggedFindings,
   backupBehind,
+  logHeld,
   diskNearlyFull,
   logFolders,
   filesNotDeleted,

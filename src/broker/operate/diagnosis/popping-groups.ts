@@ -8,7 +8,7 @@ import type { PendingInQueue } from '../../consume/pending/queries.ts';
 import { holdsBack } from '../../consume/pending/queries.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
 import type { Unfinished } from '../../consume/popped/tracker.ts';
-import { retentionMs } from '../../state/topic/topic-keeping.ts';
+import { writtenRetentionMs } from '../../state/topic/topic-keeping.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { PopLimit, TopicLag } from './types.ts';
 
@@ -89,7 +89,7 @@ function pendingInQueues({ pop, topics }: Context, group: string, topic: string)
   return Array.from({ length }, (_, queueId) => pop.pending.queries.of({ group, queueId, topic }) ?? []).flat();
 }
 
-/** A waiting message is kept, but its successors are not. They are no older than it is. */
+/** A written limit spares a waiting message, but not its successors. They are no older than it is. */
 export async function expiryOfSuccessors(
   context: Context,
   queue: GroupQueue,
@@ -102,7 +102,7 @@ export async function expiryOfSuccessors(
   const hasSuccessors = ({ total = lag }: Unfinished): boolean => total > 1;
   const waiting = unfinished.filter((message) => message.state === MessageState.FAILED && hasSuccessors(message));
   if (waiting.length === 0) return undefined;
-  const keptMs = retentionMs(context, queue.topic);
+  const keptMs = writtenRetentionMs(context, queue.topic);
   const oldest = waiting.reduce((a, b) => (a.offset < b.offset ? a : b));
   const latest = waiting.reduce((a, b) => (a.dueMs > b.dueMs ? a : b));
   for (const { dueMs, offset } of new Set([oldest, latest])) {
@@ -120,7 +120,7 @@ async function expiryBehindCopies(
 ): Promise<number | undefined> {
   const { offsets, store, topics, watch } = context;
   const topic = normalTopicOf(retryTopic, group);
-  const keptMs = retentionMs(context, topic);
+  const keptMs = writtenRetentionMs(context, topic);
   for (let queueId = 0; queueId < (topics.select(topic)?.readQueueNums ?? 0); queueId++) {
     const first = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
     if (first >= store.maxOffsetInQueue(topic, queueId)) continue;

@@ -123,22 +123,22 @@ export function* dispatchBehind({ log: { troubles, waitMs, watermarks } }: Broke
 
 export function* diskNearlyFull({ disk, retention }: BrokerSnapshot): Iterable<Finding> {
   if (disk === undefined) return;
-  const { used, forcedAt, fullAt } = disk;
+  const { used, forcedAt, fullAt, sparesUnread } = disk;
   const limit = Math.min(forcedAt ?? 1, fullAt);
   // A limit that follows the free bytes is so high that the usual margin would be many times those bytes.
   if (used < limit - Math.min(DISK_MARGIN, 2 * (1 - (forcedAt ?? 0)))) return;
   const forced =
     forcedAt === undefined
       ? ''
-      : ` Above ${percentText(forcedAt)} the oldest messages are deleted before their retention time is over.`;
+      : ` Above ${percentText(forcedAt)} ${sparesUnread ? 'consumed' : 'the oldest'} messages are deleted before their retention time is over.`;
   yield {
     id: 'disk-nearly-full',
     severity: used > fullAt ? 'error' : 'warning',
     figures: { used, forcedAt, fullAt },
     text: `The disk is ${percentText(used)} full.${forced} Above ${percentText(fullAt)} sends are refused.`,
     advice:
-      `Add space, or lower fileReservedTime (now ${retention.hours} hours). ` +
-      '"gantry capacity" shows how much retention the disk has room for.',
+      `Add space. "gantry capacity" shows how much retention the disk has room for (now ${retention.hours} hours). ` +
+      'If you lower fileReservedTime, unread messages are deleted at that age too.',
   };
 }
 

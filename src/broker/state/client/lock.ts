@@ -2,15 +2,16 @@
 // lock, so that it outlasts a change of the master. RocketMQ has this in AdminBrokerProcessor.
 
 import { GantryError } from '../../../common/index.ts';
-import type { MessageQueue } from '../../../protocol/index.ts';
+import { BUILT_IN_GROUP, type MessageQueue } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import { readBoolean, readText } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { ALL_TOPICS } from '../unconsumed/subscriptions.ts';
 import { readMessageQueues } from './message-queues.ts';
 import { bodyObject } from './request-bodies.ts';
 
-type Dependencies = Pick<BrokerContext, 'config' | 'locks' | 'reach' | 'role'>;
+type Dependencies = Pick<BrokerContext, 'config' | 'locks' | 'reach' | 'role' | 'subscriptions'>;
 
 interface LockSpec {
   readonly group: string;
@@ -22,7 +23,7 @@ interface LockSpec {
 const PEER_TIMEOUT_MS = 1000;
 
 export function registerLock(registry: HandlerRegistry, context: Dependencies): void {
-  const { config, locks, role } = context;
+  const { config, locks, role, subscriptions } = context;
   const isShared = (spec: LockSpec): boolean =>
     config.lockInStrictMode && config.totalReplicas > 1 && !spec.onlyThisBroker;
   registry.register(RequestCode.LOCK_BATCH_MQ, (request) => {
@@ -32,6 +33,13 @@ export function registerLock(registry: HandlerRegistry, context: Dependencies): 
       return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'only the master locks queues');
     }
     const held = locks.tryLockBatch(spec.group, spec.queues, spec.clientId);
+    if (
+      held.length > 0 &&
+      !subscriptions.find(spec.group, ALL_TOPICS)?.locksQueues &&
+      !BUILT_IN_GROUP.test(spec.group)
+    ) {
+      subscriptions.note(spec.group, ALL_TOPICS, { locksQueues: true });
+    }
     if (!isShared(spec)) return request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ lockOKMQSet: held }));
     answerLater(request, async (responder) => {
       const grants = await askOthers(context, RequestCode.LOCK_BATCH_MQ, { ...spec, queues: held });

@@ -14,6 +14,7 @@
 
 import {
   type GantryError,
+  innerList,
   innerMap,
   type JsonObject,
   listText,
@@ -35,6 +36,7 @@ import { GroupOffsets } from './group-offsets.ts';
 import { GroupStarts } from './group-starts.ts';
 import { Jumps } from './jumps.ts';
 import { Losses } from './losses.ts';
+import { MARKS } from './marks.ts';
 
 interface QueueEnds {
   maxOffsetInQueue(topic: string, queueId: number, committed?: boolean): number;
@@ -55,6 +57,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   readonly #resetListeners: Array<(group: string, topic: string, queueId: number) => void> = [];
   readonly #config: BrokerConfig;
   readonly #byGroup = new Map<string, Map<string, GroupOffsets>>();
+  /** The same entries without the marks, by topic. */
+  readonly #byTopic = new Map<string, GroupOffsets[]>();
   #commitsSinceVersion = 0;
   readonly #lightQueues: boolean;
   readonly #saveListeners: Array<() => boolean> = [];
@@ -138,6 +142,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     if (offsets === undefined) {
       offsets = new GroupOffsets(topic, group);
       topics.set(topic, offsets);
+      if (!MARKS.includes(group)) innerList(this.#byTopic, topic).push(offsets);
     }
     return offsets;
   }
@@ -309,18 +314,19 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Returns the groups with committed offsets in a topic, without broadcasting groups. */
   groupsOf(topic: string): string[] {
-    const chosen = this.#inTopic(topic).filter(({ committed, group }) => committed.size > 0 && !isBroadcast(group));
+    const chosen = this.inTopic(topic).filter(({ committed, group }) => committed.size > 0 && !isBroadcast(group));
     return chosen.map(({ group }) => group);
   }
 
   /** Returns the groups that have committed or pulled in a topic, with the broadcasting ones. */
   readersOf(topic: string): string[] {
-    const chosen = this.#inTopic(topic).filter(({ committed, pulled }) => committed.size > 0 || pulled.size > 0);
+    const chosen = this.inTopic(topic).filter(({ committed, pulled }) => committed.size > 0 || pulled.size > 0);
     return chosen.map(({ group }) => group);
   }
 
-  #inTopic(topic: string): GroupOffsets[] {
-    return Array.from(this.#byGroup.values(), (topics) => topics.get(topic)).filter((one) => one !== undefined);
+  /** Returns the entries of all groups in a topic. */
+  inTopic(topic: string): readonly GroupOffsets[] {
+    return this.#byTopic.get(topic) ?? [];
   }
 
   /** Removes the offsets of a group: in all topics, or in those that `shouldRemove` chooses. */
@@ -491,6 +497,9 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.pendingResets.adoptEntry(entry.key, undefined);
     topics.delete(entry.topic);
     if (topics.size === 0) this.#byGroup.delete(entry.group);
+    const others = this.inTopic(entry.topic).filter((one) => one !== entry);
+    if (others.length === 0) this.#byTopic.delete(entry.topic);
+    else this.#byTopic.set(entry.topic, others);
     this.#changedEntry(entry);
   }
 

@@ -22,9 +22,26 @@ export class ReplayedLetters extends EntryTable {
   /** Each report of the lag needs the ranges, and an entry is replaced whenever it changes. */
   readonly #parsed = new WeakMap<JsonObject, readonly LetterRange[]>();
 
+  /** The actions that change dead letters now, by their group. They never reject. */
+  readonly #running = new Map<string, Promise<unknown>>();
+
   constructor(deps: ConfigDependencies, tables: Tables) {
     super(deps, 'gantryReplayed.json');
     this.#tables = tables;
+  }
+
+  runningAction(group: string): Promise<unknown> | undefined {
+    return this.#running.get(group);
+  }
+
+  /** Runs an action on the dead letters of a group. The caller has made sure that no other is running. */
+  async alone(group: string, action: () => Promise<void>): Promise<void> {
+    const running = action().finally(() => this.#running.delete(group));
+    this.#running.set(
+      group,
+      running.catch(() => {}),
+    );
+    await running;
   }
 
   /** Returns the queue offset at which the next replay begins. */

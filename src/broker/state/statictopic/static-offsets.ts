@@ -2,6 +2,7 @@
 // topic-queue-mapping.ts explains logic queues and their parts. Only the broker with the newest part answers. If it
 // needs an older part that is on another broker, it asks that broker. RocketMQ calls this rewriteRequestForStaticTopic.
 
+import { setNewest } from '../../../common/index.ts';
 import {
   type ExtFields,
   type RemotingResponse,
@@ -30,6 +31,7 @@ import {
 
 type Context = Pick<BrokerContext, 'config' | 'mappings' | 'offsets' | 'peers' | 'store'>;
 
+const MAX_FINISHED = 100_000;
 const CODES: readonly number[] = [
   RequestCode.SEARCH_OFFSET_BY_TIMESTAMP,
   RequestCode.GET_MAX_OFFSET,
@@ -51,6 +53,8 @@ export function withStaticOffsets(registry: HandlerRegistry, context: Context): 
 
 class StaticOffsets {
   readonly #context: Context;
+  /** The parts of queues that a group is known to have finished. */
+  readonly #finished = new Map<string, true>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -78,6 +82,7 @@ class StaticOffsets {
       case RequestCode.UPDATE_CONSUMER_OFFSET: {
         const offset = header.long('commitOffset');
         const item = itemAt(queue, offset);
+        this.#finishBefore(item, queue, header.required('consumerGroup'));
         return pass(item, same, { commitOffset: String(queueOffsetOf(item, offset)) });
       }
       case RequestCode.GET_MAX_OFFSET: {
@@ -94,6 +99,28 @@ class StaticOffsets {
         return pass(itemAt(queue, 0), same);
       default:
         this.#search(request, queue);
+    }
+  }
+
+  /**
+   * Moves a group's offsets to the ends of the parts before `item`. No later commit reaches those parts, so their last
+   * messages would count as unread for ever, and keep their files.
+   */
+  #finishBefore(item: LogicQueueMappingItem, { detail, items }: LogicQueue, group: string): void {
+    const { topic } = detail;
+    for (const [at, part] of items.slice(0, items.indexOf(item)).entries()) {
+      const { bname, queueId } = part;
+      const key = `${topic}@${group} ${bname} ${queueId}`;
+      if (this.#finished.has(key)) continue;
+      setNewest(this.#finished, key, true, MAX_FINISHED);
+      const commitOffset = queueOffsetOf(part, items[at + 1]!.logicOffset);
+      if (bname === detail.bname) this.#context.offsets.commit('', group, topic, queueId, commitOffset);
+      else {
+        const fields = { consumerGroup: group, topic, queueId, commitOffset, bname, lo: false };
+        void this.#forward(part, RequestCode.UPDATE_CONSUMER_OFFSET, fields)
+          .catch(() => undefined)
+          .then((response) => response?.code === ResponseCode.SUCCESS || this.#finished.delete(key));
+      }
     }
   }
 

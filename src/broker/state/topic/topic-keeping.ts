@@ -1,7 +1,8 @@
 // A topic can have a retention time of its own, shorter than that of the log or the bucket. This service hides the
 // topic's older messages, by setting a limit in the store: the first offset of each queue that may still be read. Their
 // bytes are removed later, with the files that they share with other topics. Each broker of a group works this out for
-// itself, and saves nothing. The service also drives the grace period of the disk's own limits.
+// itself, and saves nothing. The service also hides the messages that retention has copied to the end of their queue,
+// and drives the grace period of the disk's own limits.
 
 import {
   type BaseDependencies,
@@ -15,6 +16,8 @@ import {
 } from '../../../common/index.ts';
 import { KEEP_ATTRIBUTE, keepOf, parseKeep } from '../../../protocol/index.ts';
 import type { MessageStore, QueueMove, TopicLimit } from '../../../store/index.ts';
+import type { ConsumerOffsetManager, GroupOffsets } from '../offset/consumer-offset-manager.ts';
+import { COPIED_MARK, MARKS } from '../offset/marks.ts';
 import type { TopicConfig } from './topic-config.ts';
 import type { TopicConfigManager } from './topic-config-manager.ts';
 
@@ -30,6 +33,7 @@ export interface TopicKeepingDependencies extends BaseDependencies {
   readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
+  readonly offsets: ConsumerOffsetManager;
   readonly config: { readonly gantryBucket: string };
   /** Returns the first message before the end of a range that must stay readable, or that end. */
   readonly firstNeeded?: (move: QueueMove) => number;
@@ -48,7 +52,7 @@ export function keepFault(
   return `${KEEP_ATTRIBUTE}=${value} is longer than fileReservedTime (${fileReservedTime} h), which needs gantryBucket`;
 }
 
-/** Returns for how long a topic's messages can be read, unless the disk fills up. */
+/** Returns for how long a topic's consumed messages can be read, unless the disk fills up. */
 export function retentionMs(
   { config, store, topics }: Pick<TopicKeepingDependencies, 'config' | 'store' | 'topics'>,
   topic: string,
@@ -57,6 +61,20 @@ export function retentionMs(
   const own = keepOf(topics.select(topic)?.attributes ?? new Map());
   if (config.gantryBucket === '') return own?.appliesToLog ? Math.min(own.ms, logMs) : logMs;
   return own?.appliesToLog ? own.ms : Math.max(logMs, own?.ms ?? store.config.gantryBucketReservedHours * HOUR_MS);
+}
+
+/** Returns after how long a topic's unread messages are deleted. It is Infinity unless the user has written a time. */
+export function writtenRetentionMs(
+  deps: Pick<TopicKeepingDependencies, 'config' | 'store' | 'topics'>,
+  topic: string,
+): number {
+  const { config, store, topics } = deps;
+  const own = keepOf(topics.select(topic)?.attributes ?? new Map());
+  const hasBucket = config.gantryBucket !== '';
+  const isWritten =
+    own?.appliesToLog ||
+    (hasBucket ? own !== undefined || store.isGiven('gantryBucketReservedHours') : store.isGiven('fileReservedTime'));
+  return isWritten ? retentionMs(deps, topic) : Number.POSITIVE_INFINITY;
 }
 
 export class TopicKeeping {
@@ -74,10 +92,21 @@ export class TopicKeeping {
     this.#deps = deps;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     // The offsets of a limit mean nothing in a new topic of the same name.
-    deps.store.watchLog({ topicDeleted: (topic) => this.#drop(topic) });
+    deps.store.watchLog({
+      topicDeleted: (topic) => {
+        this.#drop(topic);
+        deps.offsets.removeOfGroups(topic, MARKS);
+      },
+    });
+    deps.offsets.whenChanged((offsets) => offsets.group === COPIED_MARK && this.#hideCopied(offsets));
+  }
+
+  #hideCopied({ committed, removed, topic }: GroupOffsets): void {
+    this.#deps.store.older.hideBefore(topic, removed ? undefined : committed);
   }
 
   start(): void {
+    for (const offsets of this.#deps.offsets.entries(COPIED_MARK)) this.#hideCopied(offsets);
     this.#timer = this.#deps.clock.every(CHECK_INTERVAL_MS, () => void (this.#queued === 0 && this.check()));
     void this.check();
   }

@@ -3,7 +3,7 @@
 // unsubscribe`, or with the deletion of the group or the topic. Its filters are not stored here, but in the newest
 // entry of the group's history. RocketMQ knows only the subscriptions of connected clients.
 
-import { innerMap, isSlaveRole, type JsonObject, removeInner } from '../../../common/index.ts';
+import { innerMap, innerSet, isSlaveRole, type JsonObject, removeInner } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { BUILT_IN_GROUP, isLightQueue, isRetryTopic, retryTopic } from '../../../protocol/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
@@ -36,6 +36,8 @@ export interface SavedSubscription {
   readonly leftMs?: number | undefined;
   /** Whether a member has pulled the group's retry topic. */
   readonly pullsRetries?: boolean | undefined;
+  /** Whether a member has locked a queue, as consumers do that keep its order. */
+  readonly locksQueues?: boolean | undefined;
 }
 
 interface Dependencies {
@@ -59,6 +61,7 @@ export class Subscriptions extends EntryTable {
    * mode and invisible time.
    */
   readonly #byGroup = new Map<string, Map<string, { readonly saved: SavedSubscription; seenMs: number }>>();
+  readonly #groupsByTopic = new Map<string, Set<string>>();
   #isRoutine = false;
   #loadedMs = this.deps.clock.monotonic();
 
@@ -98,6 +101,11 @@ export class Subscriptions extends EntryTable {
 
   groups(): Iterable<string> {
     return this.#byGroup.keys();
+  }
+
+  /** Returns the groups with a saved subscription to a topic, even one that has ended. */
+  groupsOf(topic: string): Iterable<string> {
+    return this.#groupsByTopic.get(topic) ?? [];
   }
 
   topicsOf(group: string): string[] {
@@ -208,13 +216,26 @@ export class Subscriptions extends EntryTable {
     const topic = key.slice(0, at);
     const group = key.slice(at + 1);
     const json = this.entry(key);
-    if (json === undefined) removeInner(this.#byGroup, group, topic);
-    else innerMap(this.#byGroup, group).set(topic, { saved: savedIn(json), seenMs: this.deps.clock.monotonic() });
+    if (json === undefined) {
+      removeInner(this.#byGroup, group, topic);
+      removeInner(this.#groupsByTopic, topic, group);
+      return;
+    }
+    innerMap(this.#byGroup, group).set(topic, { saved: savedIn(json), seenMs: this.deps.clock.monotonic() });
+    innerSet(this.#groupsByTopic, topic).add(group);
   }
 }
 
 /** Parses a saved subscription. An invalid field is treated as missing, and the group's next read replaces it. */
-function savedIn({ handlerMs, leftMs, members, mode, moved, pullsRetries }: JsonObject): SavedSubscription {
+function savedIn({
+  handlerMs,
+  leftMs,
+  locksQueues,
+  members,
+  mode,
+  moved,
+  pullsRetries,
+}: JsonObject): SavedSubscription {
   return {
     mode: typeof mode === 'string' ? (mode as SavedSubscription['mode']) : undefined,
     handlerMs: typeof handlerMs === 'number' ? handlerMs : undefined,
@@ -222,5 +243,6 @@ function savedIn({ handlerMs, leftMs, members, mode, moved, pullsRetries }: Json
     moved: Array.isArray(moved) ? moved.map(Number) : undefined,
     members: Array.isArray(members) ? members.map(String) : undefined,
     pullsRetries: pullsRetries === true || undefined,
+    locksQueues: locksQueues === true || undefined,
   };
 }

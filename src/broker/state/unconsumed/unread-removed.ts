@@ -1,4 +1,4 @@
-// Finds the messages that retention deletes before a group has consumed them. It warns before the deletion, and then
+// Finds the messages that a written limit deletes before a group has consumed them. It warns before the deletion, and then
 // records the loss in the history. Messages that a client has received but not committed count as unread. RocketMQ
 // doesn't report them.
 
@@ -6,7 +6,6 @@ import {
   type BaseDependencies,
   getOrCreate,
   InTurns,
-  innerList,
   isSlaveRole,
   type OffsetRange,
   RateLimitedWarning,
@@ -29,6 +28,7 @@ import {
 import type { MessageStore, QueueMove, Removal, RetentionFloor } from '../../../store/index.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
+import { COPIED_MARK } from '../offset/marks.ts';
 import type { Unconsumed, UnconsumedMessages } from './unconsumed-messages.ts';
 
 /**
@@ -54,8 +54,8 @@ interface Unread {
 }
 
 /**
- * This class implements RetentionFloor only so that it is called before messages are deleted. It never prevents a
- * deletion.
+ * This class implements RetentionFloor only so that it can apply the groups' filters before retention asks whether a
+ * file has unread messages. It never prevents a deletion.
  */
 export class UnreadRemoved implements RetentionFloor {
   readonly name = 'consumer groups';
@@ -102,7 +102,13 @@ export class UnreadRemoved implements RetentionFloor {
    * them. With very many queues, counting continues in later turns of the event loop.
    */
   note(removal: Removal): void {
-    this.#counting.run(this.#note(removal));
+    const { offsets } = this.#deps;
+    // A message that is hidden because it has a copy is not lost with its file.
+    const moves = removal.moves.map((move) => {
+      const copiedTo = Math.min(move.to, offsets.query(COPIED_MARK, move.topic, move.queueId));
+      return copiedTo > move.from ? { ...move, from: copiedTo } : move;
+    });
+    this.#counting.run(this.#note({ ...removal, moves }));
   }
 
   *#note(removal: Removal): Generator<undefined, void> {
@@ -140,16 +146,11 @@ export class UnreadRemoved implements RetentionFloor {
 
   /** Returns the removed messages that each group has not consumed. */
   *#unread(removal: Removal): Generator<undefined, Iterable<Unread>> {
-    const byTopic = new Map<string, GroupOffsets[]>();
-    for (const offsets of this.#deps.offsets.entries()) {
-      innerList(byTopic, offsets.topic).push(offsets);
-      yield;
-    }
     const unread = new Map<string, Unread>();
     for (const move of removal.moves) {
       yield;
       const { queueId, to, topic } = move;
-      const readers = byTopic.get(topic)?.filter(({ committed }) => committed.has(queueId)) ?? [];
+      const readers = this.#deps.offsets.inTopic(topic).filter(({ committed }) => committed.has(queueId));
       for (const [group, { count, first }] of this.#unconsumedOf(move, readers)) {
         if (count === 0) continue;
         const sum = getOrCreate(unread, `${topic}@${group}`, (): Unread => ({ group, topic, ranges: [], count: 0 }));

@@ -506,7 +506,7 @@ export const CHINESE = {
     '此消费组不读取重试主题，请将消息发到原主题。',
 };
 
-/** What is wrong and what helps, by the id of a finding. Names in braces stand for its statistics, or its command to replay. */
+/** What is wrong and what helps, by the id of a finding. Names in braces stand for its statistics, or its commands. */
 export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = {
   'sends-refused': ['发送被拒绝：{reason}。', '请检查磁盘和 brokerPermission。刷盘失败后需要重启 Broker。'],
   'slow-sync': [
@@ -517,7 +517,14 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '队列或索引写入失败或缓慢。{reason}',
     '请查看 Broker 日志，并检查磁盘空间、目录权限和 ulimit -n。',
   ],
-  'disk-nearly-full': ['磁盘已使用 {used}，超过 {fullAt} 将拒绝发送。', '请扩容，或调低 fileReservedTime。'],
+  'disk-nearly-full': [
+    '磁盘已使用 {used}，超过 {fullAt} 将拒绝发送。',
+    '请扩容。如果调低 fileReservedTime，未消费的消息到期后也会被删除。',
+  ],
+  'log-held': [
+    '{topic} {group} 有 {count} 条消息尚未处理，使 {bytes} 的 CommitLog 无法删除。距磁盘写满的预计时间：{fullInMs}。',
+    '请消费这些消息，或执行以下命令之一：{commands}。',
+  ],
   'log-folder': ['CommitLog 目录 {folder} 不存在，或其磁盘已满。', '请检查该磁盘是否已挂载，或扩容。'],
   'cold-reads': [
     '{group} 等消费组在一分钟内读取了 {bytes} 冷数据。',

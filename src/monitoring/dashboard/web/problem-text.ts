@@ -10,6 +10,7 @@ const percent = (fraction: number) => `${count(100 * fraction)}%`;
 const UNITS: Record<string, (value: number) => string> = {
   bytes,
   ms: (ms) => (ms < 1000 ? `${count(ms)} ms` : duration(ms)),
+  fullInMs: duration,
   used: percent,
   fullAt: percent,
 };
@@ -22,7 +23,8 @@ export function wordsOf(problem: Problem): { text: string; advice: string } {
   const shown = (_: string, name: string) => {
     // The English advice has the command, in which the server has quoted the name for a shell.
     if (name === 'replay') return /gantry dead-letters replay [^"]*/.exec(problem.advice)?.[0] ?? '';
-    const value = figures[name];
+    if (name === 'commands') return problem.advice.match(/(?<=")gantry [^"]*/g)?.join('；') ?? '';
+    const value = figures[name] ?? (name === 'fullInMs' ? '未知' : undefined);
     return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '');
   };
   const names = [figures.group ?? figures.subject, figures.topic].filter(Boolean).join('，');

@@ -27,6 +27,8 @@ export async function gantryMetrics({ broker, context, groups }: Reading): Promi
     (log.folders ?? []).map((one) => [{ folder: one.path }, one[key]]);
   const quotas = (key: 'delayed' | 'refused' | 'isLimited'): Point[] =>
     (broker.quotas ?? []).map((use) => [{ resource: use.resource, action: use.action }, Number(use[key])]);
+  const { fullInMs, holders = [] } = broker.retention;
+  const held = holders.map(({ bytes, group, kind, topic }): Point => [{ kind, topic, consumer_group: group }, bytes]);
   const dead = groups
     .filter(({ deadLetters }) => deadLetters > 0)
     .map(({ group, deadLettersWaiting }): Point => [{ consumer_group: group }, deadLettersWaiting]);
@@ -44,6 +46,8 @@ export async function gantryMetrics({ broker, context, groups }: Reading): Promi
     counter('gantry_sync_seconds_total', 'Time that syncs took', [[{}, totals.syncMs / 1000]]),
     counter('gantry_cold_read_bytes_total', 'Delivered bytes too old for the page cache', [[{}, totals.coldBytes]]),
     gauge('gantry_disk_used_ratio', 'Used fraction of the partition', [[{}, disk?.used]]),
+    gauge('gantry_log_held', 'Log that cannot be deleted because messages wait in it', held, 'bytes'),
+    gauge('gantry_disk_full_in', 'When the disk will be full if the held log stays', [[{}, fullInMs]], MS),
     gauge('gantry_log_folder_used_ratio', 'Used fraction of the partition of a folder of the log', folders('used')),
     gauge(
       'gantry_log_folder_partition',

@@ -4,8 +4,11 @@
 //
 //         diskMaxUsedSpaceRatio     diskSpaceCleanForciblyRatio    diskSpaceWarningLevelRatio
 //    0 % ----------- 75 % --------------------- 85 % ----------------------- 90 % ---------- 100 %
-//      ROOM          EXPIRED: expired files go  FORCED: the oldest go        FULL: and sends are refused
-//                    at any hour
+//      ROOM          EXPIRED: expired files go  FORCED: the disk is short,   FULL: and sends are refused
+//                    at any hour                and files go early
+//
+// A large disk that other files fill has room even at 90 %. So unless their percentages are written, the disk is full
+// only if little is free as well, and short only if less than twice as much is.
 //
 // As in RocketMQ, the limits apply to the emptiest of the log's disks, since new files go there. If the disk with the
 // store's other files is fuller than that, they apply to that disk.
@@ -16,15 +19,17 @@
 
 import { RateLimitedWarning, RETRY_MS } from '../../../common/index.ts';
 import { type DiskDependencies, type FileSystem, writeWhole } from '../../../io/index.ts';
-import type { MessageStoreConfig } from '../../store-config.ts';
+import type { IsGiven, MessageStoreConfig } from '../../store-config.ts';
 
 /** This is short enough that sends are accepted again within 10 s after there is space. */
 const PROBE_MS = 9000;
 const PROBE_BYTES = 64 * 1024;
-/** The value of gantryDiskMinFreeBytes without a configuration file. It is room for two files of the log. */
-export const UNCONFIGURED_FREE_BYTES: number = 2 * 1024 ** 3;
 const MAX_FULL = 0.9;
 const MAX_FORCED = 0.85;
+/** A store that has a disk to itself keeps a tenth of it free, which is room for the copies of small backlogs. */
+const FREE_PER_LOG_BYTE = 1 / 9;
+
+const DISK_PERCENTAGES = ['diskSpaceCleanForciblyRatio', 'diskSpaceWarningLevelRatio', 'gantryDiskFullRatio'];
 
 /** The level says what is allowed. Each level includes those before it. */
 export const DiskLevel = {
@@ -54,8 +59,10 @@ export interface DiskMonitorDependencies extends DiskDependencies {
     | 'replicasPerDiskPartition'
     | 'logicalDiskSpaceCleanForciblyThreshold'
   >;
-  /** Returns the bytes of this store's files. */
+  isGiven: IsGiven;
+  /** Returns the bytes of this store's files. It visits every queue. */
   storedBytes: () => number;
+  logBytes: () => number;
   /** Returns the file that the log waits for, or else the one that gets the next write. */
   fileToWrite: () => { readonly folder: string; readonly ready: boolean } | undefined;
 }
@@ -63,6 +70,8 @@ export interface DiskMonitorDependencies extends DiskDependencies {
 export class DiskMonitor {
   /** The used fraction at the last measurement, or -1 if the system does not report it. */
   used = 0;
+  /** Says in whole sentences who keeps the oldest file on the disk, and what releases it. */
+  holder: string | undefined;
   #writeFault: string | undefined;
   #full: string | undefined;
   #closed = false;
@@ -78,7 +87,7 @@ export class DiskMonitor {
 
   /** Returns why sends are refused, with the measured values. It is undefined if they are not. */
   get reason(): string | undefined {
-    return this.#writeFault ?? this.#full;
+    return this.#writeFault ?? (this.#full && this.holder ? `${this.#full}. ${this.holder}` : this.#full);
   }
 
   /** Returns why the last write failed. Nothing is written until a trial write succeeds. */
@@ -190,7 +199,7 @@ export class DiskMonitor {
   }
 
   limits(): ReturnType<typeof diskLimits> {
-    return diskLimits(this.#deps.config, this.#partitionBytes);
+    return diskLimits(this.#deps, this.#partitionBytes, this.#deps.logBytes());
   }
 }
 
@@ -205,8 +214,9 @@ export function decidingDisk(fs: FileSystem, root: string, folders: readonly str
 
 /** Returns the limits. As in RocketMQ, settings outside of certain bounds are clamped to those bounds. */
 export function diskLimits(
-  config: DiskMonitorDependencies['config'],
+  { config, isGiven }: Pick<DiskMonitorDependencies, 'config' | 'isGiven'>,
   partitionBytes: number,
+  logBytes: number,
 ): {
   setting: string;
   full: number;
@@ -214,7 +224,12 @@ export function diskLimits(
   expired: number;
 } {
   const own = config.gantryDiskFullRatio;
-  const spare = config.gantryDiskMinFreeBytes / partitionBytes;
+  const spareBytes = isGiven('gantryDiskMinFreeBytes')
+    ? config.gantryDiskMinFreeBytes
+    : DISK_PERCENTAGES.some(isGiven)
+      ? 0
+      : Math.max(config.gantryDiskMinFreeBytes, logBytes * FREE_PER_LOG_BYTE);
+  const spare = spareBytes / partitionBytes;
   /** A limit that nobody has lowered rises until only the fraction `free` is left. */
   const raised = (limit: number, max: number, free: number): number =>
     limit < max ? limit : Math.max(max, free > 0 ? 1 - free : 0);

@@ -21,7 +21,9 @@ function levelAt(config: Partial<MessageStoreConfig>, used: number, ownGib: numb
     root: '/store',
     folders: ['/store'],
     config: { ...defaultStoreConfig('/store'), ...config },
+    isGiven: (key) => key in config,
     storedBytes: () => ownGib * GIB,
+    logBytes: () => ownGib * GIB,
   });
   return admission.probe();
 }

@@ -10,7 +10,8 @@ import type { Member } from '../role/member.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import type { Candidate, HandoverPlan, HandoverSpec, HandoverState, Leaving } from './types.ts';
 
-export type PlanDependencies = Pick<Member, 'config' | 'reach' | 'store'> & Readonly<{ clock: Clock; pop: PopState }>;
+export type PlanDependencies = Pick<Member, 'config' | 'heldLog' | 'reach' | 'store'> &
+  Readonly<{ clock: Clock; pop: PopState }>;
 
 const PROBE_MS = 3000;
 const NO_POP_ROWS =
@@ -93,7 +94,7 @@ function lastingObstacle(chosen: readonly Candidate[], wanted: string | undefine
 }
 
 async function obstacleOf(
-  { clock, config, pop, reach, store }: PlanDependencies,
+  { clock, config, heldLog, pop, reach, store }: PlanDependencies,
   { address, inSync }: Replica,
   allowsIncomplete: boolean,
 ): Promise<string | undefined> {
@@ -110,8 +111,7 @@ async function obstacleOf(
     // With a bucket, a master reads from there what its disk lacks.
     if (allowsIncomplete || config.gantryBucket !== '') return undefined;
     const log = logExtentOf(readObject(await peer.json('GET_BROKER_RUNTIME_INFO', {}, PROBE_MS), 'table'));
-    const { fileReservedTime: hours, gantryLocalReservedBytes: bytes } = store.config;
-    return lacksOldLog(log, store.watermarks.minimum, hours, bytes, clock.now()) ? INCOMPLETE : undefined;
+    return lacksOldLog(log, store.watermarks.minimum, heldLog.kept, clock.now()) ? INCOMPLETE : undefined;
   } catch (error) {
     return errorText(error);
   }

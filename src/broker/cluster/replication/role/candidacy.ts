@@ -8,7 +8,10 @@ import type { Member } from './member.ts';
 import { OwnLogStart } from './own-log-start.ts';
 import { PeerBroker } from './peer-broker.ts';
 
-export type CandidacyDependencies = Pick<Member, 'config' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach'>;
+export type CandidacyDependencies = Pick<
+  Member,
+  'config' | 'heldLog' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach'
+>;
 
 export interface GroupView {
   /** Whether this broker is a slave that tries to copy its master's log, and fails. */

@@ -10,7 +10,7 @@ import { OwnLogStart } from './own-log-start.ts';
 import { registeredMembers } from './registered-members.ts';
 import { type RouteWatchDependencies, watchRoute } from './route-watch.ts';
 
-type Dependencies = RouteWatchDependencies & Pick<Member, 'fs' | 'random' | 'store'>;
+type Dependencies = RouteWatchDependencies & Pick<Member, 'fs' | 'heldLog' | 'random' | 'store'>;
 
 const FIND_MASTER_MS = 1000;
 /** How long a stopping leader waits for its last entries to be committed, and how often it checks. */

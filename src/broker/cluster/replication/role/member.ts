@@ -5,6 +5,7 @@ import type { FileSystem } from '../../../../io/index.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import type { NameServers } from '../../../base/name-servers.ts';
 import type { PeerDependencies } from '../../../state/dependencies.ts';
+import type { HeldLog } from '../../../state/unconsumed/held-log.ts';
 import type { Role } from './role.ts';
 
 export interface Member extends PeerDependencies {
@@ -14,6 +15,7 @@ export interface Member extends PeerDependencies {
   /** Clients are told to connect to this `host:port`. */
   readonly brokerAddress: string;
   readonly fs: FileSystem;
+  readonly heldLog: Pick<HeldLog, 'kept'>;
   readonly random: Random;
   readonly role: Role;
   /** Requests to name servers and other brokers. */

@@ -5,7 +5,7 @@ import { type LogStart, lacksOldLog } from '../../../../protocol/index.ts';
 import { messageAt } from '../../../base/store-reads.ts';
 import type { Member } from './member.ts';
 
-type Dependencies = Pick<Member, 'config' | 'peerClock' | 'logger' | 'store'>;
+type Dependencies = Pick<Member, 'config' | 'heldLog' | 'peerClock' | 'logger' | 'store'>;
 
 const CHECK_INTERVAL_MS = 1000;
 
@@ -36,12 +36,11 @@ export class OwnLogStart {
 
   /** It is undefined with a bucket, from which a master reads what its disk lacks. */
   get value(): LogStart | undefined {
-    const { config, peerClock, store } = this.#deps;
+    const { config, heldLog, peerClock, store } = this.#deps;
     if (config.gantryBucket !== '') return undefined;
     const { minimum: begin, wrote: end } = store.watermarks;
-    const { fileReservedTime: hours, gantryLocalReservedBytes: bytes } = store.config;
     const log = { begin, end, firstMs: this.#first.firstMs };
-    return { begin, isPartial: lacksOldLog(log, 0, hours, bytes, peerClock.now()) };
+    return { begin, isPartial: lacksOldLog(log, 0, heldLog.kept, peerClock.now()) };
   }
 
   async #readFirst(): Promise<void> {

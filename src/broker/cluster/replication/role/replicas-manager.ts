@@ -36,6 +36,7 @@ export type ControllerRoleDependencies = Pick<
   Member,
   | 'config'
   | 'fs'
+  | 'heldLog'
   | 'peerClock'
   | 'logger'
   | 'random'

@@ -15,12 +15,19 @@ const ENTRIES = 3000;
 
 async function openFeed() {
   const broker = await BrokerFixture.open();
-  const { clock, fs, logger, findings, failStop, recordEvent, store } = broker.context;
+  const { clock, fs, logger, findings, failStop, heldLog, recordEvent, store } = broker.context;
   const table = new EntryTable({ clock, fs, logger, findings, failStop, recordEvent, folder: '/tables' }, 'test.json');
   for (let i = 0; i < ENTRIES; i++) table.adoptEntry(`key${i}`, { text: 'x'.repeat(500) });
   const kind = tableKind(clock, 'test', 'test', table);
   const registry = new StateRegistry(clock, [kind]);
-  const feed = new ChangeFeed({ peerClock: clock, store, registry, journalEnd: () => 0, maySeeSecrets: () => true });
+  const feed = new ChangeFeed({
+    peerClock: clock,
+    store,
+    heldLog,
+    registry,
+    journalEnd: () => 0,
+    maySeeSecrets: () => true,
+  });
   broker.register(RequestCode.GANTRY_GET_STATE_CHANGES, (request) => feed.answer(request));
   return { broker, clock, kind, table };
 }

@@ -12,6 +12,8 @@
 // - `timerMetrics`: `true` adds the timer's metrics.
 // - `saved`: the `journal` of the newest answer that the slave has adopted. It has saved its tables since it reached
 //   that position.
+// - `freeFrom`, `freeTo`: the slave would delete this range of its log, but its first file is held. `isDiskShort` says
+//   that its disk is short, and `isOverLimit` that a written limit lets unread messages go.
 //
 // The answer is a JSON object:
 //
@@ -25,6 +27,7 @@
 // - `isMaster`: whether the broker is master now. A returning master also asks its slaves.
 // - `logStart`, `logEndBefore`, `logWritten`: the start of the log or of the cold tier, and its end before and after
 //   the entries were read.
+// - `heldFrom`: no message before this offset of the log is unread, or popped and unfinished.
 // - `logEnd`: how far the reader must have dispatched the log. It equals `logWritten`, except on a master below
 //   `minInSyncReplicas`, where it is the end of the confirmed part.
 
@@ -33,6 +36,7 @@ import { type Channel, type Request, ResponseCode } from '../../../../remoting/i
 import type { MessageStore } from '../../../../store/index.ts';
 import { bytesInTurns } from '../../../base/in-turns.ts';
 import { answerLater } from '../../../base/requests/handler-registry.ts';
+import type { HeldLog } from '../../../state/unconsumed/held-log.ts';
 import type { Changes } from './changes.ts';
 import type { StateRegistry } from './registry.ts';
 
@@ -40,6 +44,7 @@ export interface FeedDependencies {
   readonly peerClock: Clock;
   readonly store: MessageStore;
   readonly registry: StateRegistry;
+  readonly heldLog: HeldLog;
   /** The queue offset in the journal up to which the state in memory is complete. */
   journalEnd(): number;
   maySeeSecrets(request: Request): boolean;
@@ -105,6 +110,7 @@ export class ChangeFeed {
     const pageChars = Math.min(MAX_PAGE_CHARS, header.int('maxChars'));
     const reader = this.#readerOf(request);
     reader.saved = header.longOr('saved', 0);
+    this.#noteWish(request);
     if (!isRepeated(reader, request)) {
       const pieces = this.#pieces(reader, reader.page++, pageChars, header.bool('timerMetrics', false));
       reader.last = bytesInTurns(this.#deps.peerClock, pieces);
@@ -119,6 +125,13 @@ export class ChangeFeed {
         throw error;
       }
     });
+  }
+
+  #noteWish({ header }: Request): void {
+    const [start, end] = [header.longOr('freeFrom', 0), header.longOr('freeTo', 0)];
+    if (start < 0 || end <= start) return;
+    const [isDiskShort, isOverLimit] = [header.bool('isDiskShort', false), header.bool('isOverLimit', false)];
+    this.#deps.heldLog.held({ start, end: Math.min(end, this.#deps.store.watermarks.wrote), isDiskShort, isOverLimit });
   }
 
   /** A peer that asks for any page but the next or the last one has missed an answer, and gets everything again. */
@@ -192,7 +205,7 @@ export class ChangeFeed {
    * covers. The end of the log is read last, so that every message that the answer refers to comes before it.
    */
   *#pieces(reader: Reader, page: number, pageChars: number, withStatistics: boolean): Generator<string> {
-    const { journalEnd, registry, store } = this.#deps;
+    const { heldLog, journalEnd, registry, store } = this.#deps;
     const { changes, id } = reader;
     const { kinds } = changes;
     const kindChars = Math.max(MIN_KIND_CHARS, pageChars / Math.max(1, kinds.filter((one) => changes.has(one)).length));
@@ -216,7 +229,8 @@ export class ChangeFeed {
     const logStart = store.older.minimum;
     const logEnd = isHeld ? dispatched : logWritten;
     const isMaster = !isSlaveRole(store.config.brokerRole);
-    yield `,${toJson({ hasMore, isMaster, logEnd, logStart, logWritten, page, reader: id }).slice(1)}`;
+    const heldFrom = Math.min(heldLog.from, logWritten);
+    yield `,${toJson({ hasMore, heldFrom, isMaster, logEnd, logStart, logWritten, page, reader: id }).slice(1)}`;
   }
 }
 

@@ -7,6 +7,7 @@
 
 import { type Findings, GantryError, RETRY_MS, Rounds, waitFor } from '../../../../common/index.ts';
 import type { PeerDependencies } from '../../../state/dependencies.ts';
+import type { HeldLog } from '../../../state/unconsumed/held-log.ts';
 import { NO_MASTER, type PeerBroker } from '../role/peer-broker.ts';
 import { CopyStatus, isAway } from './copy-status.ts';
 import { LOSSES, type StateKind } from './kind.ts';
@@ -25,6 +26,7 @@ export interface Adopter {
 
 export interface StateCopyDependencies extends PeerDependencies {
   readonly findings: Findings;
+  readonly heldLog: HeldLog;
   readonly config: { readonly gantrySlaveSyncInterval: number };
 }
 
@@ -155,8 +157,11 @@ export class StateCopy {
       const masterEnd = await this.#master.logEnd('master');
       this.#checkLog(masterEnd, ownEnd);
     }
+    const { heldLog } = this.#deps;
+    this.#reader.wish = heldLog.takeWishes().at(-1);
     const pass = await this.#reader.read(isDue);
     if (!pass.isMaster) throw new GantryError('RESPONSE', NO_MASTER);
+    if (!this.#rounds.stopped) heldLog.from = pass.heldFrom;
     this.isReachable = true;
     return pass;
   }

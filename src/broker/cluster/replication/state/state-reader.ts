@@ -2,6 +2,7 @@
 // RocketMQ's requests.
 
 import { type Clock, GantryError, type JsonObject } from '../../../../common/index.ts';
+import type { HeldRange } from '../../../../store/index.ts';
 import { readBoolean, readInteger, readList, readObject, readText } from '../../../base/json-fields.ts';
 import type { PeerBroker } from '../role/peer-broker.ts';
 import { type Part, type StateKind, setEntry, wholePart } from './kind.ts';
@@ -22,6 +23,8 @@ export interface Pass {
   /** The state has the changes of the journal's records below this. It is undefined for a broker without a journal. */
   readonly journal: number | undefined;
   readonly isMaster: boolean;
+  /** See `HeldLog.from`. */
+  readonly heldFrom: number;
 }
 
 /** A master's answers grow to some MiB, so this is far more than any state needs. */
@@ -30,6 +33,8 @@ const MAX_PAGES = 1024;
 export class StateReader {
   /** The position in the journal of the newest pass that is adopted and saved. Each request tells it to the peer. */
   saved: number | undefined;
+  /** The next request asks the peer to copy the waiting messages out of this range. */
+  wish: HeldRange | undefined;
   readonly #peer: PeerBroker;
   readonly #kinds: readonly StateKind[];
   /** The answer to ask for next; 0 asks for everything. It is undefined if the peer has no change feed. */
@@ -109,6 +114,7 @@ export class StateReader {
       logEnd: fields === undefined ? queuesEnd : required(fields, readInteger, 'logWritten'),
       queuesEnd,
       isMaster,
+      heldFrom: (fields && readInteger(fields, 'heldFrom')) ?? Number.POSITIVE_INFINITY,
       journal: fields && readInteger(fields, 'journal'),
     };
   }
@@ -131,11 +137,19 @@ export class StateReader {
       if (pages === MAX_PAGES) throw new GantryError('RESPONSE', `its changes have no end after ${MAX_PAGES} answers`);
       const askedMs = this.#clock.monotonic();
       const { maxChars, timeoutMs } = this.#pace;
+      const { wish } = this;
+      this.wish = undefined;
       const asking = this.#peer.changes(this.#page, names, withStatistics, {
         reader: this.#id,
         saved: this.saved,
         maxChars,
         timeoutMs,
+        ...(wish && {
+          freeFrom: wish.start,
+          freeTo: wish.end,
+          isDiskShort: wish.isDiskShort,
+          isOverLimit: wish.isOverLimit,
+        }),
       });
       const fields = await asking.catch((error: unknown) => {
         const code = error instanceof GantryError ? error.code : '';

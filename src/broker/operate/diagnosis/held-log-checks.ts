@@ -1,0 +1,71 @@
+// Says who keeps the log from being deleted, and how to release it.
+
+import { bytesText, countOf, durationText, shellWord, sumBy } from '../../../common/index.ts';
+import type { BrokerSnapshot, Finding, LogHolderState } from './types.ts';
+
+/** So many holders get a finding each. The others share one. */
+const MAX_NAMED = 5;
+
+type Holder = Pick<LogHolderState, 'kind' | 'topic' | 'group' | 'count' | 'sinceMs'>;
+
+/** `bytes` is the length of the log from the holder's first message on. */
+export function holderTexts(holder: Holder, bytes: number, nowMs: number): Pick<Finding, 'text' | 'advice'> {
+  const [who, advice] = wordsOf(holder);
+  const age = holder.sinceMs < 0 ? '' : ` The oldest was stored ${durationText(nowMs - holder.sinceMs)} ago.`;
+  return { text: `${bytesText(bytes)} of the CommitLog cannot be deleted because of ${who}.${age}`, advice };
+}
+
+function wordsOf({ count, group, kind, topic }: Holder): [who: string, advice: string] {
+  const [ofGroup, ofTopic] = [shellWord(group), shellWord(topic)];
+  const keep = `"gantry topics set ${ofTopic} --keep 24h"`;
+  switch (kind) {
+    case 'group':
+      return [
+        `${countOf(count, 'message')} of ${topic} that the group ${group} has not consumed`,
+        `Let the group consume them. To give them up, run "gantry groups delete ${ofGroup}", ` +
+          `"gantry reset ${ofGroup} ${ofTopic} --to end --drop-retries --yes" or ${keep}.`,
+      ];
+    case 'topic':
+      return [
+        `${countOf(count, 'message')} of the topic ${topic}, which has no group`,
+        `Start a consumer of the topic. To give its old messages up, run ${keep}.`,
+      ];
+    case 'dead-letters':
+      return [
+        `${countOf(count, 'dead letter')} of the group ${group}`,
+        `Run "gantry jobs retry ${ofGroup} --state dead", or give them up with "gantry jobs drop ${ofGroup} --state dead".`,
+      ];
+    case 'timers':
+      return [
+        `${countOf(count, 'timed message')}, of which the first is for ${topic}`,
+        `Add disk space, or give such messages up with "gantry cancel ${ofTopic} ID".`,
+      ];
+    case 'transactions':
+      return [
+        `${countOf(count, 'open transaction')}, of which the first is of the producer group ${group} for ${topic}`,
+        'Run "gantry transactions list", and then "gantry transactions commit ID" or "gantry transactions rollback ID".',
+      ];
+  }
+}
+
+export function* logHeld({ atMs, retention: { fullInMs, holders = [] } }: BrokerSnapshot): Iterable<Finding> {
+  const forecast = fullInMs ? ` At this rate, the disk is full in about ${durationText(fullInMs)}.` : '';
+  for (const holder of holders.slice(0, MAX_NAMED)) {
+    const { bytes, count, group, kind, topic } = holder;
+    const { advice, text } = holderTexts(holder, bytes, atMs);
+    const figures = { kind, topic, group: group || undefined, count, bytes, fullInMs };
+    yield { id: 'log-held', severity: 'warning', figures, text: text + forecast, advice };
+  }
+  const others = holders.slice(MAX_NAMED);
+  if (others.length === 0) return;
+  const names = others.map(({ group, topic }) => (group ? `${topic} (group ${group})` : topic)).join(', ');
+  const count = sumBy(others, (other) => other.count);
+  const bytes = Math.max(...others.map((other) => other.bytes));
+  yield {
+    id: 'log-held',
+    severity: 'warning',
+    figures: { topic: names, count, bytes, fullInMs },
+    text: `Up to ${bytesText(bytes)} of the CommitLog are also kept for ${countOf(count, 'unread message')} of ${names}.`,
+    advice: 'Consume them, or give them up with "gantry groups delete GROUP" or "gantry topics set TOPIC --keep 24h".',
+  };
+}

@@ -1,0 +1,129 @@
+// Finds the backlogs of all groups, topics and dead-letter queues, and where each begins in the log.
+
+import { getOrCreate, TimeSlice } from '../../../common/index.ts';
+import { normalTopicOf } from '../../../message/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
+import { isRetryTopic } from '../../../protocol/index.ts';
+import { GetResult, type QueueMove } from '../../../store/index.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { liteParts } from '../../state/topic/lite-names.ts';
+import type { Waiting } from '../../state/unconsumed/unread-holds.ts';
+
+export type ListContext = Pick<BrokerContext, 'clock' | 'holds' | 'pop' | 'store'>;
+
+interface Place {
+  readonly position: number;
+  /** The store time, or -1 if the message can't be read. */
+  readonly sinceMs: number;
+}
+
+export interface Backlog extends Pick<Waiting, 'kind' | 'group'> {
+  readonly topic: string;
+  /** The queues in which messages wait. Those of retry topics come first, because a retry is older than the rest. */
+  readonly queues: Array<Pick<QueueMove, 'topic' | 'queueId'> & Place>;
+  count: number;
+  position: number;
+  sinceMs: number;
+}
+
+const NOWHERE: Place = { position: Number.POSITIVE_INFINITY, sinceMs: -1 };
+
+export class BacklogList {
+  readonly #context: ListContext;
+  readonly #result = new GetResult();
+  /** A backlog that does not move is read only once. That matters for a cold disk, and more so for a bucket. */
+  #places = new Map<string, Place>();
+  #earlierPlaces = new Map<string, Place>();
+
+  constructor(context: ListContext) {
+    this.#context = context;
+  }
+
+  /** Call this when queue offsets may have got other messages. */
+  forget(): void {
+    this.#places.clear();
+    this.#earlierPlaces.clear();
+  }
+
+  /** The list is incomplete if `goesOn` has returned false. */
+  async list(goesOn: () => boolean): Promise<Backlog[]> {
+    const { clock, holds, store } = this.#context;
+    [this.#earlierPlaces, this.#places] = [this.#places, new Map()];
+    const found = new Map<string, Backlog>();
+    const slice = new TimeSlice(clock);
+    for (const { queueId, topic: storedIn } of store.queues()) {
+      if (!goesOn()) break;
+      const queue = { topic: storedIn, queueId, from: 0, to: store.maxOffsetInQueue(storedIn, queueId) };
+      const parent = liteParts(storedIn)?.parent;
+      for (const waiting of holds.waitingIn(queue)) {
+        if (slice.step()) await slice.next();
+        const { count, first, group, kind } = this.#withJobs(waiting, queue);
+        if (count === 0) continue;
+        const own = await this.#placeOf(storedIn, queueId, first);
+        const place = parent === undefined ? own : later(own, await this.#startOf(parent));
+        if (place === NOWHERE) continue;
+        const topic = parent ?? normalTopicOf(storedIn, group);
+        const create = (): Backlog => ({ kind, group, topic, queues: [], count: 0, ...place });
+        const backlog = getOrCreate(found, `${topic}@${group}`, create);
+        backlog.queues[isRetryTopic(storedIn) ? 'unshift' : 'push']({ topic: storedIn, queueId, ...place });
+        backlog.count += count;
+        if (place.position < backlog.position) Object.assign(backlog, place);
+      }
+      if (slice.step()) await slice.next();
+    }
+    return [...found.values()];
+  }
+
+  /** Adds the unfinished messages of unordered pops, which the group's offset has passed. */
+  #withJobs(waiting: Waiting, { queueId, topic }: QueueMove): Waiting {
+    const { pop, store } = this.#context;
+    if (waiting.kind !== 'group') return waiting;
+    const queue = { group: waiting.group, topic, queueId };
+    const min = store.minOffsetInQueue(topic, queueId);
+    // Any message may be unfinished if the broker has had no memory for the group's jobs.
+    if (pop.pending.queries.isCounting(queue.group))
+      return { ...waiting, first: min, count: waiting.count + waiting.first - min };
+    const [first] = pop.pending.queries.offsetsIn(queue, min);
+    if (first === undefined || first >= waiting.first) return waiting;
+    const { count } = pop.pending.queries.outstanding(queue, waiting.first).popped;
+    return { ...waiting, first, count: waiting.count + count };
+  }
+
+  /** Returns the place of a topic's first message that nobody has given up. */
+  async #startOf(topic: string): Promise<Place> {
+    const { holds, store } = this.#context;
+    let start = NOWHERE;
+    for (const queueId of store.queueIdsOf(topic)) {
+      const first = holds.firstKept({ topic, queueId });
+      if (first >= store.maxOffsetInQueue(topic, queueId)) continue;
+      const place = await this.#placeOf(topic, queueId, first);
+      if (place.position < start.position) start = place;
+    }
+    return start;
+  }
+
+  async #placeOf(topic: string, queueId: number, offset: number): Promise<Place> {
+    const key = `${topic} ${queueId} ${offset}`;
+    const place =
+      this.#places.get(key) ??
+      this.#earlierPlaces.get(key) ??
+      (await this.#read(topic, queueId, offset).catch(() => undefined));
+    // A message that can't be read now may be anywhere.
+    if (place === undefined) return { position: this.#context.store.older.minimum, sinceMs: -1 };
+    this.#places.set(key, place);
+    return place;
+  }
+
+  async #read(topic: string, queueId: number, offset: number): Promise<Place | undefined> {
+    const { store } = this.#context;
+    const result = this.#result;
+    await store.cursor(result).select({ topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter: MATCH_ALL });
+    if (result.count === 0) return undefined;
+    const position = result.positions[0]!;
+    return { position, sinceMs: await store.messageStoreTimestamp(topic, queueId, result.queueOffsets[0]!) };
+  }
+}
+
+function later(a: Place, b: Place): Place {
+  return a.position >= b.position ? a : b;
+}
