@@ -125,6 +125,7 @@ export class Retention {
   /** This file has left the log and is still on disk. */
   #dropped: { file: SegmentFile; since: number; retryAt: number } | undefined;
   #forecastAt: number | undefined;
+  #holder: string | undefined;
   /** What another program has deleted while the store was closed. */
   #deletedBeforeStart: Removal | undefined;
   /** The log's minimum up to which queue and index files have been removed. */
@@ -207,7 +208,14 @@ export class Retention {
 
   /** Says who keeps the disk from being freed, or that nobody is known to. A full disk adds that to its refusals. */
   nameHolder(text: string | undefined): void {
-    this.#deps.disk.holder = text;
+    this.#holder = text;
+    this.#tellDisk();
+  }
+
+  #tellDisk(): void {
+    const isNeeded = this.obstacle !== undefined && this.isStillNeeded;
+    const ofFloor = isNeeded ? `The oldest file of the CommitLog stays, because ${this.obstacle}.` : undefined;
+    this.#deps.disk.holder = this.#holder ?? ofFloor;
   }
 
   /** Refuses new messages to a topic until `work`, which copies its messages to the end of the log, has ended. */
@@ -387,13 +395,14 @@ export class Retention {
     const isInOlder = this.#deps.older.holds(file.base, file.end);
     const sparesUnread = !forced && !isOverLimit && !isInOlder;
     if (!this.#mayGo(removal) || (sparesUnread && this.readers.hasUnread(removal))) {
+      this.#tellDisk();
       this.readers.held({ start: file.base, end: this.#removableTo(isEarly), isDiskShort, isOverLimit });
       return false;
     }
     assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', failStop);
     if (!isInOlder) this.#listener(removal);
     log.dropFirst();
-    disk.holder = undefined;
+    this.nameHolder(undefined);
     for (const { queue, start } of starts) moveMinimum(queue, start);
     this.#moveOtherKinds(log.minimum, starts);
     if (isExternal) this.#warnOfDeletion(file.path);

@@ -75,7 +75,7 @@ export class Backlogs {
   }
 
   async #round(isMaster: () => boolean): Promise<void> {
-    const { clock, heldLog, pop, store } = this.#context;
+    const { clock, config, heldLog, pop, store } = this.#context;
     const wishes = heldLog.takeWishes();
     const { dispatched } = store.watermarks;
     if (dispatched - store.older.minimum < store.config.mappedFileSizeCommitLog && wishes.length === 0) {
@@ -93,7 +93,9 @@ export class Backlogs {
     heldLog.from = backlogs.reduce((first, { position }) => Math.min(first, position), dispatched);
     const plans = [];
     for (const wish of wishes) {
-      const own = wish.isOverLimit ? [] : backlogs.map((backlog) => this.#holderOf(backlog, wish, isMaster));
+      // With a bucket, unread messages hold the objects there, and not the files of the disk.
+      const areUnreadFree = wish.isOverLimit || (wish.isDiskShort && config.gantryBucket !== '');
+      const own = areUnreadFree ? [] : backlogs.map((backlog) => this.#holderOf(backlog, wish, isMaster));
       const holders = [...own, ...ofServices].sort(byPosition);
       const plan = await planCopies(holders, wish, store.config.mappedFileSizeCommitLog);
       if ('blocker' in plan) this.#blocker = { key: keyOf(plan.blocker), end: wish.end };

@@ -1,0 +1,174 @@
+// Which messages keep their files, and which settings and commands give them up.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { dlqTopic, lightQueueOf, retryTopic } from '../../../protocol/index.ts';
+import { RequestCode } from '../../../remoting/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
+import { FULL, HoldingBroker, SHORT } from './holding.test.support.ts';
+
+const GIB = 1024 ** 3;
+
+test('unread messages outlast their retention time, and go when they are consumed', async (t) => {
+  const b = await HoldingBroker.open(t);
+  b.subscribe('billing', 'orders');
+  await b.traffic(2);
+  await b.put('orders', 'paid');
+  await b.traffic(3);
+  await b.age(100);
+  await b.clean();
+  assert.deepEqual([b.removedFiles, await b.bodies('orders')], [1, ['paid']]);
+  const [finding, ...more] = await b.findings();
+  assert.match(`${finding?.text} ${finding?.advice}`, /1 message of orders that the group billing.*stored 4 d.*groups delete billing/);
+  assert.deepEqual([more, await b.findings('files-not-deleted')], [[], []]);
+  b.context.offsets.commit('test', 'billing', 'orders', 0, 1);
+  await b.clean();
+  assert.deepEqual([b.removedFiles, await b.findings(), b.context.unread.total], [4, [], 0]);
+});
+
+test('a young backlog is no finding, and neither is an old one in the newest file', async (t) => {
+  const b = await HoldingBroker.open(t);
+  await b.traffic(2);
+  await b.put('nobody', 'hello');
+  await b.age(100);
+  assert.deepEqual(await b.findings(), []);
+  await b.put('other', 'hello');
+  await b.traffic(2);
+  await b.age(1);
+  assert.deepEqual((await b.findings()).map(({ figures }) => figures['topic']), ['nobody']);
+});
+
+for (const [name, settings, disk] of [
+  ['fileReservedTime, even with its default,', { fileReservedTime: 72 }, 0],
+  ['cleanFileForciblyEnable=true', { cleanFileForciblyEnable: true }, SHORT],
+  ['gantryLocalReservedBytes', { gantryLocalReservedBytes: 20_000 }, 0],
+] as const) {
+  test(`a written ${name} deletes unread messages and dead letters, and the loss is recorded`, async (t) => {
+    const b = await HoldingBroker.open(t, settings);
+    b.subscribe('billing', 'orders');
+    await b.put('orders', 'paid');
+    await b.put(dlqTopic('billing'), 'failed');
+    await b.traffic(20);
+    b.disk = disk;
+    await b.age('fileReservedTime' in settings ? 73 : 0);
+    await b.clean();
+    assert.deepEqual([await b.bodies('orders'), await b.letters('billing')], [[], []]);
+    assert.deepEqual([...b.context.unread.byGroup], [['billing', 2]]);
+  });
+}
+
+test('a short disk deletes consumed messages early, unless cleanFileForciblyEnable=false is written', async (t) => {
+  for (const isEarly of [true, false]) {
+    const b = await HoldingBroker.open(t, isEarly ? {} : { cleanFileForciblyEnable: false });
+    await b.traffic(3);
+    b.disk = SHORT;
+    await b.pass(30_000);
+    assert.equal(b.removedFiles, isEarly ? 2 : 0);
+  }
+});
+
+test('a large disk has room above 90 %, unless its percentage is written', async (t) => {
+  const fate = async (used: number, settings = {}) => {
+    const b = await HoldingBroker.open(t, settings);
+    await b.traffic(3);
+    b.broker.fs.reportedBytes = 500 * GIB;
+    b.disk = used;
+    await b.pass(30_000);
+    return [b.removedFiles, (await b.put('clicks', 'next')).status === PutMessageStatus.PUT_OK];
+  };
+  assert.deepEqual(await fate(0.92), [0, true]);
+  assert.deepEqual(await fate(0.994), [2, true]);
+  assert.deepEqual(await fate(0.997), [2, false]);
+  assert.deepEqual(await fate(0.92, { diskSpaceWarningLevelRatio: 90 }), [2, false]);
+});
+
+test('a large backlog is named by the refusals of a full disk, and its command ends them', async (t) => {
+  const b = await HoldingBroker.open(t);
+  await b.put(dlqTopic('mailer'), 'a small backlog in front');
+  await b.traffic(1);
+  b.subscribe('test-123', 'clicks');
+  await b.traffic(20);
+  await b.age(100);
+  b.broker.fs.reportedBytes = 100 * 16_384;
+  b.disk = 0.5;
+  assert.match((await b.findings())[0]!.text, /the disk is full in about \d+ d/);
+  b.disk = FULL;
+  await b.pass(30_000);
+  assert.match((await b.put('clicks', 'next')).reason, /the disk is full.*63 messages of clicks that the group test-123.*groups delete test-123/);
+  assert.deepEqual([b.removedFiles, await b.letters('test-123')], [0, []]);
+  await b.broker.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'test-123', cleanOffset: true });
+  await b.pass(60_000);
+  assert.ok(b.removedFiles >= 20);
+  assert.deepEqual([await b.letters('mailer'), await b.findings()], [['a small backlog in front'], []]);
+});
+
+for (const [how, code, fields] of [
+  ['deleted', RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'billing', cleanOffset: true }],
+  ['deleted without its offsets', RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'billing' }],
+  ['unsubscribed', RequestCode.GANTRY_UNSUBSCRIBE, { group: 'billing', topic: 'orders' }],
+] as const) {
+  test(`a topic holds only what came after its last group was ${how}`, async (t) => {
+    let b = await HoldingBroker.open(t);
+    b.subscribe('billing', 'orders');
+    await b.put('orders', 'given up');
+    await b.traffic(3);
+    assert.equal((await b.broker.ask(code, fields)).code, 0);
+    await b.put('orders', 'kept');
+    await b.traffic(3);
+    b = await b.afterPowerCut();
+    await b.age(100);
+    await b.clean();
+    assert.deepEqual(await b.bodies('orders'), ['kept']);
+    assert.deepEqual(b.context.offsets.groupsOf('orders').filter((group) => group !== 'billing'), []);
+  });
+}
+
+test('system topics, the groups of tools, broadcasting groups and other tags hold nothing', async (t) => {
+  const b = await HoldingBroker.open(t);
+  const { offsets, subscriptions } = b.context;
+  b.subscribe('TOOLS_CONSUMER', 'clicks');
+  b.subscribe('screens', 'news');
+  subscriptions.change('screens', 'news', { mode: 'broadcast' });
+  b.subscribe('refunds', 'orders');
+  offsets.history.noteFilters('orders@refunds', [{ expressionType: 'TAG', subString: 'refund' }], {});
+  for (const topic of ['RMQ_SYS_TRACE_TOPIC', 'news', 'orders']) await b.put(topic, 'hello', 0, { TAGS: 'sale' });
+  await b.traffic(3);
+  await b.age(100);
+  await b.clean();
+  assert.ok(b.removedFiles >= 2);
+});
+
+for (const topic of [retryTopic('billing'), `${retryTopic('billing')}_orders`, `${retryTopic('billing')}+orders`]) {
+  test(`a retry in ${topic} holds its file before its group has an offset there`, async (t) => {
+    const b = await HoldingBroker.open(t);
+    b.subscribe('billing', 'orders');
+    await b.put(topic, 'again');
+    await b.traffic(3);
+    await b.age(100);
+    await b.clean();
+    assert.deepEqual([await b.bodies(topic), (await b.findings())[0]?.figures['group']], [['again'], 'billing']);
+  });
+}
+
+test('a lite topic holds its unread messages, until they are consumed or its parent keeps them no longer', async (t) => {
+  for (const end of ['consumed', 'keep']) {
+    const b = await HoldingBroker.open(t, { enableLmq: true, enableMultiDispatch: true });
+    const queue = lightQueueOf('chats', 'a');
+    const setTopic = (attributes: string) =>
+      b.broker.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic: 'chats', defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 1, perm: 6, topicFilterType: 'SINGLE_TAG', order: false, attributes });
+    assert.equal((await setTopic('+message.type=LITE')).code, 0);
+    b.context.groups.findOrCreate('bot');
+    b.context.offsets.commit('test', 'bot', queue, 0, 0);
+    await b.put('chats', 'hello', 0, { INNER_MULTI_DISPATCH: queue });
+    await b.traffic(20);
+    await b.age(100);
+    b.disk = SHORT;
+    await b.pass(60_000);
+    assert.deepEqual([b.removedFiles, await b.bodies(queue), await b.letters('bot')], [0, ['hello'], []]);
+    assert.match((await b.findings())[0]!.text, /1 message of chats that the group bot/);
+    if (end === 'consumed') b.context.offsets.commit('test', 'bot', queue, 0, 1);
+    else await setTopic('+gantry.keep=1h');
+    await b.pass(60_000);
+    assert.ok(b.removedFiles >= 19, end);
+  }
+});

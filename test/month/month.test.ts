@@ -1,0 +1,25 @@
+// GANTRY_MONTH_SEED runs all set-ups with another seed, and prints each step.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Month } from './month.ts';
+
+const asked = process.env['GANTRY_MONTH_SEED'];
+
+const SET_UPS = [
+  { seed: 1, replicas: 1, hasRocksDb: false },
+  { seed: 2, replicas: 1, hasRocksDb: true },
+  { seed: 3, replicas: 3, hasRocksDb: false },
+  { seed: 4, replicas: 3, hasRocksDb: true },
+] as const;
+
+for (const setUp of SET_UPS) {
+  const where = `${setUp.replicas === 1 ? 'one broker' : 'three replicas'} with ${setUp.hasRocksDb ? 'RocksDB' : 'files'}`;
+  test(`a month on a small disk loses no acknowledged message, and sends go on: ${where}`, async (t) => {
+    const month = await Month.start({ ...setUp, ...(asked && { seed: Number(asked), trace: console.log }) });
+    t.after(() => month.stop());
+    await month.run();
+    t.diagnostic(`${month.model.acknowledgedCount} messages; copies: ${JSON.stringify(month.copies)}`);
+    if (asked === undefined) assert.ok(Object.values(month.copies).every((count) => count > 0), 'a kind of copy was never made');
+  });
+}

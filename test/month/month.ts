@@ -1,0 +1,305 @@
+// Lives through a month on a disk that holds about a week, with real clients and with no setting about retention,
+// flushes, replicas or transactions. The seed draws the steps. Their timing is that of real sockets.
+
+import assert from 'node:assert/strict';
+import {
+  type Message,
+  PushConsumer,
+  type ReceivedMessage,
+  TransactionProducer,
+  UnrecoverableError,
+  Worker,
+} from '../../src/client/index.ts';
+import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
+import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
+import { Model } from './model.ts';
+
+const FILE_BYTES = 512 * 1024;
+const DISK_BYTES = 22 * FILE_BYTES;
+const BULK = 'x'.repeat(60_000);
+/** So many large messages fill about one file in each half of a day. */
+const BULK_PER_STEP = 8;
+const STEPS = 60;
+const WAIT_MS = 60_000;
+
+const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
+const ROCKSDB = {
+  storeType: 'defaultRocksDB',
+  timerRocksDBEnable: true,
+  transRocksDBEnable: true,
+  transWriteOriginTransHalfEnable: false,
+} as const;
+
+/** `live` keeps up with the busy topic. `archive` has no group until the end. */
+const GROUPS = [
+  { group: 'live', topic: 'clicks', pops: false },
+  { group: 'billing', topic: 'orders', pops: true },
+  { group: 'audit', topic: 'orders', pops: false },
+  { group: 'trial', topic: 'mails', pops: true },
+  { group: 'report', topic: 'mails', pops: false },
+  { group: 'latecomer', topic: 'archive', pops: true },
+] as const;
+type Group = (typeof GROUPS)[number];
+const [LIVE, ...OTHERS] = GROUPS;
+const QUIET_TOPICS = ['orders', 'mails', 'archive'];
+
+export interface MonthOptions {
+  readonly seed: number;
+  readonly replicas: 1 | 3;
+  readonly hasRocksDb: boolean;
+  readonly trace?: ((line: string) => void) | undefined;
+}
+
+export class Month {
+  readonly model: Model = new Model();
+  /** Counts the lines of the brokers' logs that say that a backlog was copied. */
+  readonly copies: { topics: number; letters: number; groups: number };
+  readonly #servers: TestBroker | TestCluster;
+  readonly #random: SeededRandom;
+  readonly #trace: (line: string) => void;
+  readonly #producer: TransactionProducer;
+  readonly #consumers = new Map<string, PushConsumer | Worker>();
+  /** The groups that have left for good, until the last day. */
+  readonly #forgotten = new Set<string>();
+  readonly #undecided = new Set<string>();
+  readonly #failedOnce = new Set<string>();
+  #isLastDay = false;
+  #sent = 0;
+
+  static async start({ hasRocksDb, replicas, seed, trace = () => {} }: MonthOptions): Promise<Month> {
+    const copies = { topics: 0, letters: 0, groups: 0 };
+    const logger = loggerOf((level, text) => {
+      if (/are copied to the end/.test(text)) copies[text.includes('%DLQ%') ? 'letters' : 'topics']++;
+      if (/went to its dead letters/.test(text)) copies.groups++;
+      if (level === 'warn' || level === 'error') trace(`  ${text}`);
+    });
+    const queues = { readQueueNums: 2, writeQueueNums: 2 };
+    const options = {
+      seed,
+      logger,
+      topics: Object.fromEntries([LIVE.topic, ...QUIET_TOPICS].map((topic) => [topic, queues])),
+      storeConfig: { ...SMALL_FILES, ...(hasRocksDb && ROCKSDB) },
+    };
+    const servers = await (replicas === 1 ? startBroker(options) : startCluster({ ...options, replicas }));
+    for (const { disk } of 'members' in servers ? servers.members : [servers]) disk!.fillAfter(DISK_BYTES);
+    const month = new Month(servers, new SeededRandom(seed), copies, trace);
+    await month.#producer.start();
+    return month;
+  }
+
+  private constructor(
+    servers: TestBroker | TestCluster,
+    random: SeededRandom,
+    copies: Month['copies'],
+    trace: (line: string) => void,
+  ) {
+    this.#servers = servers;
+    this.#random = random;
+    this.copies = copies;
+    this.#trace = trace;
+    this.#producer = new TransactionProducer({
+      ...this.#clientOptions('shop'),
+      topics: QUIET_TOPICS,
+      compressMsgBodyOverHowmuch: FILE_BYTES,
+      check: (message) => this.#outcomeOf(nameOf(message)),
+    });
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#producer, ...this.#consumers.values()].map((client) => client.close()));
+    await this.#servers.stop();
+  }
+
+  async run(): Promise<void> {
+    const outageAt = 30 + this.#random.int(20);
+    await this.#come(LIVE);
+    for (let step = 0; step < STEPS; step++) {
+      this.#trace(`day ${step / 2}`);
+      await this.#changeGroups(step);
+      for (let left = this.#random.int(4); left > 0; left--) await this.#sendOfSomeKind();
+      // The waiting messages are few, and old by the time that the disk is short. So no send may be refused for good.
+      for (let n = 0; n < BULK_PER_STEP; n++) await this.#send(LIVE.topic, BULK);
+      await this.#caughtUp(LIVE);
+      if (step === outageAt) await this.#outageOfLiveGroup();
+      if (this.#random.int(6) === 0) await this.#fail();
+      await this.#servers.advance('12h');
+    }
+    await this.#lastDay();
+    assert.deepEqual(this.model.wrong, []);
+  }
+
+  // --- Groups
+
+  #clientOptions(group: string) {
+    return { namesrvAddr: this.#servers.namesrvAddress, logger: silentLogger, group, requestTimeoutMs: 20_000 };
+  }
+
+  async #changeGroups(step: number): Promise<void> {
+    for (const one of OTHERS.filter(({ group }) => group !== 'latecomer' && !this.#forgotten.has(group))) {
+      const isHere = this.#consumers.has(one.group);
+      if (!isHere && this.#random.int(step === 0 ? 2 : 6) === 0) await this.#come(one);
+      if (!isHere || this.#random.int(4) > 0) continue;
+      if (one.group === 'trial' || this.#random.int(4) === 0) this.#forgotten.add(one.group);
+      await this.#leave(one);
+    }
+  }
+
+  async #come(one: Group): Promise<void> {
+    const { group, pops, topic } = one;
+    this.#trace(`${group} comes`);
+    const options = { ...this.#clientOptions(group), handler: (message: ReceivedMessage) => this.#handle(group, message) };
+    const consumer = pops ? new Worker({ ...options, retryDelayMs: 1000 }) : new PushConsumer(options);
+    consumer.subscribe(topic);
+    this.#consumers.set(group, consumer);
+    await consumer.start();
+    // The broker knows a group from its first read on.
+    const greeting = await this.#send(topic);
+    this.model.subscribed(group, topic);
+    this.model.acknowledged(topic, greeting);
+    await this.#until(`${group} is greeted`, () => !this.model.owedTo(group).includes(greeting));
+  }
+
+  async #leave({ group }: Group): Promise<void> {
+    this.#trace(`${group} leaves`);
+    await this.#consumers.get(group)!.close();
+    this.#consumers.delete(group);
+  }
+
+  #handle(group: string, message: ReceivedMessage): void {
+    const name = nameOf(message);
+    if (name.includes('poison') && !this.#isLastDay) throw new UnrecoverableError('no such template');
+    if (name.includes('flaky') && !this.#failedOnce.has(`${group} ${name}`)) {
+      this.#failedOnce.add(`${group} ${name}`);
+      throw new Error('try again');
+    }
+    this.model.handled(group, name);
+  }
+
+  #caughtUp({ group }: Group): Promise<void> {
+    return this.#until(`${group} has its messages`, () => this.model.owedTo(group).length === 0, () => this.model.owedTo(group).join());
+  }
+
+  // --- Sends
+
+  async #sendOfSomeKind(): Promise<void> {
+    const topic = this.#random.pick(QUIET_TOPICS);
+    const kind = this.#random.pick(['plain', 'poison', 'flaky', 'batch', 'timed', 'delayed', 'transaction']);
+    if (kind === 'batch') {
+      await this.#attempts(kind, async (name) => {
+        const names = [`${name}a`, `${name}b`];
+        await this.#producer.sendBatch(names.map((body) => ({ topic, body })));
+        for (const one of names) this.model.acknowledged(topic, one);
+      });
+    } else if (kind === 'transaction') await this.#transact(topic);
+    else if (kind === 'timed') {
+      await this.#send(topic, '', kind, { deliverAt: this.#servers.now() + (1 + this.#random.int(70)) * HOUR_MS });
+    } else await this.#send(topic, '', kind, kind === 'delayed' ? { delayLevel: 1 + this.#random.int(18) } : {});
+  }
+
+  #send(topic: string, rest = '', kind = 'plain', more: Partial<Message> = {}): Promise<string> {
+    return this.#attempts(kind, async (name) => {
+      await this.#producer.send({ topic, body: `${name} ${rest}`, ...more });
+      this.model.acknowledged(topic, name);
+    });
+  }
+
+  /** The database may be down until the last day. It then turns out that the transaction was committed. */
+  async #transact(topic: string): Promise<void> {
+    const outcome = this.#random.pick(['COMMIT_MESSAGE', 'ROLLBACK_MESSAGE', 'UNKNOW'] as const);
+    await this.#attempts(outcome, async (name) => {
+      if (outcome === 'ROLLBACK_MESSAGE') this.model.rolledBack(name);
+      if (outcome === 'UNKNOW') this.#undecided.add(name);
+      await this.#producer.sendInTransaction({ topic, body: name }, () => outcome);
+      if (outcome !== 'ROLLBACK_MESSAGE') this.model.acknowledged(topic, name);
+    });
+  }
+
+  #outcomeOf(name: string): 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW' {
+    if (name.includes('ROLLBACK')) return 'ROLLBACK_MESSAGE';
+    return this.#undecided.has(name) && !this.#isLastDay ? 'UNKNOW' : 'COMMIT_MESSAGE';
+  }
+
+  /** Repeats a send under a new name until it is acknowledged, as after a failover or a copy. Returns that name. */
+  async #attempts(kind: string, send: (name: string) => Promise<void>): Promise<string> {
+    let name = '';
+    let failure: unknown;
+    const isSent = (): Promise<boolean> => {
+      name = `${kind}-${++this.#sent}`;
+      return send(name).then(
+        () => true,
+        (error: unknown) => {
+          failure = error;
+          return false;
+        },
+      );
+    };
+    await this.#until(`a send of the kind ${kind} is acknowledged`, isSent, () => String(failure));
+    return name;
+  }
+
+  // --- Failures
+
+  async #fail(): Promise<void> {
+    const servers = this.#servers;
+    const kind = this.#random.pick([undefined, 'kill', 'power-cut'] as const);
+    if (!('members' in servers)) {
+      this.#trace(`restart: ${kind ?? 'clean'}`);
+      return await servers.restart(kind);
+    }
+    const way = this.#random.pick(['failover', 'one', 'all']);
+    this.#trace(`${way}: ${kind ?? 'clean'}`);
+    if (way === 'failover') await servers.failover();
+    if (way === 'one') await servers.restart(this.#random.pick(servers.members), kind);
+    if (way === 'all') await Promise.all(servers.members.map((member) => servers.kill(member, 'power-cut')));
+    for (const member of servers.members) if (member.state === 'down') await servers.restart(member);
+    await servers.waitUntilReady({ timeoutMs: WAIT_MS });
+  }
+
+  /** A large backlog fills the disk. Sends are refused in its name, and resume when it is consumed. */
+  async #outageOfLiveGroup(): Promise<void> {
+    await this.#leave(LIVE);
+    let refusal = '';
+    for (let n = 0; !refusal.includes('the group live'); n++) {
+      assert.ok(n < 10 * (DISK_BYTES / BULK.length), `the last refusal does not name the group: ${refusal}`);
+      const name = `outage-${++this.#sent}`;
+      await this.#producer.send({ topic: LIVE.topic, body: `${name} ${BULK}` }).then(
+        () => this.model.acknowledged(LIVE.topic, name),
+        (error: Error) => {
+          refusal = `${error.message} ${(error.cause as Error | undefined)?.message}`;
+        },
+      );
+      // Thus the other backlogs, which were young, become old enough to be copied.
+      if (n % 4 === 0) await this.#servers.advance(refusal === '' ? '10s' : '12h');
+    }
+    this.#trace(`refused: ${refusal}`);
+    await this.#come(LIVE);
+    await this.#caughtUp(LIVE);
+  }
+
+  // --- The end
+
+  /** Every group returns, and the dead letters are replayed. All that was acknowledged must then arrive. */
+  async #lastDay(): Promise<void> {
+    this.#isLastDay = true;
+    for (const one of GROUPS) if (!this.#consumers.has(one.group)) await this.#come(one);
+    await this.#servers.advance('72h');
+    for (const one of GROUPS) {
+      await this.#servers.retryDeadJobs(one.group, { all: true });
+      await this.#caughtUp(one);
+    }
+  }
+
+  /** The brokers' time passes meanwhile, so that retention, retries and checks go on. */
+  async #until(what: string, holds: () => boolean | Promise<boolean>, detail = (): string => ''): Promise<void> {
+    const endMs = systemClock.monotonic() + WAIT_MS;
+    for (let round = 1; !(await holds()); round++) {
+      assert.ok(systemClock.monotonic() < endMs, `it never happens that ${what}: ${detail()}`);
+      await pause(systemClock, 5);
+      if (round % 20 === 0) await this.#servers.advance('10s');
+    }
+  }
+}
+
+function nameOf(message: ReceivedMessage): string {
+  return message.text().split(' ', 1)[0]!;
+}
