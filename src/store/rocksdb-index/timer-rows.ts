@@ -41,6 +41,8 @@ export class TimerRows implements RetentionFloor {
   doneMs: number | undefined;
   /** The number of undelivered rows for each due time, as `load` has found them. */
   counts: Map<number, number> = new Map();
+  /** Returns the physical offset before which the broker has replaced all waiting records by durable copies. */
+  releasedBelow: () => number = () => 0;
   readonly #deps: RowDependencies;
   readonly #family: Family;
   readonly #changes = new Map<string, Change>();
@@ -166,7 +168,8 @@ export class TimerRows implements RetentionFloor {
   async prepare({ start, end }: Pick<Removal, 'start' | 'end'>): Promise<void> {
     const atMs = this.#deps.clock.monotonic();
     const last = this.#needed;
-    if (!this.isUsed || (last.start === start && last.rows > 0 && atMs - last.atMs < COUNT_MS)) return;
+    if (!this.isUsed || end <= this.releasedBelow()) return;
+    if (last.start === start && last.rows > 0 && atMs - last.atMs < COUNT_MS) return;
     const needed = { start, atMs, rows: 0, queueOffset: this.queueOffset ?? 0 };
     await this.scan(this.doneMs ?? 0, undefined, (_timeMs, offset) => {
       if (offset >= start && offset < end) needed.rows++;
@@ -175,9 +178,9 @@ export class TimerRows implements RetentionFloor {
     this.#needed = needed;
   }
 
-  needed({ moves }: Removal): number {
+  needed({ end, moves }: Removal): number {
     const move = moves.find(({ topic }) => topic === TIMER_TOPIC);
-    if (!this.isUsed || move === undefined) return 0;
+    if (!this.isUsed || move === undefined || end <= this.releasedBelow()) return 0;
     return this.#needed.rows + Math.max(0, move.to - Math.max(move.from, this.#needed.queueOffset));
   }
 }

@@ -3,12 +3,20 @@
 
 import { sameBytes } from '../../common/index.ts';
 import { type Family, WriteBatch } from '../../io/rocksdb/index.ts';
-import { decodeMessages, PropertyBytes, PropertyTable, type RecordView } from '../../message/index.ts';
+import {
+  decodeMessages,
+  nameBytes,
+  PropertyBytes,
+  PropertyName,
+  PropertyTable,
+  type RecordView,
+} from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
 import { LogFollower, type RowDependencies, type RowMaker } from './log-follower.ts';
 import { badRow, END_OF_ROWS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';
 
+const TRANSACTION_CHECK_TIMES = nameBytes(PropertyName.TRANSACTION_CHECK_TIMES);
 const HALF_BYTES = Buffer.from(ROCKSDB_TRANS_HALF_TOPIC);
 const OP_BYTES = Buffer.from(ROCKSDB_TRANS_OP_HALF_TOPIC);
 const { REAL_TOPIC, TRANSACTION_ID, TRANS_OFFSET } = PropertyBytes;
@@ -100,7 +108,9 @@ export class TransRows implements RowMaker, RetentionFloor {
     this.#takenTime = record.storeTimestamp;
     if (isHalf) {
       const name = `@${properties.get(REAL_TOPIC) ?? ''}@${properties.get(TRANSACTION_ID) ?? ''}`;
-      const checks = this.open.get(record.physicalOffset)?.checks ?? 0;
+      // A copy that frees an old file of the log brings the checks of its original along.
+      const earlier = properties.get(TRANSACTION_CHECK_TIMES) ?? '';
+      const checks = this.open.get(record.physicalOffset)?.checks ?? (/^\d{1,9}$/.test(earlier) ? Number(earlier) : 0);
       this.#lastHalf = record.physicalOffset;
       this.#put(batch, record.physicalOffset, { name, size: record.totalSize, checks });
     } else this.#remove(batch, Number(properties.get(TRANS_OFFSET)));

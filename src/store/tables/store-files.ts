@@ -30,7 +30,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('primary', 'config/gantryKeyOrders.json', { offsetsIn: 'table' }),
   ...each('primary', 'config/delayOffset.json config/messageRequestMode.json config/timercheck kvStore'),
   ...each('primary', 'config/gantryGroupStarts.json config/gantryGroupHistory.json config/gantryColdLimits.json'),
-  ...each('primary', 'config/gantryLosses.json config/gantryGroupTopics.json'),
+  ...each('primary', 'config/gantryLosses.json config/gantryGroupTopics.json config/gantryTimerCopies.json'),
   ...each('primary', 'config/gantrySettings.json config/consumerFilter.json gantry/state.json gantry/drain.json'),
   ...each('primary', 'config/gantryUserVersions.json config/gantryQuotas.json'),
   ...each('primary', 'config/gantryEvents.json config/gantryCancelled.json config/gantryReplayed.json'),

@@ -37,6 +37,8 @@ const FIRST_TAIL_BYTES = 64 * 1024;
 /** Returns false to end the scan. */
 type UnitVisitor = (position: number, unit: TimerUnit) => boolean;
 
+type Slice = Pick<TimeSlice, 'next' | 'step'>;
+
 export class TimerLog {
   readonly folder: string;
   readonly fileSize: number;
@@ -169,14 +171,19 @@ export class TimerLog {
    * Returns the position for `scanOn`.
    * @throws GantryError IO.
    */
-  async scanInSlices(
+  scanInSlices(from: number, visit: UnitVisitor, slice: Slice, damaged?: (position: number) => void): Promise<number> {
+    return this.scanOnInSlices(this.#fileOf(from), visit, slice, damaged);
+  }
+
+  /** Works like `scanInSlices`, but goes on from exactly where an earlier scan has stopped. @throws GantryError IO. */
+  async scanOnInSlices(
     from: number,
     visit: UnitVisitor,
-    slice: Pick<TimeSlice, 'next' | 'step'>,
+    slice: Slice,
     damaged?: (position: number) => void,
   ): Promise<number> {
     const unit = new TimerUnit();
-    for (let at = this.#fileOf(from); ; at = Math.max(at, this.#first)) {
+    for (let at = Math.max(from, this.#first); ; at = Math.max(at, this.#first)) {
       let left = STEP_UNITS;
       let isOver = true;
       at = this.#scanFrom(

@@ -3,6 +3,7 @@
 
 import type { TimeSlice } from '../../../common/index.ts';
 import { type TimerLog, TimerMagic, TimerSlot, TimerUnit, type TimerWheel } from '../../../store/index.ts';
+import type { CopyMark } from './copy-mark.ts';
 
 /**
  * The entries of one slot of the timer wheel form a linked list in the timer log. After following this many links, the
@@ -91,11 +92,12 @@ export class DueUnits {
 
 /**
  * Reads the entries of the timer wheel's slot at `timeMs`, which form a linked list in the timer log. If the list is
- * broken, calls `broken` with the position, and searches the timer log from the slot's first entry on.
+ * broken, calls `broken` with the position, and searches the timer log from the slot's first entry on. Entries whose
+ * records have been replaced by copies are left out.
  * @throws GantryError IO.
  */
 export async function dueUnits(
-  { log, wheel }: { readonly log: TimerLog; readonly wheel: TimerWheel },
+  { log, wheel, copyMark }: { readonly log: TimerLog; readonly wheel: TimerWheel; readonly copyMark: CopyMark },
   slice: TimeSlice,
   timeMs: number,
   broken: (position: number) => void,
@@ -104,6 +106,7 @@ export async function dueUnits(
   const due = new DueUnits();
   const slot = new TimerSlot();
   if (!wheel.read(timeMs, slot)) return due;
+  const { below } = copyMark;
   const unit = new TimerUnit();
   let position = slot.lastPos;
   for (let links = 1; position >= log.first && position >= 0; links++) {
@@ -113,10 +116,10 @@ export async function dueUnits(
         log,
         slice,
         Math.max(log.first, slot.firstPos),
-        (one) => one.slotTime === timeMs && isWanted(one),
+        (one) => one.slotTime === timeMs && one.offset >= below && isWanted(one),
       );
     }
-    if (isWanted(unit)) due.push(position, unit);
+    if (unit.offset >= below && isWanted(unit)) due.push(position, unit);
     position = unit.prevPos;
     if (links % STEP_UNITS === 0 && slice.step()) await slice.next();
   }

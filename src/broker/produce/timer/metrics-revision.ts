@@ -38,13 +38,14 @@ export class MetricsRevision {
   async revise(): Promise<void> {
     const { log, readMs, metrics, config, timeline } = this.#state;
     const { end } = log;
+    const { below } = this.#state.copyMark;
     const rowsMs = timeline?.doneMs ?? 0;
     const logEnd = this.#state.store.watermarks.wrote;
     const before = new Map([...metrics.topics].map((topic) => [topic, metrics.count(topic)]));
     const counts = new Map<number, number>();
     const visit = (position: number, unit: TimerUnit): boolean => {
       if (position >= end || !this.#state.running) return false;
-      if (unit.slotTime >= readMs) {
+      if (unit.slotTime >= readMs && unit.offset >= below) {
         const count = counts.get(unit.topicHash) ?? 0;
         counts.set(unit.topicHash, count + ((unit.magic & TimerMagic.DELETE) !== 0 ? -1 : 1));
       }

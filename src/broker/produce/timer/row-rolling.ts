@@ -99,11 +99,12 @@ export async function* pagesOfRows(
   await rows.timer.write();
   for (let next: number | Buffer | undefined = fromMs; next !== undefined && state.running; ) {
     const page = new DueUnits();
+    const { below } = state.copyMark;
     const from = next;
     next = undefined;
     await rows.timer.scan(from, undefined, (_timeMs, place, size, key) => {
       if (page.count === PAGE_ROWS) next = Buffer.from(key);
-      else if (place < offset) page.pushRow(place, size);
+      else if (place >= below && place < offset) page.pushRow(place, size);
       return next === undefined;
     });
     yield page;

@@ -12,7 +12,7 @@ import type { Fetched, Missing, RecordFetch } from './record-fetch.ts';
 import { DROPPED, RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { deleteKeys } from './timer-put.ts';
 import type { TimerQueue } from './timer-queue.ts';
-import { TimerRecord } from './timer-record.ts';
+import { countOf, TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
 /** A shutdown waits at most this long for the slot of the timer wheel that is being delivered. */
@@ -318,9 +318,4 @@ export class SlotDelivery {
       logger.error(`timer: ${done} messages due at ${slotMs} come again after the start (${errorText(error)})`);
     }
   }
-}
-
-/** Returns what a record adds to the statistics while it waits. */
-function countOf({ isCancellation }: TimerRecord): number {
-  return isCancellation ? -1 : 1;
 }

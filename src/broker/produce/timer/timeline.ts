@@ -182,11 +182,12 @@ export class Timeline {
     if (this.nextMs > slotMs) return units;
     const found = new DueUnits();
     const due = new DueUnits();
+    const { below } = this.#state.copyMark;
     this.isReading = true;
     try {
       await this.rows.timer.write();
       await this.rows.timer.scan(this.#fromMs, slotMs + this.#state.precisionMs, (_timeMs, offset, size) => {
-        found.pushRow(offset, size);
+        if (offset >= below) found.pushRow(offset, size);
         return true;
       });
     } catch (error) {

@@ -170,6 +170,8 @@ export class TimerDelivery {
       // The two timestamps are only informative, so they must not make the message too long to be delivered.
       properties.removeNamed(this.#enqueued.name);
       properties.removeNamed(this.#dequeued.name);
+      // Without this property, a rebuilt wheel may deliver the message twice, which is better than not at all.
+      if (properties.bytes() > maxPropertiesBytes(this.#state.store)) properties.removeNamed(TIMER_ROLL_TIMES);
       bytes = properties.bytes();
     }
     if (bytes > this.#text.length) this.#text = new Uint8Array(2 * bytes);

@@ -9,7 +9,8 @@
 //                                                             └ or another round, if due beyond the wheel's range
 //   timer-saving   once a second, after changes: sync log ─► sync wheel ─► checkpoint, never ahead of what is synced
 //
-// With RocksDB, a message can wait in a row instead of the wheel (timeline.ts).
+// With RocksDB, a message can wait in a row instead of the wheel (timeline.ts). Messages that would hold an old
+// file of the log are stored again at its end (timer-copying.ts).
 //
 // RocketMQ's TimerMessageStore uses six polling threads. It drops a message after three failed puts, whereas here the
 // message waits. In RocketMQ a corrupt message stops all others; here it is skipped, logged and counted.
@@ -22,16 +23,20 @@ import {
   RateLimitedWarning,
   RETRY_MS,
   saveFailed,
+  sumBy,
   type Timer,
   waitFor,
 } from '../../../common/index.ts';
-import { decodeMessages, type StoredMessage } from '../../../message/index.ts';
+import { decodeMessages, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../../store/index.ts';
 import type { OfPop } from '../../base/broker-events.ts';
 import type { Adoption, ConfigDependencies } from '../../base/config-manager.ts';
+import type { LogHolder } from '../../base/log-holder.ts';
 import { OwnLog } from '../../base/own-log.ts';
+import { messageAt } from '../../base/store-reads.ts';
 import { Cancellations } from './cancellations.ts';
+import { CopyMark } from './copy-mark.ts';
 import { FinishedPops } from './finished-pops.ts';
 import { MetricsRevision } from './metrics-revision.ts';
 import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
@@ -40,6 +45,7 @@ import { RollCheck } from './roll-check.ts';
 import { RowRolling } from './row-rolling.ts';
 import { SlotDelivery } from './slot-delivery.ts';
 import { type ScheduledWork, SlotSchedule } from './slot-schedule.ts';
+import { TimerCopying } from './timer-copying.ts';
 import { TimerDelivery } from './timer-delivery.ts';
 import { TimerMetrics } from './timer-metrics.ts';
 import { slotOf, timerPrecision } from './timer-put.ts';
@@ -50,6 +56,7 @@ import { type TimerDependencies, TimerState } from './timer-state.ts';
 import { TimerStatistics } from './timer-statistics.ts';
 import { type TopicChoice, undeliveredMessages } from './undelivered-messages.ts';
 import { type WaitingCount, waitingCounts } from './waiting-counts.ts';
+import { WaitingRecords } from './waiting-records.ts';
 
 /** A new replica waits at most this many ms for its timer wheel to be filled, before it counts as in sync. */
 const ADOPTION_MS = 2000;
@@ -59,6 +66,7 @@ interface Work extends ScheduledWork {
   readonly saving: TimerSaving;
   readonly revision: MetricsRevision;
   readonly rolling: RowRolling;
+  readonly copying: TimerCopying;
 }
 
 /** Where the CommitLog and the timer's queue ended right after a truncation. */
@@ -85,6 +93,7 @@ export class TimerMessageService implements RetentionFloor {
   readonly name = 'timer messages';
   readonly metrics: TimerMetrics;
   readonly log: OwnLog;
+  readonly copyMark: CopyMark;
   readonly statistics: TimerStatistics = new TimerStatistics();
   readonly precisionMs: number;
   readonly #configDeps: ConfigDependencies;
@@ -93,6 +102,9 @@ export class TimerMessageService implements RetentionFloor {
   readonly #schedule: SlotSchedule;
   #work: Work | undefined;
   #retention: TimerRetention | undefined;
+  #waiting: WaitingRecords | undefined;
+  /** How many records wait in a timer that is switched off, which keeps no statistics. */
+  #idleCount: number | undefined;
   #rollCheck: RollCheck | undefined;
   /** Is set while the timer is loaded again because the clock was set back. */
   #reloading: Promise<void> | undefined;
@@ -107,6 +119,7 @@ export class TimerMessageService implements RetentionFloor {
     this.log = new OwnLog(deps.store);
     this.precisionMs = timerPrecision(deps.config);
     this.metrics = new TimerMetrics(configDeps);
+    this.copyMark = new CopyMark(configDeps, deps.store);
     this.#schedule = new SlotSchedule(this.precisionMs, () => this.#currentWork());
     deps.store.watchLog({ cut: (end) => this.#finished.forget(end) });
   }
@@ -231,9 +244,7 @@ export class TimerMessageService implements RetentionFloor {
     return {
       timerReadBehind: String(Math.floor((state.clock.now() - state.readMs) / 1000)),
       timerOffsetBehind: String(state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.queueOffset),
-      timerCongestNum: String(
-        state.wheel.countFrom(state.readMs) + (state.timeline?.slots.countFrom(state.readMs) ?? 0),
-      ),
+      timerCongestNum: String(state.slots.countFrom(state.readMs)),
       ...rates,
       ...this.statistics.own(),
       ...(state.timeline && { gantryTimerEngine: state.timeline.isChosen ? 'ROCKSDB_TIMELINE' : 'FILE_TIME_WHEEL' }),
@@ -248,10 +259,9 @@ export class TimerMessageService implements RetentionFloor {
   async load(cut?: Cut): Promise<void> {
     const { config, store } = this.#deps;
     const { clock, fs, logger } = this.#configDeps;
-    if (!config.timerWheelEnable) {
-      this.#retention = this.#retentionOfIdle();
-      return;
-    }
+    this.copyMark.logEndsAt(cut?.logEnd ?? store.watermarks.wrote);
+    if (store.rows !== undefined) store.rows.timer.releasedBelow = () => this.copyMark.releasedBelow;
+    if (!config.timerWheelEnable) return this.#loadIdle();
     try {
       this.metrics.load();
     } catch (error) {
@@ -293,22 +303,24 @@ export class TimerMessageService implements RetentionFloor {
       this.statistics.sample(clock.now());
       revision.reviseIfDue();
     });
-    this.#retention = new TimerRetention(saving, clock, state.warnings);
+    this.#retention = new TimerRetention(saving, this.copyMark, clock, state.warnings);
+    this.#waiting = new WaitingRecords(saving, store, this.copyMark, clock);
     this.#work = {
       ...deps,
       slotDelivery: new SlotDelivery(deps),
       saving,
       revision,
       rolling: new RowRolling(state, delivery),
+      copying: new TimerCopying(deps, this.#waiting, this.#schedule),
     };
     this.statistics.sample(clock.now());
   }
 
   /**
-   * Returns the object that keeps retention from deleting waiting messages while the timer is switched off. Returns
-   * undefined if the timer's files are unreadable, and retention may then delete those messages.
+   * Keeps retention from deleting waiting messages while the timer is switched off. If the timer's files are
+   * unreadable, retention may delete those messages.
    */
-  #retentionOfIdle(): TimerRetention | undefined {
+  #loadIdle(): void {
     const { clock, fs, logger } = this.#configDeps;
     const { config, store } = this.#deps;
     try {
@@ -318,11 +330,11 @@ export class TimerMessageService implements RetentionFloor {
         config.mappedFileSizeTimerLog,
       );
       const progress = { log, queueOffset, doneMs: readMs };
-      return new TimerRetention(progress, clock, new RateLimitedWarning(clock, logger));
+      this.#retention = new TimerRetention(progress, this.copyMark, clock, new RateLimitedWarning(clock, logger));
+      this.#waiting = new WaitingRecords(progress, store, this.copyMark, clock);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       logger.warn(`what waits in the timer's files is not known, and is not kept from removal: ${error.message}`);
-      return undefined;
     }
   }
 
@@ -488,6 +500,7 @@ export class TimerMessageService implements RetentionFloor {
   async forget(): Promise<void> {
     if (this.#work === undefined) return;
     const { state, saving } = this.#work;
+    this.copyMark.forgetPending();
     if (state.deliveredEnd > this.log.keptEnd) return this.#reopen(this.#work);
     state.deliveredEnd = 0;
     saving.forgetPending();
@@ -546,6 +559,7 @@ export class TimerMessageService implements RetentionFloor {
     const { state, saving, slotDelivery } = this.#work;
     await saving.close(() => slotDelivery.shortenSlot());
     await this.metrics.persistLast();
+    this.copyMark.settle();
     state.log.close();
     this.#work = undefined;
     await state.timeline?.rows.release();
@@ -620,6 +634,34 @@ export class TimerMessageService implements RetentionFloor {
     return this.#retention?.needed(removal) ?? 0;
   }
 
+  /** Names the first record of the log that the timer still needs. @throws GantryError IO */
+  async holder(): Promise<LogHolder | undefined> {
+    const waiting = this.#waiting;
+    const position = (await waiting?.first()) ?? Infinity;
+    if (waiting === undefined || position === Infinity) return undefined;
+    const first = await messageAt(this.#deps.store, position);
+    return {
+      kind: 'timers',
+      topic: first?.properties.get(PropertyName.REAL_TOPIC) ?? TIMER_TOPIC,
+      group: '',
+      count: Math.max(1, await this.#waitingCount(waiting)),
+      position,
+      sinceMs: first?.storeTimestamp ?? this.#configDeps.clock.now(),
+      bytesToCopy: async (end, maxBytes) => (await this.#work?.copying.bytesToCopy(end, maxBytes)) ?? Infinity,
+      copyOut: async (end) => await this.#work?.copying.copyOut(end),
+    };
+  }
+
+  async #waitingCount(waiting: WaitingRecords): Promise<number> {
+    const { metrics } = this;
+    if (this.#deps.config.timerWheelEnable) return sumBy(metrics.topics, (topic) => Math.max(0, metrics.count(topic)));
+    if (this.#idleCount !== undefined) return this.#idleCount;
+    let count = 0;
+    await waiting.visitBefore(Infinity, () => ++count > 0);
+    this.#idleCount = count;
+    return count;
+  }
+
   /** Recounts how many messages wait for each topic. @throws GantryError IO. */
   async reviseMetrics(): Promise<void> {
     await this.#work?.revision.revise();
@@ -629,13 +671,15 @@ export class TimerMessageService implements RetentionFloor {
   #beat(): void {
     const work = this.#currentWork();
     if (work === undefined) return;
-    const { state, queue, saving, rolling } = work;
+    const { state, queue, saving, rolling, copying } = work;
     if (state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset) queue.noted();
     this.#schedule.wakeIfLate(state);
     if (!state.running) return;
     saving.begin();
     this.metrics.persistInSlices();
     rolling.rollIfDue();
+    this.copyMark.settle();
+    void copying.discount();
     this.#logProgress(state);
   }
 

@@ -290,6 +290,8 @@ export class TimerQueue {
       state.catchUpTo = 0;
       return false;
     }
+    // The rows above must see such a record too: if it is a cancellation, it keeps a newer record from getting a row.
+    if (message.physicalOffset < state.copyMark.below) return true;
     if ((known || this.#isRecovering) && this.#mayBeRolled(message, slotMs)) {
       if (this.#rolled.has(message)) return true;
       this.#isSearching = this.#rolled.to < this.#searchEnd;

@@ -133,3 +133,8 @@ export class TimerRecord {
     return topic;
   }
 }
+
+/** Returns what a record adds to the statistics while it waits. */
+export function countOf({ isCancellation }: TimerRecord): number {
+  return isCancellation ? -1 : 1;
+}

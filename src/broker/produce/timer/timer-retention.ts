@@ -5,6 +5,7 @@
 import { type Clock, errorText, type RateLimitedWarning, sumBy, TimeSlice } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Removal, type TimerLog, TimerUnit } from '../../../store/index.ts';
+import type { CopyMark } from './copy-mark.ts';
 
 /** The number of waiting messages in a file of the CommitLog is counted again only after this time. */
 const COUNT_MS = 60_000;
@@ -26,6 +27,8 @@ interface Count {
   readonly start: number;
   readonly end: number;
   readonly atMs: number;
+  /** The records before this offset had been replaced by copies, and are not counted. */
+  readonly below: number;
   waiting: number;
   /** The position up to which the timer log has been read for this count, or -1 if the timer log is unreadable. */
   position: number;
@@ -33,12 +36,14 @@ interface Count {
 
 export class TimerRetention {
   readonly #progress: TimerProgress;
+  readonly #mark: CopyMark;
   readonly #clock: Clock;
   readonly #warnings: RateLimitedWarning;
   #last: Count | undefined;
 
-  constructor(progress: TimerProgress, clock: Clock, warnings: RateLimitedWarning) {
+  constructor(progress: TimerProgress, mark: CopyMark, clock: Clock, warnings: RateLimitedWarning) {
     this.#progress = progress;
+    this.#mark = mark;
     this.#clock = clock;
     this.#warnings = warnings;
   }
@@ -48,7 +53,7 @@ export class TimerRetention {
    * advance, with pauses for other work, lets `needed` answer without blocking the event loop.
    */
   async prepare({ start, end, forced }: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
-    if (this.#isFresh(start) && !forced) return;
+    if (end <= this.#mark.releasedBelow || (this.#isFresh(start) && !forced)) return;
     const count = this.#begin(start, end);
     try {
       const { log } = this.#progress;
@@ -63,7 +68,7 @@ export class TimerRetention {
 
   /** Returns how many of the messages that retention wants to remove are still needed by the timer. */
   needed(removal: Removal): number {
-    if (removal.soon !== undefined) return 0;
+    if (removal.soon !== undefined || removal.end <= this.#mark.releasedBelow) return 0;
     const moves = removal.moves.filter(({ topic }) => topic === TIMER_TOPIC);
     const queued = sumBy(moves, ({ from, to }) => Math.max(0, to - Math.max(from, this.#progress.queueOffset)));
     const fresh = this.#isFresh(removal.start) ? this.#last : undefined;
@@ -74,16 +79,20 @@ export class TimerRetention {
   }
 
   #isFresh(start: number): boolean {
-    return this.#last?.start === start && this.#clock.now() - this.#last.atMs <= COUNT_MS;
+    const last = this.#last;
+    return (
+      last?.start === start && last.below === this.#mark.releasedBelow && this.#clock.now() - last.atMs <= COUNT_MS
+    );
   }
 
   #begin(start: number, end: number): Count {
-    return { start, end, atMs: this.#clock.now(), waiting: 0, position: 0 };
+    return { start, end, atMs: this.#clock.now(), below: this.#mark.releasedBelow, waiting: 0, position: 0 };
   }
 
   #visit(count: Count): (position: number, unit: TimerUnit) => boolean {
+    const start = Math.max(count.start, count.below);
     return (_position, { offset, slotTime }) => {
-      if (offset >= count.start && offset < count.end && slotTime >= this.#progress.doneMs) count.waiting++;
+      if (offset >= start && offset < count.end && slotTime >= this.#progress.doneMs) count.waiting++;
       return offset < count.end;
     };
   }

@@ -1,6 +1,7 @@
 // Chooses the slot of the timer wheel for a message, and links the message to it through an entry ("unit") in the timer
 // log. RocketMQ calls this TimerMessageStore#doEnqueue.
 
+import { sumBy } from '../../../common/index.ts';
 import { rollSlot, rollWindow, TimerMagic, TimerSlot, TimerUnit } from '../../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
 import type { TimerRecord } from './timer-record.ts';
@@ -22,6 +23,8 @@ export class TimerSlots {
    * have to be stored again. All later entries are in the slots of their due times.
    */
   rollsEnd: number;
+  /** What each slot of the wheel counts for records that have been replaced by copies (timer-copying.ts). */
+  readonly replaced: Map<number, number> = new Map();
   readonly #state: TimerState;
   readonly #wakeBy: (timeMs: number) => void;
   readonly #slot = new TimerSlot();
@@ -38,7 +41,15 @@ export class TimerSlots {
   /** Returns the number of messages that are due in the tick starting at `timeMs`. */
   pendingAt(timeMs: number): number {
     const { wheel, timeline } = this.#state;
-    return (wheel.read(timeMs, this.#slot) ? this.#slot.num : 0) + (timeline?.slots.find(timeMs)?.count ?? 0);
+    const inWheel = wheel.read(timeMs, this.#slot) ? this.#slot.num - (this.replaced.get(timeMs) ?? 0) : 0;
+    return inWheel + (timeline?.slots.find(timeMs)?.count ?? 0);
+  }
+
+  /** Returns the number of messages that are due from `fromMs` on. */
+  countFrom(fromMs: number): number {
+    const { wheel, timeline } = this.#state;
+    const replaced = sumBy(this.replaced, ([slotMs, count]) => (slotMs >= fromMs ? count : 0));
+    return wheel.countFrom(fromMs) - replaced + (timeline?.slots.countFrom(fromMs) ?? 0);
   }
 
   /**

@@ -24,6 +24,7 @@ import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
+import type { CopyMark } from './copy-mark.ts';
 import { Timeline } from './timeline.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
 import { TimerSlots } from './timer-slots.ts';
@@ -40,6 +41,14 @@ export interface TimerDependencies extends PutDependencies {
  */
 export type Move = 'unreadable' | 'just arrived' | 'not due';
 
+/** The parts of the timer that stay when its files are loaded again. */
+interface LastingParts {
+  readonly metrics: TimerMetrics;
+  readonly statistics: TimerStatistics;
+  readonly log: OwnLog;
+  readonly copyMark: CopyMark;
+}
+
 export class TimerState {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
@@ -54,6 +63,7 @@ export class TimerState {
   readonly warnings: RateLimitedWarning;
   readonly metrics: TimerMetrics;
   readonly statistics: TimerStatistics;
+  readonly copyMark: CopyMark;
   readonly wheel: TimerWheel;
   readonly slots: TimerSlots;
   readonly log: TimerLog;
@@ -77,6 +87,8 @@ export class TimerState {
   readonly #moves: Map<number, number>;
   /** The last slot to which a message was moved that may have been due. A start does not know why messages were moved. */
   #dueMovedToMs: number;
+  /** The last slot to which a message was moved that had been in an earlier slot. */
+  #postponedToMs: number;
   /**
    * The slave that acted as master has delivered the messages before `queueOffset` that were due before `readMs`. This
    * master goes through their slots only to store the other messages again.
@@ -106,7 +118,7 @@ export class TimerState {
   constructor(
     { clock, logger, findings, failStop, recordEvent }: Reporters & { readonly clock: Clock },
     { config, stats, store, storeHost, topics }: TimerDependencies,
-    { metrics, statistics, log }: { metrics: TimerMetrics; statistics: TimerStatistics; log: OwnLog },
+    { metrics, statistics, log, copyMark }: LastingParts,
     recovered: RecoveredTimer,
     queueMax: number,
     { isCut, wakeBy }: { isCut: boolean; wakeBy: (timeMs: number) => void },
@@ -124,6 +136,7 @@ export class TimerState {
     this.warnings = new RateLimitedWarning(clock, logger);
     this.metrics = metrics;
     this.statistics = statistics;
+    this.copyMark = copyMark;
     this.sink = log;
     this.wheel = recovered.wheel;
     this.log = recovered.log;
@@ -133,6 +146,7 @@ export class TimerState {
     this.readMs = recovered.readMs;
     this.#moves = recovered.moves;
     this.#dueMovedToMs = [...this.#moves.keys()].reduce((last, slotMs) => Math.max(last, slotMs), -1);
+    this.#postponedToMs = this.#dueMovedToMs;
     this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());
     // `slots` and `timeline` are created last, because they use the other fields of this object. Opening `timeline`
@@ -149,6 +163,11 @@ export class TimerState {
   /** Returns whether the clock has been set back so far that the timer must be loaded again. */
   get isClockBehind(): boolean {
     return Math.max(this.readMs, this.writeMs) > this.clock.now() + MAX_CLOCK_STEP_MS;
+  }
+
+  /** Whether a message waits whose first slot is over. */
+  get hasPostponed(): boolean {
+    return this.#postponedToMs >= this.readMs;
   }
 
   get precisionMs(): number {
@@ -194,6 +213,7 @@ export class TimerState {
   /** Notes that a message is moved from the timer wheel's slot that is being delivered to the later slot `toMs`. */
   noteMove(toMs: number, why: Move): void {
     if (why !== 'not due') this.#dueMovedToMs = Math.max(this.#dueMovedToMs, toMs);
+    if (why !== 'just arrived') this.#postponedToMs = Math.max(this.#postponedToMs, toMs);
     const fromMs = why === 'just arrived' ? this.slotMs : this.beforeMoves(this.slotMs);
     this.#moves.set(toMs, Math.min(fromMs, this.#moves.get(toMs) ?? fromMs));
     for (const slotMs of this.#moves.keys()) if (slotMs < this.checkpoint.lastReadTimeMs) this.#moves.delete(slotMs);

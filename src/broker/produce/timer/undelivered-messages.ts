@@ -35,6 +35,7 @@ export async function* undeliveredMessages({ queue, state }: SlotDependencies, t
   if (!state.running) throw new GantryError('IO', 'the timer has stopped');
   const isPending = (message: StoredMessage): boolean =>
     topics.has(message.properties.get(PropertyName.REAL_TOPIC) ?? '') &&
+    message.physicalOffset >= state.copyMark.below &&
     !queue.wasHandled(message.queueOffset, dueOf(message));
   // The unread part of the timer's queue is read last, so that it includes the long-delayed messages that the timer has
   // stored again in the meantime.

@@ -146,6 +146,7 @@ test('a look at the transactions of a slave does not keep its log from expiring'
   await transactions.stop();
   transactions.forget();
   assert.ok(transactions.queue(0).isOpen(0));
+  w.context.offsets.commit('master', TRANS_GROUP, TRANS_HALF_TOPIC, 0, 1);
   assert.equal(transactions.needed(removal), 0);
 });
 

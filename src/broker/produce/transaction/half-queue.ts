@@ -28,6 +28,11 @@ export interface Kept {
  * after it has ended, the offsets of its copies are remembered in `#settled`, up to this many in all.
  */
 const MAX_SETTLED = 20_000;
+/**
+ * A transaction may be checked for ever, so only this many of its copies are remembered. An answer that names an older
+ * one is matched by the message's identity (outcomes.ts).
+ */
+const MAX_COPIES = 16;
 
 export class HalfQueue {
   readonly queueId: number;
@@ -43,6 +48,8 @@ export class HalfQueue {
    * position, and undefined after the first scan.
    */
   unknownFrom: number | undefined;
+  /** Retention waits for the half messages below this offset, so the open ones are copied to the end of the queue. */
+  copyBelow = 0;
   /** Postponed half messages, by offset, in order. */
   readonly kept: Map<number, Kept> = new Map();
   /** Ended half messages that are kept or not scanned yet. */
@@ -144,6 +151,20 @@ export class HalfQueue {
     if (this.newest(offset) === copy) return;
     this.#newer.set(offset, copy);
     this.#older.set(copy, offset);
+    this.#shorten(copy);
+  }
+
+  /** Forgets the oldest copy of a transaction that has more than MAX_COPIES. Its original stays known. */
+  #shorten(newest: number): void {
+    let last: number | undefined = newest;
+    for (let count = 1; count < MAX_COPIES && last !== undefined; count++) last = this.#older.get(last);
+    const dropped = last === undefined ? undefined : this.#older.get(last);
+    const original = dropped === undefined ? undefined : this.#older.get(dropped);
+    if (last === undefined || dropped === undefined || original === undefined) return;
+    this.#older.delete(dropped);
+    this.#newer.delete(dropped);
+    this.#older.set(last, original);
+    this.#newer.set(original, last);
   }
 
   /** Undoes `renew`. The offset of the lost copy will be given to another half message. */
@@ -187,6 +208,13 @@ export class HalfQueue {
   #settle(offset: number): void {
     if (this.#settled.size >= MAX_SETTLED) this.#settled.delete(this.#settled.values().next().value!);
     this.#settled.add(offset);
+  }
+
+  /** Returns the first open half message before `end`, or undefined. */
+  firstOpen(end: number): number | undefined {
+    for (const offset of this.kept.keys()) if (!this.ended.has(offset)) return offset;
+    for (let offset = this.scanned; offset < end; offset++) if (!this.ended.has(offset)) return offset;
+    return undefined;
   }
 
   /** Returns the number of open half messages in [from, to). */

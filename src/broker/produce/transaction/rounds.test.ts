@@ -73,8 +73,8 @@ test('a half message whose check fails, or that nobody can end, stops nobody', a
   assert.equal(w.broker.logger.texts('error').filter((text) => /half message u4 .* is given up/.test(text)).length, 1);
 });
 
-test('a half message with no room for the count of its checks is parked, and stops nobody', async () => {
-  const w = await new TransactionBroker().start();
+/** Runs a round over three half messages, of which the second has no room for the count of its checks. */
+async function roundWithFullHalf(w: TransactionBroker): Promise<void> {
   await w.half('u1', { pad: 'x' });
   const [first] = await w.all(TRANS_HALF_TOPIC);
   const room = MAX_PROPERTIES_BYTES - propertiesTextInJavaOrder(first!.properties).length;
@@ -82,6 +82,18 @@ test('a half message with no room for the count of its checks is parked, and sto
   await w.half('u3');
   await w.pass(7000);
   await w.round();
+}
+
+test('a half message with no room for the count of its checks is checked where it lies', async () => {
+  const w = await new TransactionBroker().start();
+  await roundWithFullHalf(w);
+  await w.answer(w.asked.indexOf('u2'), COMMIT);
+  assert.deepEqual([w.asked.toSorted(), await w.delivered()], [['u1', 'u2', 'u3'], ['u2']]);
+});
+
+test('with transactionCheckMax, a half message whose checks cannot be counted is parked, and stops nobody', async () => {
+  const w = await new TransactionBroker({ transactionCheckMax: 15 }).start();
+  await roundWithFullHalf(w);
   assert.deepEqual(w.asked, ['u1', 'u3']);
   const parked = (await w.all(TRANS_CHECK_MAX_TIME_TOPIC)).map((message) => message.messageId);
   assert.deepEqual(parked, ['u2']);
@@ -109,8 +121,8 @@ test('a half message whose record is damaged is named, counted and passed over',
   assert.equal(w.positions[0], 10);
 });
 
-test('no check and no count before a message may be asked about, then 15 checks, then it is parked', async () => {
-  const w = await new TransactionBroker(ROUNDS).start();
+test('no check and no count before a message may be asked about, then transactionCheckMax parks it', async () => {
+  const w = await new TransactionBroker({ ...ROUNDS, transactionCheckMax: 15 }).start();
   await w.half('u1', { CHECK_IMMUNITY_TIME_IN_SECONDS: '600' });
   await w.pass(600_000, 10_000);
   assert.deepEqual(w.asked, []);

@@ -2,12 +2,13 @@
 // Each end is a record of its own. A check raises the count in the row, and stores no copy of the message. RocketMQ
 // calls this TransactionalMessageRocksDBService.
 
-import { errorText, RateLimitedWarning, TimeSlice } from '../../../common/index.ts';
+import { errorText, GantryError, RateLimitedWarning, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, UniqueIds } from '../../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, type TransRows } from '../../../store/index.ts';
 import { copyOf, toPutRequest } from '../../base/internal-put.ts';
 import { messageAt } from '../../base/store-reads.ts';
+import { renewed } from './half-message.ts';
 import { type OpDependencies, opMessage, REMOVE_TAG } from './op-batches.ts';
 import { SLICE_HALVES, type TransactionCheck } from './transaction-check.ts';
 
@@ -31,6 +32,10 @@ export class RowTransactions {
   readonly #ended = new Map<number, number>();
   /** The transactions whose end record the store has refused. The next round stores those records again. */
   readonly #unnoted = new Set<number>();
+  /** Maps a half message that was copied out of an old file to its copy, whose row stands for it. */
+  readonly #copies = new Map<number, number>();
+  /** When each open transaction was last asked about by this process. */
+  readonly #askedMs = new Map<number, number>();
   readonly #warnings: RateLimitedWarning;
   /** The end of the log when this broker became master. Ends before it are known only through the rows. */
   #since = 0;
@@ -46,11 +51,16 @@ export class RowTransactions {
     this.#check = check;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#ids = new UniqueIds({ ip: deps.storeHost.subarray(0, -4), pid: 0, salt: deps.clock.now() });
-    rows.onEnd = (offset) => this.#ended.delete(offset);
+    rows.onEnd = (offset) => {
+      this.#ended.delete(offset);
+      this.#askedMs.delete(offset);
+    };
     deps.store.watchLog({
       cut: (offset) => {
         this.#seenUpTo = -1;
         for (const [half, end] of this.#ended) if (end > offset) this.#ended.delete(half);
+        for (const [half, copy] of this.#copies) if (copy >= offset) this.#copies.delete(half);
+        for (const half of this.#askedMs.keys()) if (half >= offset) this.#askedMs.delete(half);
       },
     });
   }
@@ -81,6 +91,69 @@ export class RowTransactions {
     return { count: open.length, halves };
   }
 
+  /** Returns the physical offset of the oldest open half message, or Infinity, and the number of all. */
+  first(): { position: number; count: number } {
+    const { open } = this.#rows;
+    const count = open.size - [...this.#ended.keys()].filter((offset) => open.has(offset)).length;
+    for (const offset of open.keys()) if (!this.#ended.has(offset)) return { position: offset, count };
+    return { position: Infinity, count };
+  }
+
+  /** Returns the size of the open half messages before a physical offset. It stops counting above `maxBytes`. */
+  bytesBefore(end: number, maxBytes: number): number {
+    let bytes = 0;
+    for (const [offset, { size }] of this.#rows.open) {
+      if (offset >= end || bytes > maxBytes) break;
+      if (!this.#ended.has(offset)) bytes += size;
+    }
+    return bytes;
+  }
+
+  /**
+   * Stores the open half messages before a physical offset again, and ends their originals. The record of such an end
+   * follows the copy in the log, so no crash can keep it and lose the copy.
+   * @throws GantryError IO, STORE_UNWRITABLE
+   */
+  async copyOut(end: number, stopped: () => boolean): Promise<void> {
+    const { store, clock } = this.#deps;
+    for (const half of this.#copies.keys()) if (half < store.older.minimum) this.#copies.delete(half);
+    await store.rows?.caughtUp(this.#rows.follower);
+    const slice = new TimeSlice(clock, SLICE_HALVES);
+    for (const offset of [...this.#rows.open.keys()].filter((one) => one < end)) {
+      if (slice.step()) await slice.next();
+      const half = await messageAt(store, offset);
+      if (stopped()) return;
+      const row = this.#rows.open.get(offset);
+      if (half?.topic !== ROCKSDB_TRANS_HALF_TOPIC) await this.#setAside(offset);
+      else if (this.#ended.has(offset)) this.noteEnd(half);
+      else if (row !== undefined) this.#copy(half, row.checks);
+    }
+  }
+
+  #copy(half: StoredMessage, checks: number): void {
+    const { store, storeHost } = this.#deps;
+    const result = new PutResult();
+    const counted = renewed(half, { [PropertyName.TRANSACTION_CHECK_TIMES]: String(checks) });
+    store.put(toPutRequest(counted, storeHost), result);
+    if (result.status === PutMessageStatus.PROPERTIES_SIZE_EXCEEDED) {
+      store.put(toPutRequest(renewed(half, {}), storeHost), result);
+    }
+    if (result.status !== PutMessageStatus.PUT_OK) {
+      throw new GantryError('STORE_UNWRITABLE', `the half message at ${half.physicalOffset}: ${result.reason}`);
+    }
+    const askedMs = this.#askedMs.get(half.physicalOffset);
+    if (askedMs !== undefined) this.#askedMs.set(result.wroteOffset, askedMs);
+    this.#endAt(half, half.physicalOffset);
+    this.#copies.set(half.physicalOffset, result.wroteOffset);
+  }
+
+  /** Returns the physical offset of the newest copy of a half message. This is known only until a restart. */
+  #newest(offset: number): number {
+    let at = offset;
+    for (let next = this.#copies.get(at); next !== undefined; next = this.#copies.get(at)) at = next;
+    return at;
+  }
+
   /** Returns whether `hasEnded` can be trusted for a half message. It can't while the rows are built from the log. */
   async knows(offset: number): Promise<boolean> {
     const { follower } = this.#rows;
@@ -89,12 +162,13 @@ export class RowTransactions {
     return follower.position >= this.#since;
   }
 
-  /** Returns whether an open transaction has been asked about. */
+  /** Returns whether an open transaction has been asked about, or may be through a copy. */
   isChecked(offset: number): boolean {
-    return (this.#rows.open.get(offset)?.checks ?? 0) > 0;
+    return this.#copies.has(offset) || (this.#rows.open.get(offset)?.checks ?? 0) > 0;
   }
 
-  hasEnded(offset: number): boolean {
+  hasEnded(half: number): boolean {
+    const offset = this.#newest(half);
     return this.#ended.has(offset) || (offset < this.#rows.follower.position && !this.#rows.open.has(offset));
   }
 
@@ -103,6 +177,10 @@ export class RowTransactions {
    * the message.
    */
   end(half: StoredMessage): void {
+    this.#endAt(half, this.#newest(half.physicalOffset));
+  }
+
+  #endAt(half: StoredMessage, offset: number): void {
     const { store, storeHost, clock } = this.#deps;
     const message = opMessage(this.#deps, ROCKSDB_TRANS_OP_HALF_TOPIC, 0, OP_BODY);
     message.properties
@@ -110,24 +188,25 @@ export class RowTransactions {
       .set(PropertyName.WAIT, 'false')
       .set(PropertyName.UNIQ_KEY, this.#ids.next(clock.now()))
       .set(PropertyName.TRANSACTION_ID, half.messageId)
-      .set(PropertyName.TRANS_OFFSET, String(half.physicalOffset))
+      .set(PropertyName.TRANS_OFFSET, String(offset))
       .set(PropertyName.REAL_TOPIC, half.properties.get(PropertyName.REAL_TOPIC) ?? '');
     const result = new PutResult();
     store.put(toPutRequest(message, storeHost), result);
-    this.#ended.set(half.physicalOffset, store.watermarks.wrote);
-    if (result.status === PutMessageStatus.PUT_OK) this.#unnoted.delete(half.physicalOffset);
-    else this.#unnoted.add(half.physicalOffset);
+    this.#ended.set(offset, store.watermarks.wrote);
+    if (result.status === PutMessageStatus.PUT_OK) this.#unnoted.delete(offset);
+    else this.#unnoted.add(offset);
   }
 
   /** Stores the record of an end again if the store has refused it. Returns whether the log has it now. */
   noteEnd(half: StoredMessage): boolean {
-    if (this.#unnoted.has(half.physicalOffset)) this.end(half);
-    return !this.#unnoted.has(half.physicalOffset);
+    const offsets = [half.physicalOffset, this.#newest(half.physicalOffset)];
+    for (const offset of offsets) if (this.#unnoted.has(offset)) this.#endAt(half, offset);
+    return !offsets.some((offset) => this.#unnoted.has(offset));
   }
 
   /** Starts the count of checks again. */
   resume(offset: number): Promise<void> {
-    return this.#rows.setChecks(offset, 0);
+    return this.#rows.setChecks(this.#newest(offset), 0);
   }
 
   async round(stopped: () => boolean): Promise<void> {
@@ -169,7 +248,7 @@ export class RowTransactions {
     if (row === undefined) return;
     if (this.#ended.has(physicalOffset)) return void this.noteEnd(half);
     if (this.#check.endsAsRepeat(half)) return this.end(half);
-    const verdict = this.#check.verdictOn(half, row.checks);
+    const verdict = this.#check.verdictOn(half, row.checks, this.#askedMs.get(physicalOffset) ?? 0);
     if (verdict.action !== 'wait') this.#seenUpTo = Math.max(this.#seenUpTo, physicalOffset);
     if (verdict.action === 'park') {
       this.#check.park(withChecks(half, row.checks), verdict.why);
@@ -177,6 +256,7 @@ export class RowTransactions {
     } else if (verdict.action === 'ask') {
       const shown = copyOf(withChecks(half, row.checks + 1));
       this.#check.noteAsked(physicalOffset);
+      this.#askedMs.set(physicalOffset, this.#deps.clock.now());
       this.#check.ask(half, shown, verdict.group, { wroteOffset: physicalOffset, queueOffset, storeTimestamp });
       await this.#rows.setChecks(physicalOffset, row.checks + 1);
     }

@@ -4,14 +4,15 @@
 // - ended: skip it
 // - a repeat of a committed message, if send de-duplication is on: end it
 // - unreadable: log it, count it and go on
-// - too old, checked too often, without a producer group, or too long to be copied: park it, which means that it is
-//   moved to TRANS_CHECK_MAX_TIME_TOPIC and never checked again
+// - beyond a limit that the user has written (fileReservedTime, transactionCheckMax), or without a producer group: park
+//   it, which means that it is moved to TRANS_CHECK_MAX_TIME_TOPIC and never checked again
 // - too young: end the round
 // - otherwise: store a copy with a higher count at the end of the queue, then ask a connected producer of the group
 //   whose user may publish to the message's topic
 //
-// If no producer of the group is connected, or the message asked for more time, it stays where it is ("kept"). The
-// saved position can't pass a kept message. So once the scan is far ahead of such a message, the message is copied to
+// If no producer of the group is connected, or the message asked for more time, it stays where it is ("kept"). So does
+// a message that has had its first fifteen checks, between its further ones. The saved position can't pass a kept
+// message. So once the scan is far ahead of such a message, or retention waits for its file, the message is copied to
 // the end of the queue.
 //
 // Rounds come every transactionCheckInterval. Between them, early rounds ask about the half messages that have just
@@ -33,13 +34,20 @@ import {
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { GetMessageStatus, isLost, PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
-import { type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
+import {
+  GetMessageStatus,
+  type IsGiven,
+  isLost,
+  PutMessageStatus,
+  PutResult,
+  putStatusName,
+} from '../../../store/index.ts';
+import { copyOf, type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { ProducerManager } from '../../state/client/producer-manager.ts';
 import { checkBody, type HalfPlace } from './check-body.ts';
 import { checkTimesOf, immunityOf, nameOf, originOf, parked, renewed } from './half-message.ts';
-import type { HalfQueue } from './half-queue.ts';
+import type { HalfQueue, Kept } from './half-queue.ts';
 import { type OpBatches, type OpDependencies, offsetsIn, REMOVE_TAG } from './op-batches.ts';
 import type { Outcomes } from './outcomes.ts';
 import type { TransactionMetrics } from './transaction-metrics.ts';
@@ -50,12 +58,15 @@ const RUN_BYTES = 1024 * 1024;
 export const SLICE_HALVES = 32;
 /** A kept half message is copied to the end of the queue when the scan is this many messages ahead. */
 const KEPT_SPAN = 10_000;
+/** After the default of transactionCheckMax, a transaction is checked once in this time. */
+const SLOW_CHECK_MS = 600_000;
 /** A producer is not asked if its connection has more unsent bytes than this. */
 const MAX_UNSENT_BYTES = 4 * 1024 * 1024;
 
 export interface CheckDependencies extends OpDependencies {
   readonly failStop: FailStop;
   readonly recordEvent: RecordEvent;
+  readonly isGiven: IsGiven;
   readonly producers: ProducerManager;
   readonly metrics: TransactionMetrics;
   readonly ops: OpBatches;
@@ -99,6 +110,9 @@ export class TransactionCheck {
   readonly counts: CheckCounts = { rounds: 0, checks: 0, renewed: 0, parked: 0, setAside: 0 };
   deduplication: RepeatFinder | undefined;
 
+  /** Where the last copy of a half message ends in the log. */
+  copiesEnd = 0;
+
   #isEarly = false;
   /** The physical offsets of the half messages that were asked about since the last regular round. */
   readonly #askedEarly = new Set<number>();
@@ -140,7 +154,7 @@ export class TransactionCheck {
     try {
       const end = store.maxOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
       await this.readRecords(queue);
-      if (!this.#isEarly) await this.#checkKept(queue);
+      if (!this.#isEarly || queue.copyBelow > queue.position) await this.#checkKept(queue);
       await this.#scan(queue, end);
       if (queue.scanned >= end) queue.tidy();
     } catch (error) {
@@ -182,15 +196,19 @@ export class TransactionCheck {
   }
 
   async #checkKept(queue: HalfQueue): Promise<void> {
-    const { clock } = this.#deps;
+    const { clock, isGiven } = this.#deps;
     const slice = new TimeSlice(clock);
+    // Copies lengthen the queue themselves. With a fixed span, many kept messages would be copied in every round.
+    const span = KEPT_SPAN + 2 * (queue.kept.size - 1);
     for (const kept of [...queue.kept.values()]) {
       if (slice.step()) await slice.next();
       if (this.#deps.stopped()) return;
       if (queue.take(kept.offset)) continue;
       const now = clock.now();
-      const away = queue.scanned - kept.offset > KEPT_SPAN;
-      const due = now >= kept.dueMs && (now >= kept.endMs || this.#hasProducer(kept.group, kept.topic));
+      if (this.#isEarly && kept.offset >= queue.copyBelow) return;
+      const away = queue.scanned - kept.offset > span || kept.offset < queue.copyBelow;
+      const mayBeTooOld = now >= kept.endMs || (kept.endMs === Infinity && isGiven('fileReservedTime'));
+      const due = now >= kept.dueMs && (mayBeTooOld || this.#hasProducer(kept.group, kept.topic));
       // With de-duplication, a repeat of the half message may have been committed since the last round.
       if (!due && !away && this.deduplication === undefined) continue;
       const [half] = await this.#read(queue, kept.offset, 1);
@@ -227,7 +245,7 @@ export class TransactionCheck {
       if (offset < queue.scanned) continue;
       if (offset > queue.scanned) this.#lost(queue, queue.scanned, Math.min(offset, end));
       if (offset >= end) return false;
-      if (!queue.take(offset) && !this.#decide(queue, half, false)) return false;
+      if (!queue.take(offset) && !this.#decide(queue, half, offset < queue.copyBelow)) return false;
       queue.scanned = offset + 1;
     }
     return true;
@@ -235,7 +253,7 @@ export class TransactionCheck {
 
   /**
    * Decides about an open half message and acts on it. Returns false if it is too young, in which case all later ones
-   * are too. `away` says that the scan is more than KEPT_SPAN messages ahead of it.
+   * are too. `away` says that it must not stay where it is.
    */
   #decide(queue: HalfQueue, half: StoredMessage, away: boolean): boolean {
     if (this.#endedBefore(queue, half)) return true;
@@ -246,13 +264,12 @@ export class TransactionCheck {
       this.#deps.ops.add(queue.queueId, offset);
       return true;
     }
-    const verdict = this.verdictOn(half, checkTimesOf(half));
-    if (verdict.action === 'wait') return false;
+    const verdict = this.verdictOn(half, checkTimesOf(half), half.storeTimestamp);
+    if (verdict.action === 'wait') return away && this.#renew(queue, half, {}) !== undefined;
     if (verdict.action === 'park') this.#giveUp(queue, half, verdict.why);
     else if (verdict.action === 'ask') this.#check(queue, half, verdict.group);
     else if (!away || this.#renew(queue, half, verdict.immune ? preparedOffset(half) : {}) === undefined) {
-      const { dueMs, endMs, group } = verdict;
-      queue.kept.set(offset, { offset, dueMs, endMs, group, topic: originOf(half)?.topic });
+      keep(queue, half, verdict);
     }
     return true;
   }
@@ -289,24 +306,35 @@ export class TransactionCheck {
     });
   }
 
-  verdictOn(half: StoredMessage, checks: number): Verdict {
-    const { clock, config, store } = this.#deps;
+  /** Returns the time from which a half message is too old to be checked, or Infinity. */
+  #endOf(half: StoredMessage): { endMs: number; hours: number } {
+    const { config, isGiven, store } = this.#deps;
+    const { fileReservedTime, gantryBucketReservedHours } = store.config;
+    const hours = Math.max(fileReservedTime, config.gantryBucket ? gantryBucketReservedHours : 0);
+    return { endMs: isGiven('fileReservedTime') ? half.bornTimestamp + hours * HOUR_MS + 1 : Infinity, hours };
+  }
+
+  /** `askedMs` is the time of the last check, or of a later copy of the half message. */
+  verdictOn(half: StoredMessage, checks: number, askedMs: number): Verdict {
+    const { clock, config, isGiven } = this.#deps;
     const now = clock.now();
     const { group, topic } = originOf(half) ?? {};
     if (group === undefined) {
       this.counts.setAside++;
       return { action: 'park', why: 'it does not tell whose it is' };
     }
-    const { fileReservedTime } = store.config;
-    const hours = Math.max(fileReservedTime, config.gantryBucket ? store.config.gantryBucketReservedHours : 0);
-    const endMs = half.bornTimestamp + hours * HOUR_MS + 1;
+    const { endMs, hours } = this.#endOf(half);
     if (checks > 0 && (this.#isEarly || this.#askedEarly.has(half.physicalOffset))) {
       return { action: 'keep', group, immune: false, dueMs: 0, endMs };
     }
-    if (checks >= config.transactionCheckMax) {
+    const isSlow = checks >= config.transactionCheckMax;
+    if (isSlow && isGiven('transactionCheckMax')) {
       return { action: 'park', why: `it was asked about ${config.transactionCheckMax} times` };
     }
     if (now >= endMs) return { action: 'park', why: `it is older than ${hours} hours` };
+    const slowMs = nextSlowCheck(half, askedMs);
+    // A time of the last check that lies ahead is from before the clock was set back.
+    if (isSlow && now < slowMs && now >= askedMs) return { action: 'keep', group, immune: false, dueMs: slowMs, endMs };
     // The producer's clock may be ahead.
     const since = Math.min(half.bornTimestamp, half.storeTimestamp);
     const immunity = immunityOf(half, config.transactionTimeOut);
@@ -338,12 +366,7 @@ export class TransactionCheck {
   #check(queue: HalfQueue, half: StoredMessage, group: string): void {
     const times = checkTimesOf(half) + 1;
     const copy = this.#renew(queue, half, { [PropertyName.TRANSACTION_CHECK_TIMES]: String(times) });
-    if (copy === undefined)
-      return this.#giveUp(
-        queue,
-        half,
-        'the half message must be stored again for each check, and is too long for that',
-      );
+    if (copy === undefined) return this.#checkInPlace(queue, half, group);
     const { result, message } = copy;
     const { store } = this.#deps;
     const { wroteOffset, wroteBytes } = result;
@@ -353,6 +376,23 @@ export class TransactionCheck {
         this.ask(half, message, group, result);
       }
     });
+  }
+
+  /** Handles a half message that has no room for the number of its checks. */
+  #checkInPlace(queue: HalfQueue, half: StoredMessage, group: string): void {
+    const { clock, isGiven } = this.#deps;
+    if (isGiven('transactionCheckMax')) {
+      return this.#giveUp(
+        queue,
+        half,
+        'the half message must be stored again for each check, and is too long for that',
+      );
+    }
+    const { physicalOffset, queueOffset, storeTimestamp } = half;
+    this.noteAsked(physicalOffset);
+    this.ask(half, copyOf(half), group, { wroteOffset: physicalOffset, queueOffset, storeTimestamp });
+    if (queueOffset < queue.copyBelow && this.#renew(queue, half, {}) !== undefined) return;
+    keep(queue, half, { dueMs: nextSlowCheck(half, clock.now()), endMs: this.#endOf(half).endMs, group });
   }
 
   ask(half: StoredMessage, copy: InternalMessage, group: string, place: HalfPlace): void {
@@ -389,6 +429,7 @@ export class TransactionCheck {
     // A copy with this property ends when its original does, so the original must not be recorded as ended.
     if (!(PropertyName.TRAN_PREPARED_QUEUE_OFFSET in properties)) this.#deps.ops.add(queue.queueId, half.queueOffset);
     this.#reopenIfLost(queue, half.queueOffset, result);
+    this.copiesEnd = result.wroteOffset + result.wroteBytes;
     this.counts.renewed++;
     return { result, message };
   }
@@ -477,6 +518,19 @@ export class TransactionCheck {
     const channel = this.#deps.producers.availableChannel(group, topic);
     return channel !== undefined && channel.unsentBytes <= MAX_UNSENT_BYTES ? channel : undefined;
   }
+}
+
+function keep(queue: HalfQueue, half: StoredMessage, { dueMs, endMs, group }: Omit<Kept, 'offset'>): void {
+  const offset = half.queueOffset;
+  queue.kept.set(offset, { offset, dueMs, endMs, group, topic: originOf(half)?.topic });
+}
+
+/**
+ * Returns the time of the first slow check after `askedMs`. These times count from the message's birth, so a copy
+ * between two checks does not postpone the second.
+ */
+function nextSlowCheck({ bornTimestamp }: StoredMessage, askedMs: number): number {
+  return bornTimestamp + (Math.floor((askedMs - bornTimestamp) / SLOW_CHECK_MS) + 1) * SLOW_CHECK_MS;
 }
 
 /**

@@ -6,7 +6,7 @@
 // round sets it again only if work is left. RocketMQ calls this TransactionalMessageServiceImpl and
 // TransactionalMessageCheckService.
 
-import { errorText, nextTurn, type Timer } from '../../../common/index.ts';
+import { errorText, GantryError, nextTurn, sumBy, type Timer, waitFor } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import {
   ROCKSDB_TRANS_HALF_TOPIC,
@@ -15,10 +15,12 @@ import {
   TRANS_HALF_TOPIC,
   TRANS_OP_HALF_TOPIC,
 } from '../../../protocol/index.ts';
-import { isLost, PutMessageStatus, type Removal, type RetentionFloor } from '../../../store/index.ts';
+import { type IsGiven, isLost, PutMessageStatus, type Removal, type RetentionFloor } from '../../../store/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { putInternal } from '../../base/internal-put.ts';
+import type { LogHolder } from '../../base/log-holder.ts';
 import { OwnLog } from '../../base/own-log.ts';
+import { messageAt } from '../../base/store-reads.ts';
 import type { ProducerManager } from '../../state/client/producer-manager.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
@@ -27,6 +29,7 @@ import type { TopicConfigManager } from '../../state/topic/topic-config-manager.
 import { originOf, renewed } from './half-message.ts';
 import { HalfQueue } from './half-queue.ts';
 import { OpBatches } from './op-batches.ts';
+import { firstOpenPosition, openBefore } from './open-halves.ts';
 import { Outcomes } from './outcomes.ts';
 import { type EndedTransactions, PendingEnds } from './pending-ends.ts';
 import { RowTransactions } from './row-transactions.ts';
@@ -41,12 +44,15 @@ const MAX_TURNS = 1000;
  * Early rounds are at least this far apart, so that a stream of half messages does not cause a round for each message.
  */
 const MIN_EARLY_GAP_MS = 1000;
+/** How long, and in which steps, `copyOut` waits for the disk and the replicas. */
+const COPIES_WAIT = { limitMs: 10_000, everyMs: 5 };
 
 export interface TransactionDependencies extends PutDependencies {
   readonly offsets: ConsumerOffsetManager;
   readonly producers: ProducerManager;
   readonly topics: TopicConfigManager;
   readonly brokerAddress: string;
+  readonly isGiven: IsGiven;
 }
 
 interface Positions {
@@ -149,9 +155,14 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
         `transactions in ${ROCKSDB_TRANS_HALF_TOPIC} wait for a start with transRocksDBEnable=true`,
       );
     }
-    const queues = this.#deps.topics.select(TRANS_HALF_TOPIC)?.readQueueNums ?? 1;
-    for (let queueId = 0; queueId < Math.max(1, queues); queueId++) this.queue(queueId);
+    this.#allQueues();
     this.#resume();
+  }
+
+  #allQueues(): HalfQueue[] {
+    const queues = this.#deps.topics.select(TRANS_HALF_TOPIC)?.readQueueNums ?? 1;
+    const first = Array.from({ length: Math.max(1, queues) }, (_, queueId) => this.queue(queueId));
+    return this.#running ? [...this.#queues.values()] : first;
   }
 
   #resume(): void {
@@ -191,6 +202,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   forget(): void {
     this.#queues.clear();
     this.#pending = undefined;
+    this.#check.copiesEnd = 0;
     this.ops.forget();
   }
 
@@ -358,14 +370,84 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
    * needed.
    */
   needed(removal: Removal): number {
+    const { offsets, store } = this.#deps;
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {
-      const queue = this.#queues.get(queueId);
-      if (queue === undefined) continue;
-      if (topic === TRANS_HALF_TOPIC) count += queue.openIn(from, to);
-      else if (topic === TRANS_OP_HALF_TOPIC) count += Math.max(0, to - Math.max(from, queue.opPosition));
+      if (topic !== TRANS_HALF_TOPIC && topic !== TRANS_OP_HALF_TOPIC) continue;
+      // A slave goes by its master's saved positions, since it may become master itself.
+      const queue = this.queue(queueId);
+      if (topic === TRANS_HALF_TOPIC) {
+        const mayLackCopy =
+          this.#log.safeEnd < this.#check.copiesEnd && offsets.query(TRANS_GROUP, topic, queueId) < to;
+        count += Math.max(queue.openIn(from, to), mayLackCopy ? 1 : 0);
+      } else if (this.#running || queue.position < store.maxOffsetInQueue(TRANS_HALF_TOPIC, queueId)) {
+        count += Math.max(0, to - Math.max(from, queue.opPosition));
+      }
     }
     return count;
+  }
+
+  /**
+   * Names the oldest open transaction. A slave has not read which transactions have ended, so it counts all half
+   * messages after its master's position.
+   * @throws GantryError IO
+   */
+  async holder(): Promise<LogHolder | undefined> {
+    const { store } = this.#deps;
+    if (this.rows?.hasWork) await store.rows?.caughtUp(store.rows.trans.follower);
+    const queues = this.#allQueues();
+    const inRows = this.rows?.first();
+    let position = inRows?.position ?? Infinity;
+    for (const queue of queues) position = Math.min(position, await firstOpenPosition(store, queue));
+    if (position === Infinity) return undefined;
+    const first = await messageAt(store, position);
+    const openIn = (queue: HalfQueue): number =>
+      queue.openIn(queue.position, store.maxOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId));
+    return {
+      kind: 'transactions',
+      topic: first?.properties.get(PropertyName.REAL_TOPIC) ?? TRANS_HALF_TOPIC,
+      group: first?.properties.get(PropertyName.PGROUP) ?? '',
+      count: sumBy(queues, openIn) + (inRows?.count ?? 0),
+      position,
+      sinceMs: first?.storeTimestamp ?? this.#configDeps.clock.now(),
+      bytesToCopy: (end, maxBytes) => this.#bytesToCopy(end, maxBytes),
+      copyOut: (end) => this.#copyOut(end),
+    };
+  }
+
+  async #bytesToCopy(end: number, maxBytes: number): Promise<number> {
+    if (!this.#running) return Infinity;
+    let bytes = this.rows?.bytesBefore(end, maxBytes) ?? 0;
+    for (const queue of this.#allQueues()) {
+      bytes += (await openBefore(this.#deps.store, this.#configDeps.clock, queue, end, maxBytes - bytes)).bytes;
+    }
+    return bytes;
+  }
+
+  /** The copies are made by an early round, which counts no check against a transaction that has had one. */
+  async #copyOut(end: number): Promise<void> {
+    const { offsets, store } = this.#deps;
+    const { clock } = this.#configDeps;
+    const isStopped = (): boolean => !this.#running;
+    if (isStopped()) return;
+    const queues = this.#allQueues();
+    for (const queue of queues) queue.copyBelow = (await openBefore(store, clock, queue, end, Infinity)).queueEnd;
+    if (isStopped()) return;
+    await this.#run(true);
+    await this.rows?.copyOut(end, isStopped);
+    const { wrote } = store.watermarks;
+    const isSafe = (): boolean => {
+      this.#log.requestFlush();
+      return this.#log.safeEnd >= wrote;
+    };
+    const isDurable = await waitFor(clock, isSafe, { ...COPIES_WAIT, isCancelled: isStopped });
+    if (isStopped()) return;
+    if (!isDurable || queues.some((queue) => queue.position < queue.copyBelow)) {
+      throw new GantryError('STORE_UNWRITABLE', 'the open transactions cannot be copied now');
+    }
+    this.#saveIfFlushed();
+    await offsets.saved();
+    await store.rows?.caughtUp(store.rows.trans.follower);
   }
 
   /**

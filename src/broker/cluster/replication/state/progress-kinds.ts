@@ -36,12 +36,17 @@ export interface ProgressDependencies {
 }
 
 export function progressKinds(deps: ProgressDependencies): StateKind[] {
-  const { offsets, orders, peerClock: clock, pop, store } = deps;
+  const { offsets, orders, peerClock: clock, pop, store, timer } = deps;
   const progress = (...table: [string, string, Parameters<typeof tableKind>[3]]): StateKind => ({
     ...tableKind(clock, ...table),
     needsLog: true,
   });
   return [
+    {
+      ...progress('timerCopies', 'copies of timed messages', timer.copyMark.table),
+      advance: ({ entries, keys }) =>
+        forEachInTurns(clock, keys, (key) => timer.copyMark.adoptIfFurther(readObject(entries, key))),
+    },
     timerKind(deps),
     delayKind(deps),
     ...(pop.rows === undefined ? [] : [popRowKind(clock, pop.rows)]),
