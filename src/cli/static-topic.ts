@@ -10,8 +10,8 @@
 // MQAdminUtils.
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
-import { keyRisks, saveStaticTopic, type TopicShape, withoutMaster } from '../client/index.ts';
-import { shellWord } from '../common/index.ts';
+import { keyRisks, laterMessagesText, saveStaticTopic, type TopicShape, withoutMaster } from '../client/index.ts';
+import { errorText, groupBy, shellWord } from '../common/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { CommandFailure } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
@@ -24,6 +24,8 @@ export interface StaticTopicSpec {
   readonly on?: readonly string[];
   /** Recreates the queues that no broker has. */
   readonly force?: boolean;
+  /** Moves queues although delayed messages or open transactions wait for them. */
+  readonly discard?: boolean;
 }
 
 export interface StaticQueue {
@@ -87,13 +89,20 @@ export async function setStaticTopic(cluster: Cluster, topic: string, spec: Stat
     queues.set(id, parts);
     for (const { bname } of parts.slice(-2)) holder(bname).hosted.set(id, parts);
   };
+  const leftBehind = async (parts: readonly Part[]): Promise<string | undefined> => {
+    const texts: string[] = [];
+    for (const [name, own] of groupBy(parts, ({ bname }) => bname)) {
+      const queueIds = own.map(({ queueId }) => queueId);
+      const text = await laterMessagesText(cluster, holder(name).address, topic, queueIds).catch(
+        (error: unknown) => `an unknown number of messages (${errorText(error)})`,
+      );
+      if (text !== undefined) texts.push(`on ${name}: ${text}`);
+    }
+    return texts.join('; ') || undefined;
+  };
   const finishMoves = async (): Promise<void> => {
     const moves = [...queues].filter(([, parts]) => parts.at(-1)!.logicOffset === UNDECIDED);
     for (const [id, parts] of moves) assign(id, parts);
-    for (const name of new Set(moves.map(([, parts]) => parts.at(-2)!.bname))) {
-      const text = `delayed, timed and uncommitted transactional messages of ${topic} that wait on ${name} do not move with their queue, and groups that have gone on to the new broker never get them. If there are any, send them again, or read them once they are due with "gantry consume ${shellWord(topic)} --group NEW --from-start"`;
-      warn(text);
-    }
     const receivers = moves.map(([, parts]) => parts.at(-1)!.bname);
     await save([...receivers, ...moves.map(([, parts]) => parts.at(-2)!.bname)]);
     for (const [id, parts] of moves) {
@@ -102,12 +111,28 @@ export async function setStaticTopic(cluster: Cluster, topic: string, spec: Stat
       assign(id, [...parts.slice(0, -1), { ...parts.at(-1)!, logicOffset }]);
     }
     await save(receivers);
+    // The old brokers took messages until a moment ago, so some may have come after the look before the move.
+    const left = await leftBehind(moves.map(([, parts]) => parts.at(-2)!));
+    if (left === undefined) return;
+    warn(
+      `the groups of ${topic} that have gone on to the new broker never get what still waits ${left}. Send those ` +
+        `messages again, or read them once they are due with "gantry consume ${shellWord(topic)} --from-start"`,
+    );
   };
 
   // An earlier run may have been interrupted in a move.
   await finishMoves();
   epoch += 1000;
-  for (const [id, bname] of changedPlaces(queues, totalQueues, targets)) {
+  const changed = changedPlaces(queues, totalQueues, targets);
+  const leaving = [...changed.keys()].flatMap((id) => queues.get(id)?.at(-1) ?? []);
+  const left = spec.discard ? undefined : await leftBehind(leaving);
+  if (left !== undefined) {
+    fail(
+      `no queue of ${topic} moves, because its groups would never get what still waits ${left}. ` +
+        'Run this command again when nothing waits, or add --discard to give the messages up',
+    );
+  }
+  for (const [id, bname] of changed) {
     const parts = queues.get(id) ?? [];
     const [gen, logicOffset] = parts.length === 0 ? [0, 0] : [parts.at(-1)!.gen + 1, UNDECIDED];
     assign(id, [...parts, { ...NEW_PART, gen, bname, queueId: holder(bname).queueCount++, logicOffset }]);

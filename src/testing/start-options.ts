@@ -23,7 +23,7 @@ import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
 import { FAULT_RULES, type Faults } from './faults.ts';
 
 /** A topic's settings. The defaults are those of `AdminClient.createTopic`. */
-export type TestTopic = Omit<TopicSettings, 'cluster' | 'brokerAddr'>;
+export type TestTopic = Omit<TopicSettings, 'cluster' | 'brokerAddr' | 'discard'>;
 
 /** A group's settings: fields of RocketMQ's SubscriptionGroupConfig. */
 export interface TestGroup {

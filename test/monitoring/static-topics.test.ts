@@ -25,14 +25,39 @@ async function staticTopic(t: TestContext) {
   return { world, a, b, gantry, send, place };
 }
 
-test('a move warns that waiting messages stay behind', async (t) => {
-  const { gantry, place } = await staticTopic(t);
-  assert.equal(gantry.stderr, '');
-  await place('--on b');
-  assert.match(gantry.stderr, /that wait on a do not move.*--from-start/);
-  await place('--queues 2');
-  assert.equal(gantry.stderr, '');
-});
+const LATER = {
+  'timed message': { i: 'TIMER_DELAY_SEC\u00013600\u0002UNIQ_KEY\u0001later\u0002' },
+  'delayed message': { i: 'DELAY\u000118\u0002UNIQ_KEY\u0001later\u0002' },
+  'open transaction': { f: 4, i: 'TRAN_MSG\u0001true\u0002PGROUP\u0001shop\u0002UNIQ_KEY\u0001later\u0002' },
+};
+
+for (const [kind, fields] of Object.entries(LATER)) {
+  test(`a queue with one ${kind} moves only with --discard, and other queues move`, async (t) => {
+    const { world, a, b, gantry, place } = await staticTopic(t);
+    await place('--queues 2');
+    await ok(world.asker(a.address)('SEND_MESSAGE_V2', { ...sendFields('s'), e: 0, ...fields }, 'later'));
+    await a.internals.store.whenDispatched(a.internals.store.watermarks.wrote);
+    assert.match(await gantry.run('topics static s --on b', 1), new RegExp(`waits on a: 1 ${kind}\\..*--discard`));
+
+    // This is the first request of mqadmin's remappingStaticTopic.
+    const part = { queueId: 0, startOffset: 0, endOffset: -1 };
+    const parts = [
+      { ...part, gen: 0, bname: 'a', logicOffset: 0 },
+      { ...part, gen: 1, bname: 'b', logicOffset: -1 },
+    ];
+    const mapping = { topic: 's', bname: 'b', epoch: Date.now() + 60_000, totalQueues: 2, scope: '__global__' };
+    const shape = { topic: 's', readQueueNums: 1, writeQueueNums: 1, perm: 6, topicFilterType: 'SINGLE_TAG' };
+    const body = JSON.stringify({ ...mapping, hostedQueues: { 0: parts } });
+    const { remark } = await world.asker(b.address)('UPDATE_AND_CREATE_STATIC_TOPIC', shape, body);
+    assert.match(remark ?? '', new RegExp(`waits on a: 1 ${kind}\\.`));
+    assert.equal(b.internals.mappings.find('s')?.hostedQueues.size, 0);
+
+    await place('--on a,b');
+    assert.deepEqual([gantry.stderr, [...b.internals.mappings.find('s')!.hostedQueues.keys()]], ['', [1]]);
+    await place('--on b --discard');
+    assert.match(gantry.stderr, new RegExp(`waits on a: 1 ${kind}\\..*--from-start`));
+  });
+}
 
 test('a reset by time covers a static topic on two brokers', async (t) => {
   const { b, gantry, send, place } = await staticTopic(t);

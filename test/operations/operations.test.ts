@@ -88,11 +88,11 @@ test('a file, the command and AdminClient name the same risks of a change to a t
   await api.post('send', { topic, body: 'x', queue: 1 });
   writeFileSync(`${base}/fewer.yaml`, 'topics: { orders: { readQueues: 1 } }');
   const { warnings } = await gantry.json(`definitions apply ${base}/fewer.yaml`);
-  assert.match(warnings.join(), /more write queues.*nobody reads the queues from 1 on/);
+  assert.match(warnings.join(), /more write queues.*messages wait in the queues from 1 on/);
   const ofFile = gantry.stderr;
-  await gantry.run('topics set orders --read-queues 1');
+  await assert.rejects(admin.createTopic(topic, { readQueueNums: 1 }), /keeps its 2 read queues/);
+  await gantry.run('topics set orders --read-queues 1 --discard');
   assert.equal(gantry.stderr, ofFile);
-  for (const readQueueNums of [2, 1]) await admin.createTopic(topic, { readQueueNums, writeQueueNums: 2 });
   assert.deepEqual(logger.texts('warn'), warnings);
 });
 

@@ -35,6 +35,7 @@ interface SetOptions {
   order?: boolean;
   attributes?: string;
   keep?: string;
+  discard?: boolean;
 }
 
 interface TopicSize {
@@ -62,7 +63,7 @@ export function addTopics(program: Command): void {
   }).action(onCluster(route));
   clusterCommand(topics, 'set <topic>', 'Create a topic, or change the named settings of one.', {
     notes:
-      'To reduce the queues without leaving messages behind, lower --write-queues first, and --queues when the lag is 0.',
+      'Read queues cannot be removed while messages wait in them. Lower --write-queues first, and --queues when the lag is 0.',
     examples: ['gantry topics create orders --queues 4', 'gantry topics set jobs --attributes +message.type=FIFO'],
   })
     .alias('create')
@@ -73,11 +74,12 @@ export function addTopics(program: Command): void {
     .option('--order <boolean>', 'mark it as ordered', trueOrFalse)
     .option('--keep <duration>', 'how long its messages are kept, as in 12h or 30d; or default', keepTime)
     .option('--attributes <changes>', 'as in +name=value,-name')
+    .option('--discard', 'give up the messages that wait in the removed queues')
     .action(onCluster(set));
   addMove(topics);
   clusterCommand(topics, 'static <topic>', 'Create a static topic, add queues to it, or move its queues.', {
     notes: `The queues are spread evenly, with the fewest moves. A queue refuses sends for the moment in which it moves.
-Before a move, let the topic's delayed messages fall due and its transactions end, or running groups miss them.
+A queue does not move while delayed messages or open transactions wait for it.
 If the command is interrupted, run it again. Do not run two of them for one topic at once.`,
     examples: [
       'gantry topics static ledger --queues 4 --on broker-a',
@@ -87,6 +89,7 @@ If the command is interrupted, run it again. Do not run two of them for one topi
     .option('--queues <n>', 'queues on all brokers together', wholeNumber)
     .option('--on <brokers>', 'their names, with commas (default: the present ones, or all)', (text) => text.split(','))
     .option('--force', 'create again the queues that no running broker has')
+    .option('--discard', 'move the queues anyway, and give up their delayed messages and open transactions')
     .action(onCluster(setStatic));
   clusterCommand(topics, 'delete <topic>', 'Delete a topic with its messages.', {
     notes: 'Delayed messages and open transactions outlast it, and reach a new topic of the same name.',
@@ -181,6 +184,7 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
 async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
   const { applyTopic, planTopic } = await loadOperations();
   const {
+    discard,
     keep,
     order,
     perm,
@@ -189,7 +193,7 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
     writeQueues: writeQueueNums = queues,
   } = options;
   const fields = { readQueueNums, writeQueueNums, order, perm: perm === undefined ? undefined : Number(perm) };
-  const wish = { fields, keep, attributes: (options.attributes ?? '').split(',').filter(Boolean) };
+  const wish = { discard, fields, keep, attributes: (options.attributes ?? '').split(',').filter(Boolean) };
   await applyPlan(
     cluster,
     `topic ${topic}`,

@@ -42,7 +42,7 @@ import { jsonField, jsonNumber } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup, checkTopic, NAME, QUEUE, TRUTHY } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
-import { AdminRequests, type Request, topicFields } from '../operations/admin-requests.ts';
+import { AdminRequests, type Request } from '../operations/admin-requests.ts';
 import { broadcastRisks } from '../operations/broadcast-reset.ts';
 import { onEvery, viewOf } from '../operations/cluster-access.ts';
 import { applyGroup, deleteGroup, planGroup } from '../operations/group.ts';
@@ -162,14 +162,16 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Creates or changes a topic. The risks of a change, such as messages that nobody reads any more, are logged.
+   * Creates a topic, or changes the named settings of one. The risks of a change are logged. The broker refuses to
+   * remove read queues in which messages wait, unless `discard` is true.
    * @throws GantryError MESSAGE (illegal name), NO_ROUTE (no such cluster); as `clusterInfo`
    */
   async createTopic(topic: string, given: TopicSettings = {}): Promise<void> {
     checkTopic(topic);
     const settings = this.#check('the settings of a topic', given, TOPIC_RULES);
     const attributes = Object.entries(settings.attributes ?? {}).map(([name, value]) => `+${name}=${value}`);
-    const desired = { fields: topicFields(topic, settings), attributes, isWhole: true };
+    const { discard, order, perm, readQueueNums, writeQueueNums } = settings;
+    const desired = { fields: { order, perm, readQueueNums, writeQueueNums }, attributes, discard, mayBeHidden: true };
     const { changes, risks } = await planTopic(
       await this.#finder.scope(settings),
       topic,

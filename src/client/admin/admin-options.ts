@@ -17,7 +17,7 @@ export interface Target {
   brokerAddr?: string;
 }
 
-/** The settings of `createTopic`. */
+/** The settings of `createTopic`. An existing topic keeps those that are left out, and the defaults are for a new one. */
 export interface TopicSettings extends Target {
   /** The number of queues that consumers read. The default is 8. */
   readQueueNums?: number;
@@ -29,6 +29,8 @@ export interface TopicSettings extends Target {
   order?: boolean;
   /** Attributes to set, for instance `message.type`. */
   attributes?: Readonly<Record<string, string>>;
+  /** Gives up the messages that wait in the queues which a lower `readQueueNums` removes. The default is false. */
+  discard?: boolean;
 }
 
 /** These options narrow a search for messages. */
@@ -59,6 +61,7 @@ export const TOPIC_RULES: Rules<TopicSettings> = {
   perm: is.whole(0),
   order: is.boolean,
   attributes: is.orUnset(ATTRIBUTES),
+  discard: is.boolean,
 };
 export const QUERY_RULES: Rules<QueryOptions> = {
   maxNum: is.whole(0),

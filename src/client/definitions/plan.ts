@@ -2,6 +2,7 @@
 
 import { GantryError } from '../../common/index.ts';
 import { KEEP_ATTRIBUTE, Perm, parseKeep } from '../../protocol/index.ts';
+import { BrokerError, ResponseCode } from '../../remoting/index.ts';
 import { type Plan, type Scope, takesUnnamed, topicRisks, topicsIfKnown } from '../index.ts';
 import { TOPIC_ATTRIBUTES } from './attributes.ts';
 import { asGroupChange, asTopicChange, type Change, changesFor, holderOf, lossesAt, makeChange } from './change.ts';
@@ -67,11 +68,25 @@ export async function planFile(scope: FileScope, entries: readonly FileEntry[]):
   return { changes: changes.sort((a, b) => Number(isOwn(a)) - Number(isOwn(b))), risks: [...new Set(risks)] };
 }
 
-/** Makes all changes at once, as a start does, and returns them. */
+/**
+ * Makes all changes at once, as a start does, and returns them. A topic whose messages keep it from losing queues is
+ * named among the risks instead, because those messages can be consumed only if the start succeeds.
+ */
 export async function applyFile(scope: FileScope, entries: readonly FileEntry[]): Promise<Plan<Change>> {
   const plan = await planFile(scope, entries);
-  for (const change of plan.changes) await makeChange(scope.requests, change);
-  return plan;
+  const changes: Change[] = [];
+  const risks = [...plan.risks];
+  for (const change of plan.changes) {
+    try {
+      await makeChange(scope.requests, change);
+      changes.push(change);
+    } catch (error) {
+      const isRefused = error instanceof BrokerError && error.responseCode === ResponseCode.ILLEGAL_OPERATION;
+      if (!isRefused || change.kind !== 'topics') throw error;
+      risks.push(error.message);
+    }
+  }
+  return { changes, risks };
 }
 
 function clusterOf({ settings }: BrokerDefinitions): string | undefined {

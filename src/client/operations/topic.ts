@@ -1,6 +1,6 @@
 // Creates or changes a topic.
 
-import { countText, GantryError, shellWord, sumBy } from '../../common/index.ts';
+import { countText, GantryError, sumBy } from '../../common/index.ts';
 import { KEEP_ATTRIBUTE, Perm } from '../../protocol/index.ts';
 import { BrokerError } from '../../remoting/index.ts';
 import { type AdminRequests, type TopicShape, topicFields } from './admin-requests.ts';
@@ -15,6 +15,10 @@ export interface DesiredTopic {
   readonly fields: { readonly [Name in keyof TopicShape]?: TopicShape[Name] | undefined };
   /** The request names all fields, so nothing is inherited, and the user need not have the right to read the topic. */
   readonly isWhole?: boolean;
+  /** The user need not have the right to read the topic. If it cannot be read, the missing fields get their defaults. */
+  readonly mayBeHidden?: boolean;
+  /** Gives up the messages that wait in the queues that the topic loses. Otherwise a Gantry broker refuses. */
+  readonly discard?: boolean | undefined;
   /** Each is `+name=value` or `-name`. */
   readonly attributes?: readonly string[];
   /** A duration, or `default`. */
@@ -25,6 +29,9 @@ export interface TopicChange extends Holder {
   readonly topic: string;
   readonly after: TopicShape;
   readonly attributes: readonly string[];
+  readonly discard?: boolean | undefined;
+  /** The change names nothing, so a topic that the plan has not seen must stay as it is. */
+  readonly onlyIfAbsent?: boolean;
 }
 
 export async function planTopic(
@@ -35,7 +42,7 @@ export async function planTopic(
 ): Promise<Plan<TopicChange>> {
   const read = (requests: AdminRequests, address: string) =>
     requests.topicConfig(address, topic).catch((error: unknown) => {
-      if (desired.isWhole && error instanceof BrokerError) return undefined;
+      if ((desired.isWhole || desired.mayBeHidden) && error instanceof BrokerError) return undefined;
       throw error;
     });
   const { all, chosen, risks } = await readStarts(scope, topic, read);
@@ -62,19 +69,22 @@ export async function takesUnnamed(requests: AdminRequests, { address, before }:
 export function topicChange(
   holder: Holder,
   topic: string,
-  { attributes = [], fields, keep }: DesiredTopic,
+  { attributes = [], discard, fields, keep }: DesiredTopic,
 ): TopicChange {
   // Another broker's permission may only say that the topic has moved away from there.
   const old = holder.before ?? { ...holder.model, perm: Perm.READ | Perm.WRITE };
   const named = Object.entries(fields).filter(([, value]) => value !== undefined);
   const ofKeep = keep ? attributeChange(holder, KEEP_ATTRIBUTE, keep === 'default' ? undefined : keep) : [];
   const after = topicFields(topic, { ...old, ...Object.fromEntries(named) });
-  return { ...holder, topic, after, attributes: withInherited(holder, [...attributes, ...ofKeep]) };
+  const onlyIfAbsent = holder.before === undefined && named.length + attributes.length + ofKeep.length === 0;
+  const all = withInherited(holder, [...attributes, ...ofKeep]);
+  return { ...holder, topic, after, attributes: all, discard, onlyIfAbsent };
 }
 
 export async function applyTopic(requests: AdminRequests, change: TopicChange): Promise<void> {
-  const { address, after, attributes, topic } = change;
-  const fields = { ...topicFields(topic, after), attributes: attributes.join(), force: false };
+  const { address, after, attributes, discard, onlyIfAbsent, topic } = change;
+  const own = { gantryDiscard: discard || undefined, gantryOnlyIfAbsent: onlyIfAbsent || undefined };
+  const fields = { ...topicFields(topic, after), attributes: attributes.join(), force: false, ...own };
   await requests.ask(address, 'UPDATE_AND_CREATE_TOPIC', fields, { what: `saving the topic ${topic}` });
 }
 
@@ -88,14 +98,18 @@ export async function saveTopic(
   await requests.ask(address, 'UPDATE_AND_CREATE_TOPIC', topicFields(topic, shape));
 }
 
-/** @param mapping RocketMQ's TopicQueueMappingDetail */
+/**
+ * The caller must have looked for the messages that a move leaves behind (`laterMessagesText`). It does so for all
+ * brokers before the first is told, so the broker is asked not to look again.
+ * @param mapping RocketMQ's TopicQueueMappingDetail
+ */
 export async function saveStaticTopic(
   requests: AdminRequests,
   address: string,
   shape: Partial<TopicShape>,
   mapping: { topic: string },
 ): Promise<void> {
-  const fields = { ...topicFields(mapping.topic, shape), force: false };
+  const fields = { ...topicFields(mapping.topic, shape), force: false, gantryDiscard: true };
   await requests.ask(address, 'UPDATE_AND_CREATE_STATIC_TOPIC', fields, { body: JSON.stringify(mapping) });
 }
 
@@ -129,6 +143,7 @@ export async function topicRisks(
   return [...new Set(risks)];
 }
 
+/** A preview shows this, and for a broker that does not refuse such a change, it is all that the user gets. */
 async function strandingRisks(requests: AdminRequests, change: TopicChange): Promise<string[]> {
   const { address, after, before, topic } = change;
   const old = Number(before?.['readQueueNums'] ?? 0);
@@ -147,11 +162,7 @@ async function strandingRisks(requests: AdminRequests, change: TopicChange): Pro
     .catch(() => []);
   const waiting = byGroup.length > 0 ? byGroup.flat().join(', ') : `up to ${countText(stored)}`;
   if (waiting === '') return [];
-  const set = `gantry topics set ${shellWord(topic)}`;
   return [
-    `${address}: nobody reads the queues from ${first} on any more, where messages wait: ${waiting}. ` +
-      'Later messages of their keys overtake them, even in an ordered group. ' +
-      `To drain them, run "${set} --read-queues ${old} --write-queues ${first}", wait 30 s and until ` +
-      `"gantry lag --topic ${shellWord(topic)}" shows 0, then run "${set} --queues ${first}"`,
+    `${address}: messages wait in the queues from ${first} on, which nobody reads after this change: ${waiting}.`,
   ];
 }

@@ -17,7 +17,7 @@ export const TRANSACTIONS = {
     live: true,
     important: true,
     min: 0,
-    text: 'How often the broker asks the producer about an open transaction. After that the transaction is given up, and its message is not delivered.',
+    text: 'How often the broker asks the producer about an open transaction before it parks it, which leaves its message undelivered. That happens only if you write this setting. Otherwise the broker asks every ten minutes after the fifteenth check, until the transaction is decided.',
   },
   transactionCheckInterval: {
     type: 'long',

@@ -22,15 +22,16 @@ export function registerTimerAdmin(registry: HandlerRegistry, context: Context):
 }
 
 /**
- * With the field `gantryTopic`, the answer has only that topic, and its messages are counted in the timer itself. Other
- * brokers ignore the field, and answer with their statistics in the same form.
+ * With the field `gantryTopic`, the answer has only that topic, and its messages are counted in the timer itself.
+ * `gantryQueueIds` limits the count to some of its queues. Other brokers ignore both fields, and answer with their statistics in the same form.
  */
 function answerMetrics({ clock, timer }: Context, request: Request): void {
   if (!timer.enabled) return request.respond(ResponseCode.SYSTEM_ERROR, 'The timer message store is null');
   const topic = request.header.get('gantryTopic');
   if (topic === undefined) return request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(timer.metrics.text()));
+  const queueIds = request.header.get('gantryQueueIds')?.split(',');
   answerLater(request, async (responder) => {
-    const count = (await timer.countWaiting(new Set([topic]))).get(topic)?.count ?? 0;
+    const count = (await timer.countWaiting(new Set([topic]), queueIds && new Set(queueIds))).get(topic)?.count ?? 0;
     const timingCount = { [topic]: { count, timeStamp: clock.now() } };
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify({ timingCount })));
   });

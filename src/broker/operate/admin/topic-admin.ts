@@ -13,7 +13,6 @@ import {
   NO_REMARK_SET,
   refuse,
 } from '../../base/requests/handler-registry.ts';
-import type { BrokerContext } from '../../broker-context.ts';
 import { bodyObject, objectsOf } from '../../state/client/request-bodies.ts';
 import { detailFields, type TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import { queueNumsFault, TopicConfig, type TopicConfigFields } from '../../state/topic/topic-config.ts';
@@ -21,10 +20,13 @@ import type { TopicSpec } from '../../state/topic/topic-config-manager.ts';
 import { readTopicConfig, topicFields } from '../../state/topic/topic-json.ts';
 import { keepFault } from '../../state/topic/topic-keeping.ts';
 import { CreationLists, type ListRules } from './creation-lists.ts';
-import { type TopicRemovalContext as Context, journalRemoval, removeTopic } from './removal.ts';
+import { journalRemoval, removeTopic, type TopicRemovalContext } from './removal.ts';
+import { discardStranded, type QueueRemovalContext, refuseIfStranding } from './removed-queues.ts';
 import { TablePages } from './table-pages.ts';
 
-export function registerTopicAdmin(registry: HandlerRegistry, context: Context & Pick<BrokerContext, 'state'>): void {
+type Context = TopicRemovalContext & QueueRemovalContext;
+
+export function registerTopicAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC, (request) => updateTopic(context, request));
   const lists = new CreationLists(context, listRules(context));
   registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, (request) => {
@@ -100,6 +102,13 @@ function updateTopic(context: Context, request: Request): void {
   const existing = context.topics.select(name);
   // A topic propagated from another broker never changes an existing one.
   const unwanted = existing !== undefined && header.bool('gantryOnlyIfAbsent', false);
+  const discards = header.bool('gantryDiscard', false);
+  if (!unwanted && !discards) refuseIfStranding(context, topic);
+  if (!unwanted && discards) {
+    // Nothing may be discarded for a change that is then refused.
+    if (attributes.size > 0 && existing?.equals(topic) === false) context.topics.altered({ topic, attributes });
+    discardStranded(context, topic);
+  }
   if (!unwanted) context.topics.entryNamed(name);
   answerLater(request, async (responder) => {
     if (!unwanted && (existing === undefined || !existing.equals(topic))) {
@@ -120,6 +129,7 @@ function listRules(context: Context): ListRules<TopicSpec> {
       refuseIfInvalid(
         topicFault(context, topicName, fresh) ?? attributeFault(context, attributes) ?? queuesFault(topic),
       );
+      refuseIfStranding(context, topic);
       if (!topics.has(topicName)) fresh.push(topicName);
       const spec = { topic, attributes };
       if (attributes.size > 0 && isChanged(spec)) topics.altered(spec);

@@ -77,8 +77,8 @@ export function* hangingTransactions({ transactions: { oldest, open } }: BrokerS
     figures: { open, ms, group, topic },
     text: `A transaction on ${topic} has been open for ${durationText(ms)}: ${why} (${open} open in all).`,
     advice:
-      'Start or fix the producer. To resolve the transaction yourself, find it with ' +
-      '"gantry transactions list", and then commit it or roll it back.',
+      'Start or fix the producer. To resolve the transaction yourself, find its id with "gantry transactions list", ' +
+      'and run "gantry transactions commit ID" or "gantry transactions rollback ID".',
   };
 }
 

@@ -189,9 +189,9 @@ export class TimerMessageService implements RetentionFloor {
    * Counts the messages that wait for each of some topics (see `waitingCounts`).
    * @throws GantryError IO
    */
-  async countWaiting(topics: TopicChoice): Promise<Map<string, WaitingCount>> {
+  async countWaiting(topics: TopicChoice, queueIds?: ReadonlySet<string>): Promise<Map<string, WaitingCount>> {
     if (this.#work === undefined) throw new GantryError('IO', 'the timer is not loaded');
-    return await waitingCounts(this.#work, topics);
+    return await waitingCounts(this.#work, topics, queueIds);
   }
 
   /** Returns the checkpoint file's content, for a slave, or undefined if the timer is off. */

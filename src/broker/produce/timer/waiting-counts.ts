@@ -19,9 +19,14 @@ export interface WaitingCount {
 /**
  * Returns the topics for which messages wait. Cancelled messages and the retries of deleted topics are left out. The
  * count is never 0 while a message waits, but it can be too high if the timer stores a message again meanwhile.
+ * With `queueIds`, messages for other queues are left out, unless there are too many to read.
  * @throws GantryError IO if a message can't be read now, or the timer stops
  */
-export async function waitingCounts(deps: SlotDependencies, topics: TopicChoice): Promise<Map<string, WaitingCount>> {
+export async function waitingCounts(
+  deps: SlotDependencies,
+  topics: TopicChoice,
+  queueIds?: ReadonlySet<string>,
+): Promise<Map<string, WaitingCount>> {
   const { state } = deps;
   const { metrics, store } = state;
   const estimates = [...metrics.topics]
@@ -41,9 +46,10 @@ export async function waitingCounts(deps: SlotDependencies, topics: TopicChoice)
       const target = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
       const id = target?.startsWith(`${topic}+`) ? target.slice(topic.length + 1) : target;
       const key = `${state.tick(dueMs)} ${topic} ${id ?? properties.get(PropertyName.UNIQ_KEY) ?? ''}`;
+      const isForQueue = queueIds?.has(properties.get(PropertyName.REAL_QID) ?? '') ?? true;
       if (id !== undefined) {
         if (!waiting.delete(key)) cancelled.add(key);
-      } else if (!cancelled.has(key) && !isDeletedRetry(store, topic, physicalOffset)) {
+      } else if (isForQueue && !cancelled.has(key) && !isDeletedRetry(store, topic, physicalOffset)) {
         const ofTopic = getOrCreate(counts, topic, () => ({ count: 0, lastDueMs: 0 }));
         getOrCreate(waiting, key, () => ({ ofTopic, dueMs, count: 0 })).count++;
       }

@@ -254,13 +254,14 @@ test('a pull at the end of a place whose next one is not decided is answered aft
       { ...C2, logicOffset: -1 },
     ],
   });
-  await brokers.map('broker-c', 3, {
-    0: [
-      { ...A0, endOffset: 5 },
-      { ...B1, endOffset: 3 },
-      { ...C2, logicOffset: -1 },
-    ],
-  });
+  const undecided = [
+    { ...A0, endOffset: 5 },
+    { ...B1, endOffset: 3 },
+    { ...C2, logicOffset: -1 },
+  ];
+  // These brokers run no timer, and so cannot tell what waits in it.
+  assert.match((await brokers.map('broker-c', 3, { 0: undecided })).remark ?? '', /an unknown number of messages/);
+  await brokers.map('broker-c', 3, { 0: undecided }, { gantryDiscard: true });
   const { clock } = brokers.names.get('broker-c')!;
   let answered: Answer | undefined;
   const pulled = brokers.pull('broker-c', 0, 10_003, { sysFlag: 6, suspendTimeoutMillis: 15_000 }).then((answer) => {

@@ -2,17 +2,12 @@
 // retries of consumers that pull don't count, since their topic has a route of its own.
 
 import { errorText, sumBy } from '../../../common/index.ts';
-import { decodeMessages, PropertyName } from '../../../message/index.ts';
 import type { Remainder } from '../../../protocol/index.ts';
-import { REVIVE_GROUP, REVIVE_TOPIC_PREFIX, SCHEDULE_TOPIC, TOOLS_GROUP } from '../../../protocol/index.ts';
-import { BrokerTransactions, previewReset, refusal } from '../../index.ts';
+import { REVIVE_GROUP, REVIVE_TOPIC_PREFIX } from '../../../protocol/index.ts';
+import { delayedAt, previewReset, refusal, timedAt, uncommittedAt } from '../../index.ts';
 import type { MoveAccess } from './access.ts';
 import type { MoveBroker } from './brokers.ts';
 import { orderOf, type Reader, readersAt, remainsOf } from './readers.ts';
-
-/** Delayed messages of all topics share their queues, so they have to be read. */
-const MAX_DELAYED_READ = 20_000;
-const DELAYED_AT_ONCE = 32;
 
 export async function lateAt(cluster: MoveAccess, source: MoveBroker, topic: string): Promise<Remainder[]> {
   const { address, brokerName } = source;
@@ -26,17 +21,7 @@ export async function lateAt(cluster: MoveAccess, source: MoveBroker, topic: str
       (error) => add(kind, kind, 1, `unknown number of ${what} (${errorText(error)})`, true),
     );
   // Each kind can turn into a later one, so this order misses no message that is on its way.
-  const open = new BrokerTransactions(cluster, address).open();
-  await ask(
-    'transactions',
-    'open transactions',
-    open.then((all) =>
-      countFor(
-        topic,
-        all.map(({ message }) => message),
-      ),
-    ),
-  );
+  await ask('transactions', 'open transactions', uncommittedAt(cluster, address, topic));
   await ask('delayed', 'delayed messages', delayedAt(cluster, address, topic));
   await ask('timers', 'timed messages', timedAt(cluster, source, topic));
   if (source.product === 'RocketMQ 5') {
@@ -50,53 +35,6 @@ export async function lateAt(cluster: MoveAccess, source: MoveBroker, topic: str
     if (isBroadcasting) add('group', group, stored, 'perhaps unread by a broadcasting member', true);
   }
   return [...rows, ...remainsOf(readers)];
-}
-
-function countFor(topic: string, messages: ReadonlyArray<{ properties: ReadonlyMap<string, string> }>): number {
-  return messages.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === topic).length;
-}
-
-async function delayedAt(cluster: MoveAccess, address: string, topic: string): Promise<number> {
-  const { offsetTable = {} } = (await cluster.json<{ offsetTable?: object }>(address, 'GET_ALL_DELAY_OFFSET')) ?? {};
-  const byLevel: Record<number, number> = offsetTable instanceof Map ? Object.fromEntries(offsetTable) : offsetTable;
-  const queues = (await cluster.queuesAt(address, SCHEDULE_TOPIC)).map((queue) => ({
-    ...queue,
-    minOffset: Math.max(queue.minOffset, byLevel[queue.queueId + 1] ?? 0),
-  }));
-  if (Object.keys(byLevel).some((level) => Number(level) > queues.length)) {
-    throw refusal(`only ${queues.length} levels can be read`);
-  }
-  if (sumBy(queues, ({ maxOffset, minOffset }) => maxOffset - minOffset) > MAX_DELAYED_READ) {
-    throw refusal(`all topics together have more than ${MAX_DELAYED_READ}`);
-  }
-  let count = 0;
-  for (const { maxOffset, minOffset, queueId } of queues) {
-    const fields = { consumerGroup: TOOLS_GROUP, topic: SCHEDULE_TOPIC, queueId, maxMsgNums: DELAYED_AT_ONCE };
-    for (let queueOffset = minOffset; queueOffset < maxOffset; ) {
-      const { next, records } = await cluster.pull(address, { ...fields, queueOffset });
-      count += countFor(topic, decodeMessages(records));
-      if (next <= queueOffset) throw refusal(`level ${queueId + 1} cannot be read beyond the offset ${queueOffset}`);
-      queueOffset = next;
-    }
-  }
-  return count;
-}
-
-/** The timer knows the topic of a message only once it has read it, so its whole backlog counts. */
-async function timedAt(
-  cluster: MoveAccess,
-  { address, product, settings }: MoveBroker,
-  topic: string,
-): Promise<number> {
-  if (product === 'RocketMQ 4' || settings.get('timerWheelEnable') === 'false') return 0;
-  const statistics = await cluster.json<{ table?: Record<string, string> }>(address, 'GET_BROKER_RUNTIME_INFO');
-  const backlog = Number(statistics?.table?.['timerOffsetBehind'] ?? 0);
-  const metrics = await cluster.json<{ timingCount?: Record<string, { count: number }> }>(
-    address,
-    'GET_TIMER_METRICS',
-    { gantryTopic: topic },
-  );
-  return Math.max(0, backlog) + Math.max(0, metrics?.timingCount?.[topic]?.count ?? 0);
 }
 
 /** RocketMQ does not say which pops are unacknowledged. It only shows when no note of any pop is left. */

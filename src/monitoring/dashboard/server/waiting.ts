@@ -32,42 +32,47 @@ export async function waiting(call: Call): Promise<Waiting> {
   const retries = sumBy(leftOut, (topic) => Math.max(0, metrics.count(topic)));
   const timed = timer === undefined ? 0 : Math.max(0, timer.waiting + timer.unread - retries);
   const inRows = await context.transactions.rows?.open(MAX_ROWS);
+  const halves = [...(inRows?.halves ?? []), ...(await messagesAt(call, openHalves(call)))];
   const parked = TRANS_CHECK_MAX_TIME_TOPIC;
   return {
     now: atMs,
     delayed: {
       count: delayLevels.reduce((sum, level) => sum + level.waiting, 0),
-      rows: await rowsAt(call, nextOfLevels(call), due),
+      rows: rowsOf(call, await messagesAt(call, nextOfLevels(call)), due),
     },
     timed: { count: timed, rows: timed === 0 ? [] : await timedRows(call, withoutRetries) },
-    half: { count: transactions.open, rows: await rowsAt(call, openHalves(call), born, inRows?.halves) },
+    half: { count: transactions.open, rows: rowsOf(call, halves, born) },
     parked: {
       count: store.maxOffsetInQueue(parked, 0) - store.minOffsetInQueue(parked, 0),
-      rows: await rowsAt(call, newestFirst(store, parked, MAX_ROWS), born),
+      rows: rowsOf(call, await messagesAt(call, newestFirst(store, parked, MAX_ROWS)), born),
     },
   };
 }
 
-/**
- * Reads the messages at `places`, and returns those with the earliest times. `timeOf` returns undefined for a message
- * that is not waiting.
- */
-async function rowsAt(
-  { context, user }: Call,
-  places: Iterable<Place>,
-  timeOf: (message: StoredMessage) => number | undefined,
-  further: readonly StoredMessage[] = [],
-): Promise<WaitingMessage[]> {
-  const found = further.filter((one) => user.reads(one)).map((message) => ({ message, time: timeOf(message) ?? 0 }));
+/** Reads the messages at `places`, up to MAX_READ_BYTES. */
+async function messagesAt({ context }: Call, places: Iterable<Place>): Promise<StoredMessage[]> {
+  const messages: StoredMessage[] = [];
   let bytes = 0;
   for (const place of places) {
     const message = (await readFrom(context.store, place))?.message;
     if (message?.queueOffset !== place.offset) continue;
-    const time = timeOf(message);
-    if (time !== undefined && user.reads(message)) found.push({ message, time });
+    messages.push(message);
     bytes += message.storeSize;
     if (bytes >= MAX_READ_BYTES) break;
   }
+  return messages;
+}
+
+/** Returns the messages with the earliest times. `timeOf` returns undefined for a message that is not waiting. */
+function rowsOf(
+  { user }: Call,
+  messages: readonly StoredMessage[],
+  timeOf: (message: StoredMessage) => number | undefined,
+): WaitingMessage[] {
+  const found = messages.flatMap((message) => {
+    const time = timeOf(message);
+    return time !== undefined && user.reads(message) ? [{ message, time }] : [];
+  });
   return found
     .sort((a, b) => a.time - b.time)
     .slice(0, MAX_ROWS)
@@ -91,13 +96,17 @@ async function timedRows(call: Call, withoutRetries: boolean): Promise<WaitingMe
   const { readMs = 0, queueOffset: unreadFrom = 0 } = timer.position ?? {};
   // A recall, or a newer copy of a message with a long delay, has the same id and hides the older record.
   const seen = new Set<string>();
-  return rowsAt(call, places, ({ messageId, properties, queueOffset }) => {
+  const keyOf = ({ messageId, properties }: StoredMessage): string =>
+    `${properties.get(PropertyName.REAL_TOPIC)} ${properties.get(PropertyName.TIMER_OUT_MS)} ${messageId}`;
+  const messages = await messagesAt(call, places);
+  // A message may have been stored again after its recall.
+  for (const one of messages) if (one.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) seen.add(keyOf(one));
+  return rowsOf(call, messages, (message) => {
+    const { properties, queueOffset } = message;
     const slotMs = Number(properties.get(PropertyName.TIMER_OUT_MS));
-    const topic = properties.get(PropertyName.REAL_TOPIC) ?? '';
-    const key = `${topic} ${slotMs} ${messageId}`;
+    const key = keyOf(message);
     if (seen.has(key)) return undefined;
     seen.add(key);
-    if (properties.has(PropertyName.TIMER_DEL_UNIQKEY)) return undefined;
     return slotMs >= readMs || queueOffset >= unreadFrom ? slotMs + timer.precisionMs : undefined;
   });
 }
