@@ -2,7 +2,7 @@
 // uncommitted messages need no care here, because they go to a remaining queue (state/topic/destination.ts).
 
 import { countOf, countText, listText, shellWord, sumBy } from '../../../common/index.ts';
-import { BUILT_IN_GROUP, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
+import { BUILT_IN_GROUP, DELETED_GROUP, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -10,9 +10,6 @@ import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import { NO_GROUP } from '../../state/unconsumed/unread-holds.ts';
 
 export type QueueRemovalContext = Pick<BrokerContext, 'holds' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics'>;
-
-/** A topic without a group holds nothing before the offsets of this group (unread-holds.ts). */
-const DELETED_GROUP = 'CID_RMQ_SYS_DELETED';
 
 interface Waiting {
   readonly group: string;

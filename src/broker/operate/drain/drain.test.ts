@@ -85,15 +85,18 @@ test('what holds a drain up is named, also a pop from before a restart', async (
 test('unread messages hold a drain up also in a queue that was taken away', async (t) => {
   const group = new Group(t);
   const broker = await group.start();
-  const resize = async (queues: number): Promise<void> => {
-    const topic = { topic: TOPIC, defaultTopic: 'TBW102', perm: 6, topicFilterType: 'SINGLE_TAG', order: false };
-    const header = { ...topic, readQueueNums: queues, writeQueueNums: queues };
-    assert.equal((await group.ask(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, header)).code, 0);
-  };
-  await resize(2);
+  // A request for that is refused, but a store from RocketMQ may have such a topic.
+  const resize = (queues: number): void =>
+    broker.internals.topics.adoptEntry(TOPIC, {
+      topicName: TOPIC,
+      readQueueNums: queues,
+      writeQueueNums: queues,
+      perm: 6,
+    });
+  resize(2);
   await new Readers(group).send(broker, TOPIC, ['m'], 1);
   await group.until(() => broker.internals.store.maxOffsetInQueue(TOPIC, 1) === 1);
-  await resize(1);
+  resize(1);
   const { remains } = await stateOf(group, broker);
   assert.deepEqual(
     remains.map(({ count, name }) => [name, count]),
