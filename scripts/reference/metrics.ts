@@ -37,6 +37,8 @@ export const LABELS: ReadonlyArray<[RegExp, string]> = [
   [/^gantry_delay_level_/, 'level'],
   [/^gantry_quota_/, 'resource action'],
   [/^gantry_metrics_left_out$/, 'metric'],
+  [/^gantry_log_held_bytes$/, 'kind topic consumer_group'],
+  [/^gantry_disk_full_in_/, ''],
   [/^gantry_dead_letters$/, 'consumer_group'],
   [/^gantry_(mended_total|damaged_places)$/, 'part'],
   [/^gantry_replica_behind_bytes$/, 'replica'],

@@ -48,6 +48,7 @@ import type { LedgerRole } from './cluster/replication/role/ledger-role.ts';
 import type { Replication } from './cluster/replication/role/replication.ts';
 import { takeBackProgress } from './cluster/replication/state/take-back.ts';
 import { loadTables, openStore, takeBrokerStore, versionedUsers } from './open-store.ts';
+import { Backlogs } from './operate/retention/backlogs.ts';
 import { SendDeduplication } from './produce/send/send-deduplication.ts';
 import type { WindowFollower } from './produce/send/window-follower.ts';
 import { withGuards } from './request-guards.ts';
@@ -203,6 +204,7 @@ export async function assembleBroker(
       if (context.config.gantrySpreadNewTopics) spread?.add(topic);
     },
   });
+  context.role.addMasterDuty(new Backlogs(context));
   undo.push(() => context.pop.close());
   undo.push(async () => context.backup?.close());
   warnOfBucket(context);

@@ -48,7 +48,6 @@ import { blockageOf } from './operate/diagnosis/blockage.ts';
 import { InheritedFailures } from './operate/diagnosis/inherited-failures.ts';
 import { type ServerState, Watch } from './operate/diagnosis/watch.ts';
 import { DoubleWriteCheck } from './operate/doublewrite/double-write-check.ts';
-import { Backlogs } from './operate/retention/backlogs.ts';
 import { ScheduleMessageService } from './produce/schedule/schedule-message-service.ts';
 import { RetryCopies } from './produce/send/retry-copies.ts';
 import { TimerMessageService } from './produce/timer/timer-message-service.ts';
@@ -459,7 +458,6 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   role.addMasterDuty(definitions.joining());
   role.addMasterDuty(keptJobs);
-  role.addMasterDuty(new Backlogs(context));
   pop.rebuild.whenDone(() => void context.keeping.checkAgain());
   role.isPlanned = context.store.recovery.clean;
   role.addMasterDuty({ start: () => members.start(role.isPlanned), stop: () => members.stop() });

@@ -12,6 +12,7 @@ export type * from './one-message.ts';
 export * from './permissions.ts';
 export * from './queue-sharing.ts';
 export * from './quotas.ts';
+export * from './retention-marks.ts';
 export * from './retry-policy.ts';
 export * from './tag-expression.ts';
 export * from './topic-flags.ts';

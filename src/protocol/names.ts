@@ -48,8 +48,6 @@ export const TOOLS_GROUP = 'TOOLS_CONSUMER';
 export const TRANS_GROUP = 'CID_RMQ_SYS_TRANS';
 /** The broker saves how far it has read the revive topic as the offsets of this group. */
 export const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP';
-/** A topic without a group holds no message before the offsets of this group. */
-export const DELETED_GROUP = 'CID_RMQ_SYS_DELETED';
 /** A client uses this producer group for its own sends, for example when a consumer sends a failed message back. */
 export const INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER';
 

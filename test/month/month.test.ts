@@ -20,6 +20,10 @@ for (const setUp of SET_UPS) {
     t.after(() => month.stop());
     await month.run();
     t.diagnostic(`${month.model.acknowledgedCount} messages; copies: ${JSON.stringify(month.copies)}`);
-    if (asked === undefined) assert.ok(Object.values(month.copies).every((count) => count > 0), 'a kind of copy was never made');
+    if (asked === undefined)
+      assert.ok(
+        Object.values(month.copies).every((count) => count > 0),
+        'a kind of copy was never made',
+      );
   });
 }

@@ -7,11 +7,12 @@ import {
   PushConsumer,
   type ReceivedMessage,
   TransactionProducer,
-  UnrecoverableError,
   Worker,
 } from '../../src/client/index.ts';
+import { UnrecoverableError } from '../../src/client/message/handler-errors.ts';
 import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
 import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
+import { pick } from '../sim/brokers/model/feature.ts';
 import { Model } from './model.ts';
 
 const FILE_BYTES = 512 * 1024;
@@ -101,7 +102,7 @@ export class Month {
       ...this.#clientOptions('shop'),
       topics: QUIET_TOPICS,
       compressMsgBodyOverHowmuch: FILE_BYTES,
-      check: (message) => this.#outcomeOf(nameOf(message)),
+      check: async (message) => this.#outcomeOf(nameOf(message)),
     });
   }
 
@@ -147,7 +148,10 @@ export class Month {
   async #come(one: Group): Promise<void> {
     const { group, pops, topic } = one;
     this.#trace(`${group} comes`);
-    const options = { ...this.#clientOptions(group), handler: (message: ReceivedMessage) => this.#handle(group, message) };
+    const options = {
+      ...this.#clientOptions(group),
+      handler: (message: ReceivedMessage) => this.#handle(group, message),
+    };
     const consumer = pops ? new Worker({ ...options, retryDelayMs: 1000 }) : new PushConsumer(options);
     consumer.subscribe(topic);
     this.#consumers.set(group, consumer);
@@ -176,14 +180,18 @@ export class Month {
   }
 
   #caughtUp({ group }: Group): Promise<void> {
-    return this.#until(`${group} has its messages`, () => this.model.owedTo(group).length === 0, () => this.model.owedTo(group).join());
+    return this.#until(
+      `${group} has its messages`,
+      () => this.model.owedTo(group).length === 0,
+      () => this.model.owedTo(group).join(),
+    );
   }
 
   // --- Sends
 
   async #sendOfSomeKind(): Promise<void> {
-    const topic = this.#random.pick(QUIET_TOPICS);
-    const kind = this.#random.pick(['plain', 'poison', 'flaky', 'batch', 'timed', 'delayed', 'transaction']);
+    const topic = pick(this.#random, QUIET_TOPICS);
+    const kind = pick(this.#random, ['plain', 'poison', 'flaky', 'batch', 'timed', 'delayed', 'transaction']);
     if (kind === 'batch') {
       await this.#attempts(kind, async (name) => {
         const names = [`${name}a`, `${name}b`];
@@ -205,11 +213,11 @@ export class Month {
 
   /** The database may be down until the last day. It then turns out that the transaction was committed. */
   async #transact(topic: string): Promise<void> {
-    const outcome = this.#random.pick(['COMMIT_MESSAGE', 'ROLLBACK_MESSAGE', 'UNKNOW'] as const);
+    const outcome = pick(this.#random, ['COMMIT_MESSAGE', 'ROLLBACK_MESSAGE', 'UNKNOW'] as const);
     await this.#attempts(outcome, async (name) => {
       if (outcome === 'ROLLBACK_MESSAGE') this.model.rolledBack(name);
       if (outcome === 'UNKNOW') this.#undecided.add(name);
-      await this.#producer.sendInTransaction({ topic, body: name }, () => outcome);
+      await this.#producer.sendInTransaction({ topic, body: name }, async () => outcome);
       if (outcome !== 'ROLLBACK_MESSAGE') this.model.acknowledged(topic, name);
     });
   }
@@ -241,17 +249,17 @@ export class Month {
 
   async #fail(): Promise<void> {
     const servers = this.#servers;
-    const kind = this.#random.pick([undefined, 'kill', 'power-cut'] as const);
+    const kind = pick(this.#random, [undefined, 'kill', 'power cut'] as const);
     if (!('members' in servers)) {
       this.#trace(`restart: ${kind ?? 'clean'}`);
       return await servers.restart(kind);
     }
-    const way = this.#random.pick(['failover', 'one', 'all']);
+    const way = pick(this.#random, ['failover', 'one', 'all']);
     this.#trace(`${way}: ${kind ?? 'clean'}`);
     if (way === 'failover') await servers.failover();
-    if (way === 'one') await servers.restart(this.#random.pick(servers.members), kind);
-    if (way === 'all') await Promise.all(servers.members.map((member) => servers.kill(member, 'power-cut')));
-    for (const member of servers.members) if (member.state === 'down') await servers.restart(member);
+    if (way === 'one') await servers.restart(pick(this.#random, servers.members), kind);
+    if (way === 'all') await Promise.all(servers.members.map((member) => servers.kill(member, 'power cut')));
+    for (const member of servers.members) if (member.state === 'killed') await servers.restart(member);
     await servers.waitUntilReady({ timeoutMs: WAIT_MS });
   }
 
@@ -284,7 +292,7 @@ export class Month {
     for (const one of GROUPS) if (!this.#consumers.has(one.group)) await this.#come(one);
     await this.#servers.advance('72h');
     for (const one of GROUPS) {
-      await this.#servers.retryDeadJobs(one.group, { all: true });
+      await this.#servers.retryDeadJobs(one.group);
       await this.#caughtUp(one);
     }
   }

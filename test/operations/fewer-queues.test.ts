@@ -81,10 +81,10 @@ for (const hasGroup of [true, false]) {
     const { admin, commit, gantry, holds, queues } = await backlog(t);
     if (hasGroup) await commit(0);
     assert.match(await gantry.run('topics set orders --queues 2', 1), hasGroup ? /2 for billing/ : /2 that no group/);
-    assert.equal(holds.unreadIn(topic, 3), 2);
+    assert.equal(holds.hasUnread([{ topic, queueId: 3, from: 0, to: 2 }]), true);
     if (hasGroup) await gantry.run('topics set orders --queues 2 --discard');
     else await admin.createTopic(topic, { readQueueNums: 2, writeQueueNums: 2, discard: true });
-    assert.deepEqual([queues(), holds.unreadIn(topic, 3)], [2, 0]);
+    assert.deepEqual([queues(), holds.hasUnread([{ topic, queueId: 3, from: 0, to: 2 }])], [2, false]);
   });
 }
 

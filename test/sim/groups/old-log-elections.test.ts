@@ -23,6 +23,10 @@ async function started(t: TestContext, mode: string) {
   await pause(group.peerClock, 2 * HEARTBEATS_MS);
   const master = members.find(isMaster)!;
   for (let i = 0; i < 5; i++) await group.send(master, { filler: 'x'.repeat(20_000) });
+  // Only consumed messages are deleted early.
+  const { groups, offsets } = master.internals;
+  groups.findOrCreate('reader');
+  offsets.commit('test', 'reader', 'T', 0, 5);
   const deleteFirstFile = async (chosen: Broker[], how: 'early' | 'expired'): Promise<void> => {
     for (const { fs, store } of chosen.map(({ internals }) => internals)) {
       if (how === 'early') (fs as MemoryFileSystem).reportedUsedFraction = 0.88;

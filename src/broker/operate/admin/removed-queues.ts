@@ -2,21 +2,16 @@
 // uncommitted messages need no care here, because they go to a remaining queue (state/topic/destination.ts).
 
 import { countOf, countText, listText, shellWord, sumBy } from '../../../common/index.ts';
-import { BUILT_IN_GROUP, DELETED_GROUP, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
+import { BUILT_IN_GROUP, RELEASED_MARK, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
-import { NO_GROUP } from '../../state/unconsumed/unread-holds.ts';
+import type { Waiting } from '../../state/unconsumed/unread-holds.ts';
 
 export type QueueRemovalContext = Pick<BrokerContext, 'holds' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics'>;
 
-interface Waiting {
-  readonly group: string;
-  readonly queueId: number;
-  readonly count: number;
-  readonly isDead?: boolean | undefined;
-}
+type Stranded = Omit<Waiting, 'first'> & { readonly queueId: number };
 
 /** Ends the handler with ILLEGAL_OPERATION if messages wait in the queues that consumers would no longer read. */
 export function refuseIfStranding(context: QueueRemovalContext, wanted: TopicConfig): void {
@@ -30,7 +25,7 @@ export function refuseIfStranding(context: QueueRemovalContext, wanted: TopicCon
   if (waiting.length > 0) {
     const groups = [...new Set(waiting.map(({ group }) => group))].map((group) => {
       const count = sumBy(waiting, (one) => (one.group === group ? one.count : 0));
-      return `${countText(count)} ${group === NO_GROUP ? 'that no group has read' : `for ${group}`}`;
+      return `${countText(count)} ${group === '' ? 'that no group has read' : `for ${group}`}`;
     });
     refuse(
       ResponseCode.ILLEGAL_OPERATION,
@@ -56,11 +51,11 @@ export function discardStranded(context: QueueRemovalContext, wanted: TopicConfi
   const { logger, offsets, store } = context;
   const topic = wanted.topicName;
   const waiting = usedQueuesBeyond(context, wanted).flatMap((queueId) => waitingIn(context, topic, queueId));
-  for (const { group, isDead, queueId } of waiting) {
+  for (const { group, kind, queueId } of waiting) {
     const end = store.maxOffsetInQueue(topic, queueId, false);
-    if (group !== NO_GROUP && !isDead) offsets.assignReset(group, topic, queueId, end);
+    if (kind === 'group') offsets.assignReset(group, topic, queueId, end);
     else {
-      const marker = isDead ? REPLAY_GROUP_PREFIX + group : DELETED_GROUP;
+      const marker = kind === 'dead-letters' ? REPLAY_GROUP_PREFIX + group : RELEASED_MARK;
       offsets.commit('', marker, topic, queueId, end);
       offsets.reportAsChange(marker, topic);
     }
@@ -78,20 +73,21 @@ function usedQueuesBeyond({ store, topics }: QueueRemovalContext, wanted: TopicC
 }
 
 /** Returns the unread messages and the unfinished jobs of a queue. A group may appear twice. */
-function waitingIn(context: QueueRemovalContext, topic: string, queueId: number): Waiting[] {
+function waitingIn(context: QueueRemovalContext, topic: string, queueId: number): Stranded[] {
   const { holds, offsets, pop, store, topics } = context;
   // A message that is stored but not in its queue yet may have been acknowledged already.
   const to = store.maxOffsetInQueue(topic, queueId, false);
   // A compacted topic keeps the last message of each key for every later reader.
-  const unread: Array<Omit<Waiting, 'queueId'>> = topics.select(topic)?.isCompacted
-    ? [{ group: NO_GROUP, count: to - store.minOffsetInQueue(topic, queueId) }]
-    : holds.holdersOf({ topic, queueId, from: 0, to });
+  const unread: Array<Omit<Stranded, 'queueId'>> = topics.select(topic)?.isCompacted
+    ? [{ kind: 'topic', group: '', count: to - store.minOffsetInQueue(topic, queueId) }]
+    : holds.waitingIn({ topic, queueId, from: 0, to });
   const jobs = offsets
     .groupsOf(topic)
     .filter((group) => !BUILT_IN_GROUP.test(group))
     .map((group) => {
       const unreadFrom = Math.max(0, offsets.query(group, topic, queueId));
-      return { group, count: pop.pending.queries.outstanding({ group, topic, queueId }, unreadFrom).popped.count };
+      const { count } = pop.pending.queries.outstanding({ group, topic, queueId }, unreadFrom).popped;
+      return { kind: 'group' as const, group, count };
     });
   return [...unread, ...jobs].filter(({ count }) => count > 0).map((one) => ({ ...one, queueId }));
 }

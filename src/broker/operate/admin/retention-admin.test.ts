@@ -105,7 +105,7 @@ test('unread messages that are due to go are told of hours before', async () => 
 });
 
 test('messages that wait in a delay level hold their file until the disk forces it out', async () => {
-  const broker = await open();
+  const broker = await open({ cleanFileForciblyEnable: true });
   const { context, clock, fs } = broker;
   await fill(broker, 'SCHEDULE_TOPIC_XXXX', 4, 17);
   await fill(broker, 'T', 6);

@@ -16,14 +16,13 @@ export function holderTexts(holder: Holder, bytes: number, nowMs: number): Pick<
 }
 
 function wordsOf({ count, group, kind, topic }: Holder): [who: string, advice: string] {
-  const [ofGroup, ofTopic] = [shellWord(group), shellWord(topic)];
-  const keep = `"gantry topics set ${ofTopic} --keep 24h"`;
+  const keep = `"gantry topics set ${shellWord(topic)} --keep 24h"`;
   switch (kind) {
     case 'group':
       return [
         `${countOf(count, 'message')} of ${topic} that the group ${group} has not consumed`,
-        `Let the group consume them. To give them up, run "gantry groups delete ${ofGroup}", ` +
-          `"gantry reset ${ofGroup} ${ofTopic} --to end --drop-retries --yes" or ${keep}.`,
+        `Let the group consume them. To give them up, run "gantry groups delete ${shellWord(group)}", ` +
+          `"gantry reset ${shellWord(group)} ${shellWord(topic)} --to end --drop-retries --yes" or ${keep}.`,
       ];
     case 'topic':
       return [
@@ -33,12 +32,12 @@ function wordsOf({ count, group, kind, topic }: Holder): [who: string, advice: s
     case 'dead-letters':
       return [
         `${countOf(count, 'dead letter')} of the group ${group}`,
-        `Run "gantry jobs retry ${ofGroup} --state dead", or give them up with "gantry jobs drop ${ofGroup} --state dead".`,
+        `Run "gantry jobs retry ${shellWord(group)} --state dead", or give them up with "gantry jobs drop ${shellWord(group)} --state dead".`,
       ];
     case 'timers':
       return [
         `${countOf(count, 'timed message')}, of which the first is for ${topic}`,
-        `Add disk space, or give such messages up with "gantry cancel ${ofTopic} ID".`,
+        `Add disk space, or give such messages up with "gantry cancel ${shellWord(topic)} ID".`,
       ];
     case 'transactions':
       return [

@@ -112,7 +112,8 @@ export class Backlogs {
   }
 
   async #holdersOfServices(): Promise<LogHolder[]> {
-    return [];
+    const { timer, transactions } = this.#context;
+    return [await timer.holder(), await transactions.holder()].filter((holder) => holder !== undefined);
   }
 
   #holderOf(backlog: Backlog, { isDiskShort }: HeldRange, isMaster: () => boolean): LogHolder {

@@ -1,9 +1,9 @@
 // A copy is in a younger file than its original. So a written limit would keep it too long, if it were not hidden here.
 
+import { COPIED_MARK } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { COPIED_MARK } from '../../state/offset/marks.ts';
 import { writtenRetentionMs } from '../../state/topic/topic-keeping.ts';
 import { firstStoredMs } from './copies.ts';
 

@@ -1,15 +1,14 @@
 // Turns the old messages of a group without consumers into dead letters, and moves the group's offsets past them.
 
-import { countOf, HOUR_MS, MINUTE_MS, type OffsetRange, TimeSlice } from '../../../common/index.ts';
+import { countOf, HOUR_MS, MINUTE_MS, type OffsetRange, shellWord, TimeSlice } from '../../../common/index.ts';
 import { type StoredMessage, topicTypeOf } from '../../../message/index.ts';
-import { dlqTopic, isLightQueue, isOrderedByKey, keepOf } from '../../../protocol/index.ts';
+import { COPIED_MARK, dlqTopic, isLightQueue, isOrderedByKey, keepOf } from '../../../protocol/index.ts';
 import type { QueueMove } from '../../../store/index.ts';
 import { storeAgain } from '../../base/internal-put.ts';
 import type { LogHolder } from '../../base/log-holder.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
-import { COPIED_MARK } from '../../state/offset/marks.ts';
 import { ALL_TOPICS } from '../../state/unconsumed/subscriptions.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
 import { asCopyOf, measure } from './copies.ts';
@@ -68,7 +67,7 @@ export class ForgottenBacklog implements Pick<LogHolder, 'bytesToCopy' | 'copyOu
       if (moved.count > 0) {
         const text =
           `The disk is short, and ${group} has no consumer. So ${countOf(moved.count, 'old message')} of ${topic} ` +
-          `went to its dead letters. "gantry jobs retry ${group} --state dead" delivers them.`;
+          `went to its dead letters. "gantry jobs retry ${shellWord(group)} --state dead" delivers them.`;
         logger.warn(text);
         recordEvent({ kind: 'dead-lettered', text, topic, group, ...moved });
       }

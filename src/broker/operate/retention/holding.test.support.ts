@@ -6,11 +6,12 @@ import { HOUR_MS, SeededRandom } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import { dlqTopic } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { type MessageStoreConfig, type PutResult } from '../../../store/index.ts';
+import type { MessageStoreConfig, PutResult } from '../../../store/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { BrokerFixture, messageWith } from '../../broker-fixture.test.support.ts';
 import { brokerSnapshot, diagnose, type Finding } from '../diagnosis/index.ts';
+import { Backlogs } from './backlogs.ts';
 
 export const FILE_BYTES = 16_384;
 export const SHORT = 0.87;
@@ -31,13 +32,24 @@ export class HoldingBroker {
     t.after(() => this.#close());
   }
 
-  static async open(t: TestContext, settings: Partial<MessageStoreConfig> = {}, before?: BrokerFixture): Promise<HoldingBroker> {
-    const store = { mappedFileSizeCommitLog: FILE_BYTES, deleteCommitLogFilesInterval: 0, deleteConsumeQueueFilesInterval: 0, deleteFileBatchMax: 1000, ...settings };
+  static async open(
+    t: TestContext,
+    settings: Partial<MessageStoreConfig> = {},
+    before?: Pick<BrokerFixture, 'fs' | 'clock'>,
+  ): Promise<HoldingBroker> {
+    const store = {
+      mappedFileSizeCommitLog: FILE_BYTES,
+      deleteCommitLogFilesInterval: 0,
+      deleteConsumeQueueFilesInterval: 0,
+      deleteFileBatchMax: 1000,
+      ...settings,
+    };
     const broker = await BrokerFixture.open({ store, ...(before && { fs: before.fs, clock: before.clock }) });
     const { context } = broker;
     broker.registerRest();
     for (const table of context.state.tables) table.load();
     await context.timer.load();
+    context.role.addMasterDuty(new Backlogs(context));
     context.keeping.start();
     context.role.start();
     const holding = new HoldingBroker(t, broker, settings);
@@ -54,11 +66,13 @@ export class HoldingBroker {
   }
 
   /** The power fails, and the broker starts again. */
-  async afterPowerCut(settings = this.#settings): Promise<HoldingBroker> {
+  async afterPowerCut(): Promise<HoldingBroker> {
     const { clock, fs } = this.broker;
-    const survivor = fs.afterPowerCut(new SeededRandom(1));
-    await this.#close();
-    return await HoldingBroker.open(this.#t, settings, { ...this.broker, fs: survivor, clock } as BrokerFixture);
+    fs.powerCut(new SeededRandom(1));
+    const survivor = fs.successor();
+    fs.failInterrupted();
+    await this.#close().catch(() => {});
+    return await HoldingBroker.open(this.#t, this.#settings, { fs: survivor, clock });
   }
 
   set disk(usedFraction: number) {
@@ -111,7 +125,9 @@ export class HoldingBroker {
 
   async put(topic: string, body: string, queueId = 0, properties: Record<string, string> = {}): Promise<PutResult> {
     if (!this.context.topics.has(topic)) this.createTopic(topic);
-    const result = await this.broker.put(messageWith({ topic, queueId, body: Buffer.from(body), properties: new Map(Object.entries(properties)) }));
+    const result = await this.broker.put(
+      messageWith({ topic, queueId, body: Buffer.from(body), properties: new Map(Object.entries(properties)) }),
+    );
     await this.broker.dispatched();
     return result;
   }

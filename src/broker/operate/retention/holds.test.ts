@@ -18,8 +18,11 @@ test('unread messages outlast their retention time, and go when they are consume
   await b.age(100);
   await b.clean();
   assert.deepEqual([b.removedFiles, await b.bodies('orders')], [1, ['paid']]);
-  const [finding, ...more] = await b.findings();
-  assert.match(`${finding?.text} ${finding?.advice}`, /1 message of orders that the group billing.*stored 4 d.*groups delete billing/);
+  const [finding, ...more] = await b.findings('log-held');
+  assert.match(
+    `${finding?.text} ${finding?.advice}`,
+    /1 message of orders that the group billing.*stored 4 d.*groups delete billing/,
+  );
   assert.deepEqual([more, await b.findings('files-not-deleted')], [[], []]);
   b.context.offsets.commit('test', 'billing', 'orders', 0, 1);
   await b.clean();
@@ -35,7 +38,10 @@ test('a young backlog is no finding, and neither is an old one in the newest fil
   await b.put('other', 'hello');
   await b.traffic(2);
   await b.age(1);
-  assert.deepEqual((await b.findings()).map(({ figures }) => figures['topic']), ['nobody']);
+  assert.deepEqual(
+    (await b.findings()).map(({ figures }) => figures['topic']),
+    ['nobody'],
+  );
 });
 
 for (const [name, settings, disk] of [
@@ -94,7 +100,10 @@ test('a large backlog is named by the refusals of a full disk, and its command e
   assert.match((await b.findings())[0]!.text, /the disk is full in about \d+ d/);
   b.disk = FULL;
   await b.pass(30_000);
-  assert.match((await b.put('clicks', 'next')).reason, /the disk is full.*63 messages of clicks that the group test-123.*groups delete test-123/);
+  assert.match(
+    (await b.put('clicks', 'next')).reason,
+    /the disk is full.*63 messages of clicks that the group test-123.*groups delete test-123/,
+  );
   assert.deepEqual([b.removedFiles, await b.letters('test-123')], [0, []]);
   await b.broker.ask(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'test-123', cleanOffset: true });
   await b.pass(60_000);
@@ -119,7 +128,10 @@ for (const [how, code, fields] of [
     await b.age(100);
     await b.clean();
     assert.deepEqual(await b.bodies('orders'), ['kept']);
-    assert.deepEqual(b.context.offsets.groupsOf('orders').filter((group) => group !== 'billing'), []);
+    assert.deepEqual(
+      b.context.offsets.groupsOf('orders').filter((group) => group !== 'billing'),
+      [],
+    );
   });
 }
 
@@ -130,7 +142,7 @@ test('system topics, the groups of tools, broadcasting groups and other tags hol
   b.subscribe('screens', 'news');
   subscriptions.change('screens', 'news', { mode: 'broadcast' });
   b.subscribe('refunds', 'orders');
-  offsets.history.noteFilters('orders@refunds', [{ expressionType: 'TAG', subString: 'refund' }], {});
+  offsets.history.subscribed('orders@refunds', [{ expressionType: 'TAG', subString: 'refund' }], false, () => undefined);
   for (const topic of ['RMQ_SYS_TRACE_TOPIC', 'news', 'orders']) await b.put(topic, 'hello', 0, { TAGS: 'sale' });
   await b.traffic(3);
   await b.age(100);
@@ -155,7 +167,16 @@ test('a lite topic holds its unread messages, until they are consumed or its par
     const b = await HoldingBroker.open(t, { enableLmq: true, enableMultiDispatch: true });
     const queue = lightQueueOf('chats', 'a');
     const setTopic = (attributes: string) =>
-      b.broker.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { topic: 'chats', defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 1, perm: 6, topicFilterType: 'SINGLE_TAG', order: false, attributes });
+      b.broker.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+        topic: 'chats',
+        defaultTopic: 'TBW102',
+        readQueueNums: 1,
+        writeQueueNums: 1,
+        perm: 6,
+        topicFilterType: 'SINGLE_TAG',
+        order: false,
+        attributes,
+      });
     assert.equal((await setTopic('+message.type=LITE')).code, 0);
     b.context.groups.findOrCreate('bot');
     b.context.offsets.commit('test', 'bot', queue, 0, 0);

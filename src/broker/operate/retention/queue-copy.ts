@@ -2,13 +2,12 @@
 // then hides the originals. The whole backlog is copied, because the copies of a part would come after the rest.
 
 import { TimeSlice } from '../../../common/index.ts';
-import { keepOf, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
+import { COPIED_MARK, keepOf, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
 import type { QueueMove } from '../../../store/index.ts';
 import { copyOf, storeAgain } from '../../base/internal-put.ts';
 import type { LogHolder } from '../../base/log-holder.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { COPIED_MARK } from '../../state/offset/marks.ts';
 import { asCopyOf, measure } from './copies.ts';
 import type { Backlog } from './list-backlogs.ts';
 

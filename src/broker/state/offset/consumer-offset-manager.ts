@@ -22,7 +22,7 @@ import {
   PrettyTable,
   toJson,
 } from '../../../common/index.ts';
-import { isBroadcast, isLightQueue } from '../../../protocol/index.ts';
+import { isBroadcast, isLightQueue, MARKS } from '../../../protocol/index.ts';
 import { groupAt, tableFileName } from '../../../store/tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSource } from '../../base/config-manager.ts';
@@ -36,7 +36,6 @@ import { GroupOffsets } from './group-offsets.ts';
 import { GroupStarts } from './group-starts.ts';
 import { Jumps } from './jumps.ts';
 import { Losses } from './losses.ts';
-import { MARKS } from './marks.ts';
 
 interface QueueEnds {
   maxOffsetInQueue(topic: string, queueId: number, committed?: boolean): number;

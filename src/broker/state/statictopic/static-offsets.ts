@@ -107,21 +107,26 @@ class StaticOffsets {
    * messages would count as unread for ever, and keep their files.
    */
   #finishBefore(item: LogicQueueMappingItem, { detail, items }: LogicQueue, group: string): void {
-    const { topic } = detail;
-    for (const [at, part] of items.slice(0, items.indexOf(item)).entries()) {
-      const { bname, queueId } = part;
-      const key = `${topic}@${group} ${bname} ${queueId}`;
+    for (const part of items.slice(0, items.indexOf(item))) {
+      const key = `${detail.topic}@${group} ${part.bname} ${part.queueId}`;
       if (this.#finished.has(key)) continue;
       setNewest(this.#finished, key, true, MAX_FINISHED);
-      const commitOffset = queueOffsetOf(part, items[at + 1]!.logicOffset);
-      if (bname === detail.bname) this.#context.offsets.commit('', group, topic, queueId, commitOffset);
-      else {
-        const fields = { consumerGroup: group, topic, queueId, commitOffset, bname, lo: false };
-        void this.#forward(part, RequestCode.UPDATE_CONSUMER_OFFSET, fields)
-          .catch(() => undefined)
-          .then((response) => response?.code === ResponseCode.SUCCESS || this.#finished.delete(key));
-      }
+      // The next commit tries again.
+      this.#finish(part, detail, group).catch(() => this.#finished.delete(key));
     }
+  }
+
+  async #finish(part: LogicQueueMappingItem, { bname, topic }: LogicQueue['detail'], group: string): Promise<void> {
+    const { offsets, store } = this.#context;
+    const { queueId } = part;
+    if (part.bname === bname) return offsets.commit('', group, topic, queueId, store.maxOffsetInQueue(topic, queueId));
+    const ask = async (code: number, more: ExtFields): Promise<RemotingResponse> => {
+      const response = await this.#forward(part, code, { topic, queueId, bname: part.bname, lo: false, ...more });
+      if (response.code !== ResponseCode.SUCCESS) throw unexpected(response);
+      return response;
+    };
+    const end = await ask(RequestCode.GET_MAX_OFFSET, {});
+    await ask(RequestCode.UPDATE_CONSUMER_OFFSET, { consumerGroup: group, commitOffset: end.ext['offset'] });
   }
 
   #relay(request: Request, item: LogicQueueMappingItem, fields: ExtFields, change: AnswerChange): void {

@@ -302,7 +302,9 @@ test('offsets of a queue that moved: beginning, end, time, and where a group sta
   }
   const ofA = brokers.names.get('broker-a')!.context.offsets;
   const ofB = brokers.names.get('broker-b')!.context.offsets;
-  assert.deepEqual([ofA.query('G', 'T', 1), ofB.query('G', 'T', 0)], [4, 2]);
+  // The part that the group has left counts as consumed, or it would hold its files for ever.
+  const endAtA = brokers.names.get('broker-a')!.context.store.maxOffsetInQueue('T', 1);
+  assert.deepEqual([ofA.query('G', 'T', 1), ofB.query('G', 'T', 0), endAtA > 4], [endAtA, 2, true]);
   // An offset that is committed by a pull is a logic offset, too.
   await brokers.pull('broker-b', 0, 10_003, { sysFlag: 5, commitOffset: 10_003 });
   assert.equal(ofB.query('G', 'T', 0), 3);

@@ -14,10 +14,9 @@ import {
   reportBroken,
   type Timer,
 } from '../../../common/index.ts';
-import { KEEP_ATTRIBUTE, keepOf, parseKeep } from '../../../protocol/index.ts';
+import { COPIED_MARK, KEEP_ATTRIBUTE, keepOf, MARKS, parseKeep } from '../../../protocol/index.ts';
 import type { MessageStore, QueueMove, TopicLimit } from '../../../store/index.ts';
 import type { ConsumerOffsetManager, GroupOffsets } from '../offset/consumer-offset-manager.ts';
-import { COPIED_MARK, MARKS } from '../offset/marks.ts';
 import type { TopicConfig } from './topic-config.ts';
 import type { TopicConfigManager } from './topic-config-manager.ts';
 
@@ -155,7 +154,7 @@ export class TopicKeeping {
     }
   }
 
-  async #renew({ topicName: topic, attributes, readQueueNums, writeQueueNums }: TopicConfig): Promise<void> {
+  async #renew({ topicName: topic, attributes }: TopicConfig): Promise<void> {
     const { clock, store } = this.#deps;
     const { ms, appliesToLog } = keepOf(attributes)!;
     const since = Math.max(0, clock.now() - ms);
@@ -163,9 +162,8 @@ export class TopicKeeping {
     if (old?.appliesToLog === appliesToLog && Math.abs(since - old.since) < ms * RENEWED_PART) return;
     const deletedBelow = store.deletedBelow(topic);
     const offsets = new Map<number, number>();
-    for (let queueId = 0; queueId < Math.max(readQueueNums, writeQueueNums); queueId++) {
-      if (store.hasQueue(topic, queueId)) offsets.set(queueId, await store.older.firstSince(topic, queueId, since));
-    }
+    for (const queueId of store.queueIdsOf(topic))
+      offsets.set(queueId, await store.older.firstSince(topic, queueId, since));
     if (store.deletedBelow(topic) !== deletedBelow) return;
     const before = [...offsets.keys()].map((queueId) => ({
       topic,

@@ -1,7 +1,6 @@
 // Says who has yet to consume the messages of a queue. Retention keeps those messages, unless the user has written a
 // limit. A topic without a group counts as having one that has not begun.
 
-import { sumBy } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import {
   BUILT_IN_GROUP,
@@ -11,11 +10,12 @@ import {
   isInternalTopic,
   isLightQueue,
   isRetryTopic,
+  MARKS,
+  RELEASED_MARK,
   RETRY_GROUP_TOPIC_PREFIX,
 } from '../../../protocol/index.ts';
 import type { MessageStore, QueueMove } from '../../../store/index.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
-import { MARKS, RELEASED_MARK } from '../offset/marks.ts';
 import { liteParts } from '../topic/lite-names.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Unconsumed, UnconsumedMessages } from './unconsumed-messages.ts';
@@ -56,12 +56,6 @@ export class UnreadHolds {
       const parent = liteParts(move.topic)?.parent;
       return (parent === undefined || isKept(parent)) && this.waitingIn(move).some(({ count }) => count > 0);
     });
-  }
-
-  /** Counts the messages of a queue that some group has yet to consume. */
-  unreadIn(topic: string, queueId: number): number {
-    const to = this.#deps.store.maxOffsetInQueue(topic, queueId);
-    return sumBy(this.waitingIn({ topic, queueId, from: 0, to }), ({ count }) => count);
   }
 
   /** Returns the first offset of a queue that nobody has given up. */

@@ -17,6 +17,7 @@ import {
 } from '../../../common/index.ts';
 import {
   BUILT_IN_GROUP,
+  COPIED_MARK,
   DLQ_GROUP_TOPIC_PREFIX,
   dlqTopic,
   isDeadLetterTopic,
@@ -28,7 +29,6 @@ import {
 import type { MessageStore, QueueMove, Removal, RetentionFloor } from '../../../store/index.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
-import { COPIED_MARK } from '../offset/marks.ts';
 import type { Unconsumed, UnconsumedMessages } from './unconsumed-messages.ts';
 
 /**

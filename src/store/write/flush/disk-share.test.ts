@@ -38,9 +38,19 @@ test('replicasPerDiskPartition: a broker of four goes by what it holds of its qu
   assert.equal(levelAt({ ...four, diskMaxUsedSpaceRatio: 50 }, 0.3, 13), DiskLevel.EXPIRED);
 });
 
+test('a disk is short or full only if little is free, and a large log needs a ninth of its length', () => {
+  const levels = (config: Partial<MessageStoreConfig>, ownGib: number) =>
+    [0.86, 0.91, 0.97, 0.99].map((used) => levelAt(config, used, ownGib));
+  const { EXPIRED, FORCED, FULL } = DiskLevel;
+  assert.deepEqual(levels({}, 1), [EXPIRED, EXPIRED, FORCED, FULL]);
+  assert.deepEqual(levels({}, 85), [FORCED, FULL, FULL, FULL]);
+  assert.deepEqual(levels({ gantryDiskMinFreeBytes: 2 * GIB }, 85), [EXPIRED, EXPIRED, FORCED, FULL]);
+  assert.deepEqual(levels({ diskSpaceCleanForciblyRatio: 85 }, 1), [FORCED, FULL, FULL, FULL]);
+});
+
 test('replicasPerDiskPartition: a disk that is really full is that for each of its brokers', () => {
   const four = { replicasPerDiskPartition: 4 };
-  assert.equal(levelAt(four, 0.87, 1), DiskLevel.FORCED);
-  assert.equal(levelAt(four, 0.95, 1), DiskLevel.FULL);
+  assert.equal(levelAt(four, 0.97, 1), DiskLevel.FORCED);
+  assert.equal(levelAt(four, 0.99, 1), DiskLevel.FULL);
   assert.equal(levelAt(four, 0.5, 24, -1), DiskLevel.ROOM, 'a partition of unknown length');
 });

@@ -68,7 +68,7 @@ test('reads from the bucket do not count as reads that compete for the disk', as
 });
 
 test('the size of the bucket includes a topic that is kept longer than the log', async (t) => {
-  const world = await BucketBrokers.start(t);
+  const world = await BucketBrokers.start(t, { store: { gantryBucketReservedHours: 168 } });
   const backup = world.broker.internals.backup!;
   await world.setTopic('Long', '+gantry.keep=30d');
   await world.fill('Long', 200);

@@ -80,6 +80,7 @@ export class Pair {
     const { store } = broker.internals;
     const { wrote } = store.watermarks;
     await this.send(broker, 'Filler', 150);
+    store.config.fileReservedTime = 48;
     this.group.aheadMs += 100 * HOUR_MS;
     await this.group.until(() => {
       store.retention.request();
