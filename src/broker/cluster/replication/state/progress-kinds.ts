@@ -36,17 +36,13 @@ export interface ProgressDependencies {
 }
 
 export function progressKinds(deps: ProgressDependencies): StateKind[] {
-  const { offsets, orders, peerClock: clock, pop, store, timer } = deps;
+  const { offsets, orders, peerClock: clock, pop, store } = deps;
   const progress = (...table: [string, string, Parameters<typeof tableKind>[3]]): StateKind => ({
     ...tableKind(clock, ...table),
     needsLog: true,
   });
   return [
-    {
-      ...progress('timerCopies', 'copies of timed messages', timer.copyMark.table),
-      advance: ({ entries, keys }) =>
-        forEachInTurns(clock, keys, (key) => timer.copyMark.adoptIfFurther(readObject(entries, key))),
-    },
+    timerCopyKind(deps),
     timerKind(deps),
     delayKind(deps),
     ...(pop.rows === undefined ? [] : [popRowKind(clock, pop.rows)]),
@@ -155,6 +151,22 @@ function delayKind({ schedule: { offsets } }: ProgressDependencies): StateKind {
     fetch: async (peer) => wholePart({}, { delayOffsets: await peer.json('GET_ALL_DELAY_OFFSET') }),
     tables: [offsets],
     files: () => [{ name: `config/${offsets.fileName}`, isProgress: true, read: () => toJsonBytes(live()) }],
+  };
+}
+
+function timerCopyKind({ peerClock: clock, timer: { copyMark } }: ProgressDependencies): StateKind {
+  const { table } = copyMark;
+  return {
+    ...tableKind(clock, 'timerCopies', 'copies of timed messages', table),
+    needsLog: true,
+    entries: {
+      keys: () => table.keys(),
+      entry: (key) => table.entry(key),
+      // A routine change stays out of the journal, where 0.11.0 would report an unknown kind.
+      whenChanged: (listener) => table.whenChanged((key) => listener(key, true)),
+    },
+    advance: ({ entries, keys }) =>
+      forEachInTurns(clock, keys, (key) => copyMark.adoptIfFurther(readObject(entries, key))),
   };
 }
 
