@@ -19,8 +19,6 @@ export interface BatchSend {
   /** Its queue in a static topic. */
   readonly logic: LogicQueue | undefined;
   readonly isFifo: boolean;
-  /** Whether the answer waits for the flush. */
-  readonly waits: boolean;
   /** The batch's own UNIQ_KEY. */
   readonly transactionId: string | undefined;
   /** It is undefined without de-duplication. */
@@ -37,9 +35,9 @@ export class BatchOutcomes {
   }
 
   /** Answers a batch that another connection has sent while this one waited. Returns whether it did. */
-  answersRepeat(responder: Responder, { keys, topic, transactionId, waits }: BatchSend): boolean {
+  answersRepeat(responder: Responder, { keys, topic, transactionId }: BatchSend): boolean {
     const firsts = keys && this.#once!.foundBatch(keys);
-    if (firsts !== undefined) this.#once!.answerFirsts(responder, topic.mapping, firsts, waits, transactionId);
+    if (firsts !== undefined) this.#once!.answerFirsts(responder, topic.mapping, firsts, transactionId);
     return firsts !== undefined;
   }
 
@@ -58,10 +56,10 @@ export class BatchOutcomes {
 
   /** Answers a stored batch once it is durable. `result` may be used again when this returns. */
   answer(responder: Responder, send: BatchSend, result: PutResult): void {
-    const { keys, logic, queueId, topic, transactionId, waits } = send;
+    const { keys, logic, queueId, topic, transactionId } = send;
     if (keys?.rest !== undefined) {
       const places = this.#once!.placesOf(keys, result, queueId);
-      return this.#once!.answerFirsts(responder, topic.mapping, places, waits, transactionId);
+      return this.#once!.answerFirsts(responder, topic.mapping, places, transactionId);
     }
     const { store, storeHost } = this.#context;
     const msgId = Buffer.from(new OffsetMessageIds(storeHost).write(result.batchOffsets)).toString('latin1');
@@ -71,7 +69,7 @@ export class BatchOutcomes {
       queueOffset: answeredOffset(send, result),
       transactionId,
     };
-    store.whenDurable(result.wroteOffset + result.wroteBytes, waits, (status, reason) => {
+    store.whenDurable(result.wroteOffset + result.wroteBytes, true, (status, reason) => {
       answerPut(this.#context, responder, status, reason, () => fields);
     });
   }

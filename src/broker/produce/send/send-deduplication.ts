@@ -177,7 +177,7 @@ export class SendDeduplication {
     }
     const uniqKey = table.get(PropertyBytes.UNIQ_KEY);
     if (!header.batch && this.#timers.some((name) => table.find(name) >= 0)) {
-      this.#answerTimer(request.defer(), topic.mapping, first, this.#waits(table), uniqKey);
+      this.#answerTimer(request.defer(), topic.mapping, first, uniqKey);
     } else this.#answer(request, topic, table, [first], header.batch ? { batchUniqId: uniqKey } : {});
     return true;
   }
@@ -292,32 +292,27 @@ export class SendDeduplication {
   }
 
   /**
-   * Answers a repeated send with the positions of the messages that were stored the first time. If `waits` is true, the
-   * answer waits until they are durable. `mapping` is given for a static topic.
+   * Answers a repeated send with the positions of the messages that were stored the first time, once they are durable.
+   * `mapping` is given for a static topic.
    */
   answerFirsts(
     responder: Responder,
     mapping: TopicQueueMappingDetail | undefined,
     firsts: readonly FirstSend[],
-    waits: boolean,
     transactionId: string | undefined,
     more: Record<string, string | undefined> = {},
   ): void {
-    this.#whenDurable(firsts, waits, (status, reason) => {
+    this.#whenDurable(firsts, (status, reason) => {
       this.#answerPlace(responder, mapping, firsts, status, reason, { transactionId, ...more });
     });
   }
 
-  #whenDurable(
-    firsts: readonly FirstSend[],
-    waits: boolean,
-    done: (status: PutMessageStatus, reason: string) => void,
-  ): void {
+  #whenDurable(firsts: readonly FirstSend[], done: (status: PutMessageStatus, reason: string) => void): void {
     const { store, stats } = this.#context;
     stats.putDuplicates += firsts.length;
     let end = 0;
     for (const first of firsts) end = Math.max(end, first.physicalOffset + first.bytes);
-    store.whenDurable(end, waits, done);
+    store.whenDurable(end, true, done);
   }
 
   #answerPlace(
@@ -345,11 +340,10 @@ export class SendDeduplication {
     responder: Responder,
     mapping: TopicQueueMappingDetail | undefined,
     first: FirstSend,
-    waits: boolean,
     transactionId: string | undefined,
   ): void {
     const { config, store } = this.#context;
-    this.#whenDurable([first], waits, (status, reason) => {
+    this.#whenDurable([first], (status, reason) => {
       const answer = (record: Uint8Array | undefined): void => {
         const properties = record === undefined ? undefined : decodeMessages(record)[0]?.properties;
         const recallHandle = properties === undefined ? undefined : recallHandleOf(properties, config.brokerName);
@@ -366,11 +360,7 @@ export class SendDeduplication {
     firsts: readonly FirstSend[],
     more: Record<string, string | undefined> = {},
   ): void {
-    this.answerFirsts(request.defer(), mapping, firsts, this.#waits(table), table.get(PropertyBytes.UNIQ_KEY), more);
-  }
-
-  #waits(table: PropertyTable): boolean {
-    return table.get(PropertyBytes.WAIT)?.toLowerCase() !== 'false';
+    this.answerFirsts(request.defer(), mapping, firsts, table.get(PropertyBytes.UNIQ_KEY), more);
   }
 
   #find(topic: string, key: Uint8Array, start: number, end: number, bornMs = 0): FirstSend | undefined {

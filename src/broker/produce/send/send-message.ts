@@ -110,9 +110,8 @@ export class SendMessageProcessor {
   readonly #batches: BatchOutcomes;
   readonly #longBatches: LongBatchSends;
 
+  /** Every answer waits for the flush and the replicas. A client's WAIT=false is stored, but changes nothing. */
   readonly #acks: TurnAnswers;
-  /** These answers wait for the flush. */
-  readonly #waitingAcks: TurnAnswers;
 
   /** `held` says how long requests waited for the store. `once` recognises repeated sends. */
   constructor(
@@ -136,8 +135,7 @@ export class SendMessageProcessor {
       [this.#answer, this.#batchAnswer] = answerWriters(context);
     });
     const pool = new ConnectionAnswersPool(sendRewrite(context));
-    this.#acks = new TurnAnswers(context.store, pool, 'written');
-    this.#waitingAcks = new TurnAnswers(context.store, pool, 'synced');
+    this.#acks = new TurnAnswers(context.store, pool, 'synced');
   }
 
   register(registry: HandlerRegistry): void {
@@ -225,7 +223,6 @@ export class SendMessageProcessor {
   #sendByRules(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): void {
     const put = this.#put;
     const rules = this.#rules;
-    put.waitStoreMsgOK = topic.isRetry || this.#waits();
     // A request leaves no pattern, since other connections could use it without being noted.
     const requester = table.get(REPLY_TO_CLIENT);
     if (requester !== undefined) this.#noteRequest(request, requester, topic, table);
@@ -235,7 +232,7 @@ export class SendMessageProcessor {
     const isPlain = !rules.isSpecial && requester === undefined;
     if (isPlain && this.#once === undefined && notes !== undefined && notes.pattern !== null) {
       const version = topic.version + this.#settingChanges;
-      notes.pattern = SendPattern.of(header, version, table, put.waitStoreMsgOK, uniqKey, rules.ids);
+      notes.pattern = SendPattern.of(header, version, table, uniqKey, rules.ids);
     }
     if (put.copyKind === 'retry') return this.#putRetry(request, topic, table.valueText(uniqKey));
     const id = table.sourceOf(uniqKey);
@@ -285,7 +282,6 @@ export class SendMessageProcessor {
     put.propertiesEnd = text.length;
     put.batch = false;
     put.plain = true;
-    put.waitStoreMsgOK = pattern.waits;
     this.#isFifo = pattern.hasShardingKey;
     this.#putOne(request, topic, queueId, text, pattern.idStart, pattern.idEnd, undefined);
   }
@@ -497,7 +493,6 @@ export class SendMessageProcessor {
       queueId,
       logic: this.#logicOf(topic),
       isFifo: this.#isFifo,
-      waits: this.#waits(),
       transactionId: this.#table.get(UNIQ_KEY),
       keys,
     };
@@ -511,7 +506,6 @@ export class SendMessageProcessor {
     const result = this.#result;
     put.propertyTable = undefined;
     put.batch = true;
-    put.waitStoreMsgOK = send.waits;
     this.#context.store.put(put, result);
     if (!this.#batches.isStored(request, send, result)) return;
     if (send.keys?.rest !== undefined) return this.#batches.answer(request.defer(), send, result);
@@ -538,7 +532,6 @@ export class SendMessageProcessor {
       }
       count++;
     }
-    put.waitStoreMsgOK = this.#waits();
     this.#rules.applyToInnerBatch(put, table, count);
     const uniqKey = table.find(UNIQ_KEY);
     const id = table.sourceOf(uniqKey);
@@ -574,7 +567,6 @@ export class SendMessageProcessor {
     put.topicBytes = topic.bytes;
     put.queues = undefined;
     put.batch = true;
-    put.waitStoreMsgOK = send.waits;
     this.#longBatches.send(request, put, send, body);
   }
 
@@ -606,28 +598,15 @@ export class SendMessageProcessor {
     put.bodyEnd = request.bodyEnd;
   }
 
-  /** Whether the answer waits for the flush. It does unless the message has the property WAIT=false. */
-  #waits(): boolean {
-    const index = this.#table.find(WAIT);
-    if (index < 0) return true;
-    const source = this.#table.sourceOf(index);
-    const start = this.#table.valueStart(index);
-    // Clients send "true". Any other value is decoded as a string.
-    if (source[start] === 0x74) return true;
-    return this.#table.valueText(index).toLowerCase() === 'true';
-  }
-
   /** Returns the output to which the answer to the current put is written. */
   #answersOf(channel: Channel): Pick<ConnectionAnswers, 'response' | 'writer'> {
     const { wroteOffset, wroteBytes } = this.#result;
-    const acks = this.#put.waitStoreMsgOK ? this.#waitingAcks : this.#acks;
-    return acks.writerOf(channel, wroteOffset + wroteBytes);
+    return this.#acks.writerOf(channel, wroteOffset + wroteBytes);
   }
 
   /** Called at the end of each turn of the server. */
   endTurn(): void {
     this.#acks.endTurn();
-    this.#waitingAcks.endTurn();
   }
 }
 

@@ -22,19 +22,12 @@
 //
 //   - the message needed a special step, such as a delay, a transaction or a retry;
 //   - a free byte is outside the values that were kept, for example in a name;
-//   - the value of WAIT may change, or a value that may change contains an escape.
+//   - a value that may change contains an escape.
 //
 // The steps are the same for all topics but retry topics, so the others share a pattern. It is dropped when the table of
 // topics, regionId or traceOn changes, and when one more byte of its layout becomes free.
 
-import {
-  copy,
-  type NameBytes,
-  PropertyBytes,
-  PropertyName,
-  PropertyTable,
-  type UniqueIds,
-} from '../../../message/index.ts';
+import { copy, type NameBytes, PropertyBytes, PropertyTable, type UniqueIds } from '../../../message/index.ts';
 import type { SendHeader } from './send-header.ts';
 
 export const SHARDING_KEY: NameBytes = PropertyBytes.SHARDING_KEY;
@@ -44,7 +37,6 @@ const LETTER_U = 0x75;
 export class SendPattern {
   /** The number of changes of topics and settings when the pattern was made. */
   readonly version: number;
-  readonly waits: boolean;
   readonly hasShardingKey: boolean;
   /** These bytes go into the record as its properties. */
   readonly text: Uint8Array;
@@ -60,7 +52,6 @@ export class SendPattern {
 
   private constructor(
     version: number,
-    waits: boolean,
     text: Uint8Array,
     idStart: number,
     idEnd: number,
@@ -68,7 +59,6 @@ export class SendPattern {
     holes: readonly number[],
   ) {
     this.version = version;
-    this.waits = waits;
     this.#table.read(text, 0, text.length);
     this.hasShardingKey = this.#table.find(SHARDING_KEY) >= 0;
     this.text = text;
@@ -86,7 +76,6 @@ export class SendPattern {
     header: SendHeader,
     version: number,
     table: PropertyTable,
-    waits: boolean,
     uniqKey: number,
     ids: UniqueIds | undefined,
   ): SendPattern | null {
@@ -107,8 +96,8 @@ export class SendPattern {
       const part = free.subarray(from, raw[start + length - 1]! + 1);
       const count = part.reduce((sum, byte) => sum + (byte & 1), 0);
       if (count === 0) continue;
-      // No pattern is made if the changing value contains an escape, or if it is WAIT, on which the response depends.
-      if (part.length !== length || table.nameAt(i) === PropertyName.WAIT) return null;
+      // No pattern is made if the changing value contains an escape.
+      if (part.length !== length) return null;
       const first = part.indexOf(0xff);
       holes.push(from + first, table.placeOf(i) + first, part.lastIndexOf(0xff) + 1 - first);
       left -= count;
@@ -116,7 +105,7 @@ export class SendPattern {
     if (left > 0) return null;
     const idStart = table.placeOf(uniqKey);
     const idEnd = idStart + table.valueEnd(uniqKey) - table.valueStart(uniqKey);
-    return new SendPattern(version, waits, text, idStart, idEnd, ids, holes);
+    return new SendPattern(version, text, idStart, idEnd, ids, holes);
   }
 
   /** Copies the values of a header into `text`, and returns the properties that it now holds. */
