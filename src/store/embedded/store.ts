@@ -68,15 +68,14 @@ export interface ReadOptions {
   readonly from?: number | undefined;
   /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal | undefined;
-  /** By default a corrupt message is skipped with a warning. With `'throw'`, the iteration fails at its place. */
+  /** By default the iteration fails at a corrupt message. With `'skip'`, it goes on after a warning. */
   readonly onCorrupt?: 'skip' | 'throw' | undefined;
 }
 
 /**
- * Unlike a broker, this store syncs before it answers, waits for its disk, and deletes nothing unless it is told to.
+ * Unlike a broker, this store waits for its disk however long that takes, and deletes nothing unless it is told to.
  */
 const DEFAULTS: Partial<MessageStoreConfig> = {
-  flushDiskType: 'SYNC_FLUSH',
   syncFlushTimeout: 2 ** 31 - 1,
   osPageCacheBusyTimeOutMills: 2 ** 31 - 1,
   fileReservedTime: 2 ** 31 - 1,
@@ -213,7 +212,7 @@ export class Store {
       else if (position < this.#store.watermarks.minimum) expired++;
       else {
         const text = `a message of ${topic} with the key ${key} is corrupt, at offset ${position} of the log`;
-        if (onCorrupt === 'throw') throw new GantryError('STORE_DAMAGED', text);
+        if (onCorrupt !== 'skip') throw new GantryError('STORE_DAMAGED', text);
         this.#warn(text);
       }
     }
@@ -321,7 +320,7 @@ export class Store {
       const kept = Math.min(next, Math.max(offset, store.minOffsetInQueue(topic, queueId)));
       const queue = `queue ${queueId} of ${topic}`;
       if (kept > offset) this.#warn(`the offsets ${offset} to ${kept - 1} of ${queue} have expired during their read`);
-      if (kept < next && onCorrupt === 'throw') {
+      if (kept < next && onCorrupt !== 'skip') {
         throw new GantryError('STORE_DAMAGED', `the message at offset ${kept} of ${queue} is corrupt`);
       }
       offset = next;
@@ -342,7 +341,7 @@ export class Store {
         // A light queue lists the records of another topic, which have that topic's offsets.
         const isSuspect =
           message.storeHost === PLACEHOLDER_HOST || (message.topic === topic && message.queueOffset !== unitOffset);
-        if (onCorrupt === 'throw' && isSuspect) continue;
+        if (onCorrupt !== 'skip' && isSuspect) continue;
         skipTo(unitOffset);
         offset = unitOffset + Number(message.properties.get(PropertyName.INNER_NUM) ?? 1);
         yield messageOf(message);
