@@ -1,7 +1,7 @@
 // gantry produce TOPIC [BODY|-] sends each line as a message. Sends are pipelined; results are printed in input order.
 
 import { isUtf8 } from 'node:buffer';
-import { type Message, Producer, type SendResult } from '../client/index.ts';
+import { type Message, NotDurableError, Producer, type SendResult } from '../client/index.ts';
 import { countOf, GantryError } from '../common/index.ts';
 import { CommandFailure, ExitCode, failureLine, inputLines, print } from '../server/terminal/index.ts';
 import {
@@ -58,9 +58,19 @@ export async function produce(topic: string, body: string | undefined, options: 
 }
 
 async function sendOne(producer: Producer, one: Message, options: ProduceOptions): Promise<void> {
-  const result = await producer.send(one);
+  const result = await storedResult(producer, one);
   printResult(result, options);
   if (result.status !== 'SEND_OK') throw unsafe(result);
+}
+
+/** A message that could still be lost fails the command, but is printed first, since consumers may get it. */
+async function storedResult(producer: Producer, one: Message): Promise<SendResult> {
+  try {
+    return await producer.send(one);
+  } catch (error) {
+    if (error instanceof NotDurableError) return error.result;
+    throw error;
+  }
 }
 
 /**
@@ -83,7 +93,7 @@ async function sendLines(producer: Producer, topic: string, options: ProduceOpti
     process.stdin.destroy();
   };
   const sendLine = async (line: number, body: Buffer, before: Promise<void> | undefined): Promise<void> => {
-    const result = await producer.send(message(topic, body, options)).catch((error) => fail(line, error));
+    const result = await storedResult(producer, message(topic, body, options)).catch((error) => fail(line, error));
     await before;
     if (result === undefined) return;
     stored++;

@@ -45,7 +45,7 @@ export interface Message {
    * or a sharding key.
    */
   priority?: number;
-  /** If false, the broker may answer before the message is flushed or replicated. The default is true. */
+  /** If false, a Java broker may answer before the message is flushed or replicated. Gantry's broker ignores it. The default is true. */
   waitStoreMsgOK?: boolean;
 }
 
@@ -54,7 +54,7 @@ export type SendStatus = 'SEND_OK' | 'FLUSH_DISK_TIMEOUT' | 'FLUSH_SLAVE_TIMEOUT
 
 /** Where a message was stored. */
 export interface SendResult {
-  /** It is SEND_OK if the message is stored as safely as the broker's settings ask. */
+  /** It is SEND_OK, except in the `result` of a NotDurableError. */
   status: SendStatus;
   /**
    * The id that the client gave the message (UNIQ_KEY). This is the one to log. A batch has all its ids here, separated

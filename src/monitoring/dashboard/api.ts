@@ -433,8 +433,6 @@ export type QuotaList = Listing<ClusterQuota>;
 export interface Sent {
   id: string;
   offsetId: string;
-  /** This is SUCCESS, or says why the stored message is not yet as safe as configured. */
-  status: string;
 }
 
 export interface Reset {

@@ -79,11 +79,11 @@ async function sendEncoded(call: Call, message: EncodedMessage, queueId = -1): P
   });
   const { code, ext } = await ask(call, RequestCode.SEND_MESSAGE_V2, header, message.body);
   logChange(call.context.logger, call.user, `sent a message to ${message.topic}`);
-  return {
-    id: message.msgId,
-    offsetId: ext['msgId'] ?? '',
-    status: STORED.find((name) => ResponseCode[name] === code)!,
-  };
+  const status = STORED.find((name) => ResponseCode[name] === code);
+  if (status !== 'SUCCESS') {
+    throw new Refusal(409, `The message ${message.msgId} is stored, but could still be lost: ${status}.`);
+  }
+  return { id: message.msgId, offsetId: ext['msgId'] ?? '' };
 }
 
 /** The broker checks the user's rights on the messages that it finds. The route has checked what the request names. */

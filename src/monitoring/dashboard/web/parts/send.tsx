@@ -71,14 +71,12 @@ export function ReplayChoice({ group, toTopic }: { group: string; toTopic: strin
 }
 
 function Receipt({ sent }: { sent: Sent }) {
-  const safe = sent.status === 'SUCCESS';
   return (
-    <p class={`notice ${safe ? 'good' : 'warn'}`} role="status">
+    <p class="notice good" role="status">
       {t('Stored as')}{' '}
       <a class="mono" href={link('messages', { by: 'id', id: sent.offsetId })}>
         {visible(sent.id)}
-      </a>{' '}
-      {!safe && sent.status}
+      </a>
     </p>
   );
 }
