@@ -1,12 +1,14 @@
-// `gantry consume TOPIC --group G` prints messages, one a line. Only what was printed counts as consumed.
+// `gantry consume TOPIC` prints messages, one a line. For a group, only what was printed counts as consumed.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  ClientInstance,
   type ConsumeStatus,
   kindOfRouteWarning,
   PushConsumer,
   type ReceivedMessage,
   SimpleConsumer,
+  TopicReader,
 } from '../client/index.ts';
 import { errorText, RETRY_MS } from '../common/index.ts';
 import { ExitCode, safeText, untilSignal } from '../server/terminal/index.ts';
@@ -23,23 +25,30 @@ import {
 import { messageJson } from './messages.ts';
 
 export interface ConsumeOptions extends ClientSideOptions {
-  group: string;
-  fromStart?: boolean;
+  group?: string;
+  fromNow?: boolean;
   tags?: string;
   count?: number;
   json?: boolean;
   pop?: boolean;
 }
 
-/** One pop asks for at most this many messages. */
-const POP_BATCH = 32;
+type GroupOptions = ConsumeOptions & { group: string };
+
+/** At most this many messages are taken at a time. */
+const BATCH = 32;
+/** With this short interval, a topic that does not exist yet is found soon after it is created. */
+const ROUTE_MS = 1000;
 
 /** Runs until `--count` messages were printed, or a signal comes. */
 export async function consume(topic: string, options: ConsumeOptions): Promise<number> {
   // Listen for signals from the start: messages may be printed before the consumer has fully started.
   const interrupted = Promise.race([untilSignal(), stdoutClosed()]);
+  const { group } = options;
   const read = options.pop === true ? consumeByPops : consumeByPulls;
-  return withHints(clientAddress(options.namesrvAddr), () => read(topic, options, interrupted));
+  return withHints(clientAddress(options.namesrvAddr), () =>
+    group === undefined ? look(topic, options, interrupted) : read(topic, { ...options, group }, interrupted),
+  );
 }
 
 /** Returns a function that prints the client's warnings. If one explains a wait, it adds once that the command goes on. */
@@ -55,8 +64,50 @@ function warningPrinter(topic: string, options: ConsumeOptions): (text: string) 
   };
 }
 
+/** Reads all queues, and leaves nothing on the brokers. */
+async function look(topic: string, options: ConsumeOptions, interrupted: Promise<unknown>): Promise<number> {
+  const count = options.count ?? Number.POSITIVE_INFINITY;
+  const ending = new AbortController();
+  const { signal } = ending;
+  void interrupted.then(() => ending.abort());
+  let printed = 0;
+  let refusal: string | undefined;
+  const printWarning = warningPrinter(topic, options);
+  const warn = (text: string): void => {
+    if (signal.aborted) return;
+    if (printed > 0 || !isRefusal(text)) return printWarning(text);
+    refusal = text;
+    ending.abort();
+  };
+  const client = new ClientInstance({
+    namesrvAddr: clientAddress(options.namesrvAddr),
+    ...connectionOptions(options),
+    pollNameServerIntervalMs: ROUTE_MS,
+    logger: { ...quietLogger, warn },
+  });
+  const reader = new TopicReader(client, options.fromNow === true ? Date.now() : undefined);
+  try {
+    await reader.subscribe(topic, options.tags ?? '*');
+    await reader.start();
+    while (printed < count && !signal.aborted) {
+      for (const message of await reader.take(ROUTE_MS, Math.min(BATCH, count - printed), signal)) {
+        if (signal.aborted) break;
+        printed++;
+        const printing = print(message, options);
+        // A reader that has gone never takes the rest.
+        if (process.stdout.writableNeedDrain) await Promise.race([printing, interrupted]);
+      }
+    }
+  } finally {
+    ending.abort();
+    await reader.close();
+  }
+  if (refusal !== undefined) throw refusalWithHint(refusal);
+  return ExitCode.OK;
+}
+
 /** Consumes the queues that this member of the group is given. */
-async function consumeByPulls(topic: string, options: ConsumeOptions, interrupted: Promise<unknown>): Promise<number> {
+async function consumeByPulls(topic: string, options: GroupOptions, interrupted: Promise<unknown>): Promise<number> {
   const count = options.count ?? Number.POSITIVE_INFINITY;
   let printed = 0;
   let ending = false;
@@ -78,12 +129,12 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
     namesrvAddr: clientAddress(options.namesrvAddr),
     ...connectionOptions(options),
     group: options.group,
-    consumeFromWhere: options.fromStart === true ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
+    // CONSUME_FROM_LAST_OFFSET would deliver all of a queue whose first message is recent.
+    ...(options.fromNow === true && { consumeFromWhere: 'CONSUME_FROM_TIMESTAMP', consumeTimestamp: Date.now() }),
     // Messages are handled one at a time, so that --count is exact and the output is in order within a queue.
     concurrency: 1,
     closeTimeoutMs: 1,
-    // With this short interval, a topic that does not exist yet is found soon after it is created.
-    pollNameServerIntervalMs: 1000,
+    pollNameServerIntervalMs: ROUTE_MS,
     logger: { ...quietLogger, warn },
     listener: async (messages): Promise<ConsumeStatus> => {
       for (const message of messages) {
@@ -107,14 +158,14 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
 }
 
 /** Consumes by pops from any queue, and acknowledges each printed line. */
-async function consumeByPops(topic: string, options: ConsumeOptions, interrupted: Promise<unknown>): Promise<number> {
+async function consumeByPops(topic: string, options: GroupOptions, interrupted: Promise<unknown>): Promise<number> {
   let ending = false;
   const warn = warningPrinter(topic, options);
   const consumer = new SimpleConsumer({
     namesrvAddr: clientAddress(options.namesrvAddr),
     ...connectionOptions(options),
     group: options.group,
-    consumeFromWhere: options.fromStart === true ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
+    ...(options.fromNow === true && { consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET' }),
     logger: { ...quietLogger, warn },
   });
   consumer.useOrderOfGroup();
@@ -129,7 +180,7 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
     await consumer.subscribe(topic, options.tags ?? '*');
     while (printed < count && !ending) {
       try {
-        for (const message of await consumer.receive(Math.min(POP_BATCH, count - printed))) {
+        for (const message of await consumer.receive(Math.min(BATCH, count - printed))) {
           if (ending) break;
           await print(message, options);
           await consumer.ack(message);

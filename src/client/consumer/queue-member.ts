@@ -41,7 +41,7 @@ export interface QueueMemberOptions extends PullLimits {
   group: string;
   /** The default is CLUSTERING. */
   messageModel?: MessageModel;
-  /** The default is CONSUME_FROM_LAST_OFFSET. */
+  /** The default is CONSUME_FROM_FIRST_OFFSET, or CONSUME_FROM_LAST_OFFSET for a broadcasting member. */
   consumeFromWhere?: ConsumeFromWhere;
   /** The time for CONSUME_FROM_TIMESTAMP, in ms since the Unix epoch. The default is half an hour ago. */
   consumeTimestamp?: number;
@@ -65,7 +65,9 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
     this.#events = events;
     const { clock, logger, failStop, settings, clientId } = client;
     this.messageModel = options.messageModel ?? 'CLUSTERING';
-    this.from = options.consumeFromWhere ?? 'CONSUME_FROM_LAST_OFFSET';
+    // A broadcasting member keeps its offsets on its own disk, so it is new again in each new container.
+    const usual = this.messageModel === 'BROADCASTING' ? 'CONSUME_FROM_LAST_OFFSET' : 'CONSUME_FROM_FIRST_OFFSET';
+    this.from = options.consumeFromWhere ?? usual;
     this.#timestamp = options.consumeTimestamp ?? clock.now() - HALF_HOUR_MS;
     this.localOffsets =
       this.messageModel === 'BROADCASTING'

@@ -42,8 +42,7 @@ export class SimpleMember extends PopMember {
     this.#awaitMs = options.awaitDurationMs ?? DEFAULT_AWAIT_MS;
     this.#invisibleMs = options.invisibleDurationMs ?? DEFAULT_INVISIBLE_MS;
     this.#closeTimeoutMs = options.closeTimeoutMs ?? 10_000;
-    this.from =
-      options.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET' ? options.consumeFromWhere : 'CONSUME_FROM_LAST_OFFSET';
+    this.from = options.consumeFromWhere ?? 'CONSUME_FROM_FIRST_OFFSET';
     this.#fifo = options.fifo ?? false;
     this.#clock = client.clock;
     this.#telemetry = new Telemetry(client, options, this.group);
