@@ -181,11 +181,11 @@ export const SENDS_AND_PULLS = {
   },
   gantrySubscriptionGracePeriodMs: {
     type: 'long',
-    default: 900_000,
+    default: -1,
     unit: 'ms',
-    min: 0,
+    min: -1,
     live: true,
-    text: 'How long the members of a group may differ in their subscriptions, as in a rolling deployment, without losing messages. During this time a message waits for a member that wants it, and holds up the rest of its queue. After that it is skipped and counted.',
+    text: 'How long the members of a group may differ in their subscriptions, as in a rolling deployment, without losing messages. During this time a message waits for a member that wants it, and holds up the rest of its queue. After that it is skipped and counted. -1 means no limit.',
   },
   gantryRebalanceLockMaxLiveTime: {
     type: 'long',

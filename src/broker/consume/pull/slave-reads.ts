@@ -3,6 +3,7 @@
 import { ResponseCode } from '../../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { gracePeriodMs } from '../../state/client/subscription-difference.ts';
 import { matchesAll } from '../../state/filter/member-filters.ts';
 import type { PullWants } from './pull.ts';
 
@@ -48,6 +49,6 @@ export function mayLackMembers(
   // When members have different filters, no message that any member wants is skipped until a grace period ends. While
   // there is a master, only the master ends that period, because it must record in the group's history which messages
   // may be skipped.
-  const mayBeOver = !role.hasMaster && peerClock.now() - Number(sinceMs) >= config.gantrySubscriptionGracePeriodMs;
+  const mayBeOver = !role.hasMaster && peerClock.now() - Number(sinceMs) >= gracePeriodMs(config);
   return members.length > known && isOver !== true && !mayBeOver;
 }

@@ -219,11 +219,11 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
   if (!group.consumeEnable)
     return ['the group is suspended (consumeEnable=false)', 'Run "gantry groups set GROUP --consume true".'];
   if (topic.difference?.protectedMs) {
-    const left = durationText(topic.difference.protectedMs);
+    const { protectedMs } = topic.difference;
+    const howLong = protectedMs < 0 ? 'Until then' : `For up to ${durationText(protectedMs)} more`;
     const remedy =
       'Finish the rollout, so that all consumers have the same subscription. ' +
-      `For up to ${left} more, the broker keeps messages for a consumer whose subscription matches ` +
-      'them.';
+      `${howLong}, the broker keeps messages for a consumer whose subscription matches them.`;
     return ['its members differ in their subscriptions', remedy];
   }
   if (topic.quota !== undefined) {

@@ -284,7 +284,10 @@ async function topicLag(
   const isRetry = topic.startsWith(retry);
   const retryOf = isRetry && topic !== retry ? topic.slice(retry.length + 1) : undefined;
   const differs = context.consumers.differences.of(group, topic);
-  const difference = differs && { protectedMs: Math.ceil(differs.protectedMs), skipped: differs.skippedCount };
+  const difference = differs && {
+    protectedMs: Number.isFinite(differs.protectedMs) ? Math.ceil(differs.protectedMs) : -1,
+    skipped: differs.skippedCount,
+  };
   const failures = context.failing.stateOf(topic, group);
   const lag = {
     topic,

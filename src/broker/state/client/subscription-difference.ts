@@ -26,6 +26,11 @@ export interface DifferenceSettings {
   readonly gantrySubscriptionGracePeriodMs: number;
 }
 
+/** Returns Infinity if the user has set no limit. */
+export function gracePeriodMs({ gantrySubscriptionGracePeriodMs: ms }: DifferenceSettings): number {
+  return ms < 0 ? Number.POSITIVE_INFINITY : ms;
+}
+
 export class SubscriptionDifference implements ReadGuard {
   readonly group: string;
   readonly topic: string;
@@ -57,10 +62,10 @@ export class SubscriptionDifference implements ReadGuard {
     return this.#variants;
   }
 
-  /** For how much longer messages wait for a member that wants them. */
+  /** For how much longer messages wait for a member that wants them. It is Infinity without a limit. */
   get protectedMs(): number {
     if (this.isBroadcasting) return 0;
-    return Math.max(0, this.sinceMs + this.#config.gantrySubscriptionGracePeriodMs - this.#clock.monotonic());
+    return Math.max(0, this.sinceMs + gracePeriodMs(this.#config) - this.#clock.monotonic());
   }
 
   get isProtecting(): boolean {

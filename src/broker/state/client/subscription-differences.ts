@@ -1,6 +1,7 @@
-// Tracks the groups whose members differ in their subscriptions, as they do during a rolling deployment. For
-// gantrySubscriptionGracePeriodMs, reads skip no message that a member wants (filter/guarded-read.ts). After that they
-// count such messages, and a finding names the group. A group whose members agree has no entry here.
+// Tracks the groups whose members differ in their subscriptions, as they do during a rolling deployment. Reads
+// skip no message that a member wants (filter/guarded-read.ts), unless the user has set gantrySubscriptionGracePeriodMs
+// and that time is over. They then count such messages, and a finding names the group. A group whose members agree has
+// no entry here.
 
 import {
   type Clock,
@@ -16,7 +17,12 @@ import type { SubscriptionData } from '../../../protocol/filter/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import { filterKey } from '../filter/member-filters.ts';
 import type { ConsumerGroupInfo } from './consumer-group-info.ts';
-import { type DifferenceSettings, SubscriptionDifference, type Variant } from './subscription-difference.ts';
+import {
+  type DifferenceSettings,
+  gracePeriodMs,
+  SubscriptionDifference,
+  type Variant,
+} from './subscription-difference.ts';
 
 const CHECK_MS = 1000;
 /** The subscription of a member whose connection has broken counts for this long, so that it can connect again. */
@@ -159,12 +165,8 @@ export class SubscriptionDifferences {
   }
 
   #reportDifference(difference: SubscriptionDifference): void {
-    const { group, topic, isProtecting } = difference;
+    const { group, topic } = difference;
     if (difference.isBroadcasting) return;
-    const period = `${durationText(this.#config.gantrySubscriptionGracePeriodMs)} (gantrySubscriptionGracePeriodMs)`;
-    const effect = isProtecting
-      ? `For up to ${period}, the broker keeps each message for a member whose subscription matches it.`
-      : `The grace period of ${period} is over, so one member can now skip messages that another member subscribes to.`;
     const subject = `${topic}@${group}`;
     // A finding that is merely updated is not logged again.
     this.#findings.withdraw('subscriptions-differ', subject);
@@ -172,11 +174,21 @@ export class SubscriptionDifferences {
       id: 'subscriptions-differ',
       subject,
       severity: 'note',
-      text: `The members of group ${group} differ in their subscriptions to ${topic}: ${variantsText(difference)}. ${effect}`,
+      text: `The members of group ${group} differ in their subscriptions to ${topic}: ${variantsText(difference)}. ${this.#effectOf(difference)}`,
       advice:
         'Finish the rollout so that all members subscribe alike, or give each subscription a ' +
         `group of its own. "gantry groups show ${shellWord(group)}" lists the members.`,
     });
+  }
+
+  #effectOf({ isProtecting }: SubscriptionDifference): string {
+    const ms = gracePeriodMs(this.#config);
+    const keeps = 'broker keeps each message for a member whose subscription matches it';
+    if (ms === Number.POSITIVE_INFINITY) return `The ${keeps}, which can hold up the rest of its queue.`;
+    const period = `${durationText(ms)} (gantrySubscriptionGracePeriodMs)`;
+    return isProtecting
+      ? `For up to ${period}, the ${keeps}.`
+      : `The grace period of ${period} is over, so one member can now skip messages that another member subscribes to.`;
   }
 
   #reportSkipped(difference: SubscriptionDifference, count: number): void {
