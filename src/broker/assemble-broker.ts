@@ -47,6 +47,7 @@ import type { Elector } from './cluster/replication/role/elector.ts';
 import type { LedgerRole } from './cluster/replication/role/ledger-role.ts';
 import type { Replication } from './cluster/replication/role/replication.ts';
 import { takeBackProgress } from './cluster/replication/state/take-back.ts';
+import { lossySettingsText } from './lossy-settings.ts';
 import { loadTables, openStore, takeBrokerStore, versionedUsers } from './open-store.ts';
 import { SendDeduplication } from './produce/send/send-deduplication.ts';
 import type { WindowFollower } from './produce/send/window-follower.ts';
@@ -218,6 +219,9 @@ export async function assembleBroker(
   if (lowered > 0) store.lostEnd.note('truncation');
 
   context.state.load(hasTables);
+  // The state has brought back the settings that requests have written.
+  const lossy = lossySettingsText(shared, store);
+  if (lossy !== undefined) logger.info(lossy);
 
   undo.push(async () => (replication ?? ledger)?.close());
   const { namesrvAddrs: given = '', ownNamesrvAddr } = options;

@@ -423,6 +423,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       settings,
       tables: [config, store.config],
       blackList: config.configBlackList,
+      isWritten: store.isGiven,
       isSlave: () => isSlaveRole(store.config.brokerRole),
       isLive(key, value): boolean {
         if (isConfirmedByOthers(store.config) || isSlaveRole(store.config.brokerRole)) return false;

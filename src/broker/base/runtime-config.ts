@@ -46,6 +46,8 @@ export interface RuntimeConfigOptions {
    */
   readonly isLive?: (key: string, value: SettingValue) => boolean;
   readonly isSlave?: () => boolean;
+  /** Also knows the settings that a program has passed as keys, which `settings` lacks. */
+  readonly isWritten?: (name: string) => boolean;
 }
 
 export class RuntimeConfig {
@@ -83,7 +85,14 @@ export class RuntimeConfig {
 
   /** Returns where the current value comes from, such as "broker.conf line 7". */
   origin(name: string): string {
-    return this.#options.settings.origin(name);
+    const { isWritten, settings } = this.#options;
+    return !settings.isGiven(name) && isWritten?.(name) ? 'the program' : settings.origin(name);
+  }
+
+  /** Returns the settings that the user has written, whichever way the broker was started. */
+  writtenNames(): string[] {
+    const { isWritten, settings } = this.#options;
+    return [...settings.keys()].filter((name) => settings.isGiven(name) || isWritten?.(name));
   }
 
   /** Returns all current settings as lines `name=value`, ordered by name. */

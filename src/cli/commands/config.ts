@@ -14,6 +14,8 @@ interface ServerChoice {
 export function addConfig(program: Command): void {
   const config = command(program, 'config', 'Explain, read and change settings.');
   const getCommand = clusterCommand(config, 'get [key]', 'Print one or all settings of running brokers.', {
+    notes: `SOURCE says whether a value is written or a default, since only a written setting gives up a message.
+A broker of RocketMQ does not say.`,
     examples: ['gantry config get fileReservedTime', 'gantry config get --namesrv'],
   }).action(onCluster(get));
   const setCommand = clusterCommand(config, 'set <key> <value>', 'Change a setting of running masters.', {
@@ -71,8 +73,10 @@ async function get(cluster: Cluster, only: string | undefined, choice: ServerCho
   const known = new Map(BROKER_TABLES.flatMap(({ settings }) => settings.map(({ key, live }) => [key, live === true])));
   const rows = [];
   for (const address of await cluster.addresses('broker')) {
-    for (const [key, value] of await cluster.settings(address)) {
-      if (key === (only ?? key)) rows.push({ address, key, value, needsRestart: !known.get(key) });
+    const { values, written } = await cluster.brokerSettings(address);
+    for (const [key, value] of values) {
+      if (key !== (only ?? key)) continue;
+      rows.push({ address, key, value, needsRestart: !known.get(key), written: written?.has(key) ?? null });
     }
   }
   if (only !== undefined && rows.length === 0 && !known.has(only)) {
@@ -83,6 +87,7 @@ async function get(cluster: Cluster, only: string | undefined, choice: ServerCho
     { title: 'BROKER', text: (row) => row.address },
     { title: 'SETTING', text: (row) => row.key },
     { title: 'CHANGES', text: (row) => (row.needsRestart ? 'at a start' : 'at once') },
+    { title: 'SOURCE', text: ({ written }) => (written === null ? 'unknown' : written ? 'written' : 'default') },
     { title: 'VALUE', text: (row) => row.value },
   ]);
 }

@@ -187,11 +187,14 @@ export class AdminRequests extends ServerRequests {
     request: Request = 'GET_BROKER_CONFIG',
     fields: ExtFields | null = null,
   ): Promise<Map<string, string>> {
-    const { body } = await this.ask(address, request, fields);
-    const lines = Buffer.from(body)
-      .toString()
-      .matchAll(/^([^=\n]+)=(.*)$/gm);
-    return new Map([...lines].map(([, key, value]) => [key!, value!]));
+    return settingsIn((await this.ask(address, request, fields)).body);
+  }
+
+  /** Also returns which settings the user has written. That is undefined if the broker does not say. */
+  async brokerSettings(address: string): Promise<{ values: Map<string, string>; written: Set<string> | undefined }> {
+    const { body, ext } = await this.ask(address, 'GET_BROKER_CONFIG', { gantryWritten: true });
+    const names = ext['gantryWritten'];
+    return { values: settingsIn(body), written: names === undefined ? undefined : new Set(names.split(',')) };
   }
 
   /** The result is empty if the broker does not have the topic. */
@@ -206,4 +209,11 @@ export class AdminRequests extends ServerRequests {
       lastMs: ms > 0 ? ms : undefined,
     }));
   }
+}
+
+function settingsIn(body: Uint8Array): Map<string, string> {
+  const lines = Buffer.from(body)
+    .toString()
+    .matchAll(/^([^=\n]+)=(.*)$/gm);
+  return new Map([...lines].map(([, key, value]) => [key!, value!]));
 }

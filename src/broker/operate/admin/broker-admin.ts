@@ -30,10 +30,11 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
     const version = toJson(context.settings.dataVersion.fields());
     const key = request.header.get('gantryOriginOf');
     const gantryOrigin = key && context.settings.origin(key);
+    const gantryWritten = request.header.get('gantryWritten') && context.settings.writtenNames().join(',');
     request.respond(
       ResponseCode.SUCCESS,
       null,
-      { version, gantryOrigin },
+      { version, gantryOrigin, gantryWritten },
       Buffer.from(context.settings.text(), 'utf8'),
     );
   });

@@ -106,7 +106,7 @@ export class SettingKind implements StateKind {
       const saved = readText(entry, 'value') ?? '';
       const { isGiven, value: configured } = this.#configured(key);
       const isNewlyGiven = isGiven && entry['wasGiven'] === false && !isRestored;
-      if (settings.mayFileBeReset && saved === configured && !isRestored) continue;
+      if (settings.mayFileBeReset && isGiven && saved === configured && !isRestored) continue;
       if (isNewlyGiven || !bases.includes(configured)) {
         if (saved !== configured) {
           logger.info(`${key}=${configured} is configured, so the saved value ${saved} is not used`);
