@@ -55,7 +55,13 @@ async function start(group: Group, dir: string): Promise<void> {
   const { system, brokers } = group;
   const { namesrv, controllerAddr } = await startController(system, dir);
   group.namesrv = namesrv;
-  const conf = { ...replicaSettings({ controllers: [controllerAddr], replicas: REPLICAS }).broker, ...ACL_CONF };
+  // RocketMQ has other defaults.
+  const safe = { allAckInSyncStateSet: true, flushDiskType: 'SYNC_FLUSH' };
+  const conf = {
+    ...safe,
+    ...replicaSettings({ controllers: [controllerAddr], replicas: REPLICAS }).broker,
+    ...ACL_CONF,
+  };
   // The first one to ask the controller becomes the master.
   for (let replica = 0; replica < REPLICAS; replica++) {
     const place = { storeDir: join(dir, String(replica)), namesrvAddr: namesrv.addr, brokerName: NAME };

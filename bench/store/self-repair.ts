@@ -70,7 +70,10 @@ function cost(before: Side, after: Side): string {
 
 const base = mkdtempSync(join(values.dir, 'gantry-self-repair-'));
 const open = (name: string, deps: LoadDependencies): Promise<MessageStore> =>
-  MessageStore.open({ storePathRootDir: join(base, name), gantryCheckPauseMillis: 0 }, deps);
+  MessageStore.open(
+    { storePathRootDir: join(base, name), flushDiskType: 'ASYNC_FLUSH', gantryCheckPauseMillis: 0 },
+    deps,
+  );
 const plain = await open('off', {});
 const checked = await open('on', { repair: {} });
 const off: Side = { name: 'without self-repair', store: plain, passRate: 0, rates: [] };

@@ -11,7 +11,7 @@ else process.stdout.write(`${JSON.stringify(await (order.do === 'open' ? open(or
 if (order.end === 'kill') process.kill(process.pid, 'SIGKILL');
 
 async function fill(order: FillOrder): Promise<void> {
-  const store = await MessageStore.open({ storePathRootDir: order.dir });
+  const store = await MessageStore.open({ storePathRootDir: order.dir, flushDiskType: 'ASYNC_FLUSH' });
   const queues = order.topics * order.queues;
   const messages = (order.perQueue ?? Number.POSITIVE_INFINITY) * queues;
   const bytes = order.bytes ?? Number.POSITIVE_INFINITY;
@@ -21,7 +21,7 @@ async function fill(order: FillOrder): Promise<void> {
 }
 
 async function open(order: OpenOrder): Promise<OpenFigures> {
-  const store = await MessageStore.open({ storePathRootDir: order.dir });
+  const store = await MessageStore.open({ storePathRootDir: order.dir, flushDiskType: 'ASYNC_FLUSH' });
   const openedMs = performance.now();
   const first = new Puts(store, 1, 1, 128, true);
   await first.until(() => first.count >= 1);
@@ -61,7 +61,12 @@ async function open(order: OpenOrder): Promise<OpenFigures> {
 }
 
 async function light({ dir, end, light, puts }: LightOrder): Promise<LightFigures> {
-  const store = await MessageStore.open({ storePathRootDir: dir, enableLmq: true, enableMultiDispatch: true });
+  const store = await MessageStore.open({
+    storePathRootDir: dir,
+    flushDiskType: 'ASYNC_FLUSH',
+    enableLmq: true,
+    enableMultiDispatch: true,
+  });
   const messages = new Puts(store, 1, 8, 128, true, light);
   // Every queue is there, and the code is warm.
   await messages.until(() => messages.count >= puts / 2);

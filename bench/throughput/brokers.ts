@@ -7,7 +7,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -30,7 +30,11 @@ interface Started {
 async function withBrokers<T>(count: number, work: (started: Started) => Promise<T>): Promise<T> {
   const dir = mkdtempSync(join(tmpdir(), 'gantry-brokers-'));
   const ports = ['--port', '0', '--namesrv-port', '0', '--proxy-port', '0'];
-  const words = ['start', '--brokers', String(count), '--store', dir, ...ports, '--json', '--log-level', 'error'];
+  // The brokers share one disk, whose syncs would hide how the work spreads over the cores.
+  const conf = join(dir, 'broker.conf');
+  writeFileSync(conf, 'flushDiskType=ASYNC_FLUSH\n');
+  const place = ['-c', conf, '--store', join(dir, 'store')];
+  const words = ['start', '--brokers', String(count), ...place, ...ports, '--json', '--log-level', 'error'];
   const child = spawn(process.execPath, [GANTRY_ENTRY, ...words], { stdio: ['ignore', 'pipe', 'inherit'] });
   const closed = once(child, 'close');
   try {

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { isSlaveRole } from '../common/index.ts';
+import { defaultStoreConfig, withAcknowledgers } from '../store/index.ts';
 import { resolveFolders } from './log-folders.ts';
 
 /**
@@ -34,7 +35,10 @@ export const SLAVES_REGISTER_MS = 3000;
  */
 export function isEmptyMaster(settings: Settings, store: string): boolean {
   const isElected = settings.value('enableControllerMode') === true || settings.value('enableDLegerCommitLog') === true;
-  const hasSlaves = settings.number('totalReplicas') > 1 || settings.number('inSyncReplicas') > 1;
+  const { inSyncReplicas } = withAcknowledgers(settings.fill(defaultStoreConfig(store)), (key) =>
+    settings.isGiven(key),
+  );
+  const hasSlaves = settings.number('totalReplicas') > 1 || inSyncReplicas > 1;
   const folders = resolveFolders(settings.text('storePathCommitLog'))?.split(',') ?? [`${store}/commitlog`];
   const hasLog = folders.some((folder) => existsSync(folder));
   return hasSlaves && !isElected && !hasLog && !isSlaveRole(settings.value('brokerRole'));

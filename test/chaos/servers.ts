@@ -86,7 +86,8 @@ function roleOf(
   const ha = { brokerIP2: hostOf(lan, at), haListenPort: ports[at]! + 1, totalReplicas: ports.length };
   if (mode === 'controller') {
     // These runs cut no power, and a sync for each send would only slow them. The mode `start` has it.
-    const safe = replicaSettings({ controllers, replicas: ports.length }).broker;
+    // A member of an earlier release has another default.
+    const safe = { allAckInSyncStateSet: true, ...replicaSettings({ controllers, replicas: ports.length }).broker };
     return { ...ha, ...(lan === undefined ? ELECTIONS : FAILOVER_TIMES.broker), ...safe, flushDiskType: 'ASYNC_FLUSH' };
   }
   return at === 0

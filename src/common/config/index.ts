@@ -15,7 +15,13 @@ export { parsePeers } from './peers.ts';
 export { decodeProperties, editProperties, escapeValue, parseProperties } from './properties.ts';
 export { PROXY_SETTINGS } from './proxy-settings.ts';
 export { TLS_SETTINGS } from './remoting-settings.ts';
-export { FAILOVER_TIMES, replicaSettings, type SettingTexts, weakenedSettings } from './replica-settings.ts';
+export {
+  FAILOVER_TIMES,
+  replicaSettings,
+  SAFE_DEFAULTS,
+  type SettingTexts,
+  weakenedSettings,
+} from './replica-settings.ts';
 export {
   BROKER_TABLES,
   CONTAINER_TABLES,

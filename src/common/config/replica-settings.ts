@@ -11,6 +11,13 @@ export interface ReplicaSettings {
   readonly broker: SettingTexts;
 }
 
+/** The guarantees below also rest on these defaults. They are not written, since nobody has chosen them. */
+export const SAFE_DEFAULTS: SettingTexts = {
+  enableElectUncleanMaster: 'false',
+  allAckInSyncStateSet: 'true',
+  flushDiskType: 'SYNC_FLUSH',
+};
+
 /**
  * `controllers` are host:port, and `replicas` counts the brokers of a group, the master included.
  *
@@ -27,15 +34,12 @@ export function replicaSettings(group: { controllers: readonly string[]; replica
       controllerDLegerGroup: 'controllers',
       controllerDLegerPeers: peers,
       controllerDLegerSelfId: `n${at}`,
-      enableElectUncleanMaster: 'false',
     })),
     broker: {
       enableControllerMode: 'true',
       controllerAddr: controllers.join(';'),
       totalReplicas: String(replicas),
-      allAckInSyncStateSet: 'true',
       minInSyncReplicas: String(Math.min(2, replicas)),
-      flushDiskType: 'SYNC_FLUSH',
     },
   };
 }
@@ -61,10 +65,13 @@ export const FAILOVER_TIMES: { readonly controller: SettingTexts; readonly broke
  */
 export function weakenedSettings(replicas: number, given: SettingTexts): string[] {
   const { broker, controllers } = replicaSettings({ controllers: [''], replicas });
-  const safe = { ...controllers[0], ...broker };
+  const safe = { ...SAFE_DEFAULTS, ...controllers[0], ...broker };
   const warnings = Object.entries(given)
     .filter(([key, value]) => Object.hasOwn(safe, key) && safe[key] !== value)
     .map(([key, value]) => `${key}=${value} replaces ${safe[key]}, one of the settings with which nothing is lost`);
+  if (given['inSyncReplicas'] !== undefined && given['allAckInSyncStateSet'] === undefined) {
+    warnings.push('inSyncReplicas turns allAckInSyncStateSet off, one of the settings with which nothing is lost');
+  }
   if (replicas === 1) warnings.push('there is only one replica, so messages are lost if its disk fails');
   if (replicas === 2 && given['minInSyncReplicas'] !== '1') {
     warnings.push('a group of two refuses sends while one of them is unavailable');

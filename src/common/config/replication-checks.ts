@@ -24,7 +24,4 @@ export function checkReplication(settings: Settings): void {
   if (!isSlaveRole(role) && settings.number('brokerId') !== 0) {
     settings.warnings.push(`${named('brokerId')} is ignored: a master's id is 0. A slave needs brokerRole=SLAVE`);
   }
-  if (role === 'SYNC_MASTER' && settings.number('inSyncReplicas') <= 1) {
-    settings.warnings.push(`${named('brokerRole')} waits for no slave unless inSyncReplicas is 2 or more`);
-  }
 }

@@ -71,15 +71,16 @@ export const FILES = {
   // What is durable.
   flushDiskType: {
     type: ['ASYNC_FLUSH', 'SYNC_FLUSH'],
-    default: 'ASYNC_FLUSH',
+    default: 'SYNC_FLUSH',
+    rocketmq: 'ASYNC_FLUSH',
     important: true,
-    text: 'When a producer gets its answer. ASYNC_FLUSH answers when the message is written, which is faster, but a power failure can lose the last messages. SYNC_FLUSH answers when the message is flushed to disk.',
+    text: 'When a producer gets its answer. SYNC_FLUSH answers when the message is flushed to disk. ASYNC_FLUSH answers when the message is written, which is faster, but a power failure can lose the last messages.',
   },
   brokerRole: {
     type: ['ASYNC_MASTER', 'SYNC_MASTER', 'SLAVE'],
     default: 'ASYNC_MASTER',
     important: true,
-    text: 'Role of this broker. A SLAVE copies the master of the same brokerName. A SYNC_MASTER answers a send when inSyncReplicas brokers have it; an ASYNC_MASTER waits for no slave. Naming a role opens haListenPort.',
+    text: 'Role of this broker. A SLAVE copies the master of the same brokerName. A SYNC_MASTER answers a send when one slave has it, or as many brokers as inSyncReplicas says; an ASYNC_MASTER waits for no slave. Naming a role opens haListenPort.',
   },
   flushIntervalCommitLog: {
     type: 'int',

@@ -130,7 +130,7 @@ export const REPLICATION = {
     unit: 'replicas',
     important: true,
     live: true,
-    text: 'With brokerRole SYNC_MASTER: number of brokers that must have a message before the producer gets its answer, the master included.',
+    text: 'With brokerRole SYNC_MASTER: number of brokers that must have a message before the producer gets its answer, the master included. Unless it is set, a SYNC_MASTER uses 2, and a group under a controller uses allAckInSyncStateSet.',
   },
   minInSyncReplicas: {
     type: 'int',
@@ -145,7 +145,7 @@ export const REPLICATION = {
     default: false,
     important: true,
     live: true,
-    text: 'With a controller: whether all up-to-date replicas must have a message before the producer gets its answer.',
+    text: 'With a controller: whether all up-to-date replicas must have a message before the producer gets its answer. Under a controller it is true, unless it or inSyncReplicas is set.',
   },
   enableAutoInSyncReplicas: {
     type: 'bool',

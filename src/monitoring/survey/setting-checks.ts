@@ -2,7 +2,7 @@
 // changed on RocketMQ's broker or an early Gantry. So a failover, as in an upgrade, can change a value.
 
 import type { Finding } from '../../broker/index.ts';
-import { BROKER_TABLES, MACHINE_SETTINGS } from '../../common/config/index.ts';
+import { BROKER_TABLES, MACHINE_SETTINGS, type Setting } from '../../common/config/index.ts';
 import { advertised, type MemberState } from './survey.ts';
 
 /** These decide who is let in, and which stored messages are delivered and when. A member's file is not replicated. */
@@ -48,10 +48,10 @@ export function* differingSettings(present: readonly MemberState[]): Iterable<Fi
     const { key: setting } = row;
     if (!row.live || row.secret || MACHINE_SETTINGS.includes(setting) || SHARED_SETTINGS.includes(setting)) continue;
     const members = present.filter(({ settings }) => settings.has(setting));
-    const chosen = members.map(({ report, settings }) => {
-      const value = settings.get(setting);
-      const usual = report === undefined ? (row.rocketmq ?? row.default) : row.default;
-      return plain(value) === plain(usual) ? plain(row.default) : plain(value);
+    if (new Set(members.map(({ settings }) => plain(settings.get(setting)))).size < 2) continue;
+    const chosen = members.map((member) => {
+      const value = plain(member.settings.get(setting));
+      return value === plain(usualValue(row, member)) ? plain(row.default) : value;
     });
     if (new Set(chosen).size < 2) continue;
     const values = valuesOf(setting, members);
@@ -64,6 +64,13 @@ export function* differingSettings(present: readonly MemberState[]): Iterable<Fi
       advice: `Run "gantry config set ${setting} VALUE -b ADDRESS" for the master, and for each member that still differs then.`,
     };
   }
+}
+
+/** Returns the value that a member has if nobody has set it. That of inSyncReplicas depends on its role. */
+function usualValue(row: Setting, { report, settings }: MemberState): unknown {
+  if (report === undefined) return row.rocketmq ?? row.default;
+  const isElected = ['enableControllerMode', 'enableDLegerCommitLog'].some((key) => settings.get(key) === 'true');
+  return row.key === 'inSyncReplicas' && settings.get('brokerRole') === 'SYNC_MASTER' && !isElected ? 2 : row.default;
 }
 
 /** Java writes 1 as 1.0 if the setting is a fraction. */

@@ -10,6 +10,7 @@ import {
   type Override,
   readNamesrvSettings,
   replicaSettings,
+  SAFE_DEFAULTS,
   type Settings,
   type SettingTexts,
   TLS_SETTINGS,
@@ -111,15 +112,15 @@ export async function planReplicas(
   const groups = brokers.map((broker) =>
     Array.from({ length: replicas }, (_, at) => replicaOf(broker, at, settings, store)),
   );
-  const safe = replicaSettings({ controllers: [], replicas }).broker;
-  const given = Object.keys(safe).filter((key) => settings.isGiven(key) && isChoice(key));
+  const safe = { ...SAFE_DEFAULTS, ...replicaSettings({ controllers: [], replicas }).broker };
+  const given = [...Object.keys(safe), 'inSyncReplicas'].filter((key) => settings.isGiven(key) && isChoice(key));
   const warnings = weakenedSettings(replicas, Object.fromEntries(given.map((key) => [key, `${settings.value(key)}`])));
   return { groups, replicas, controllerPort, store, settings, warnings };
 }
 
 /**
  * Whether the user's file may override this setting of `replicaSettings`. It may override those about safety, such as
- * flushDiskType, but not those that define the group.
+ * minInSyncReplicas, but not those that define the group.
  */
 function isChoice(key: string): boolean {
   return !['enableControllerMode', 'controllerAddr', 'totalReplicas'].includes(key);
