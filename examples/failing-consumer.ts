@@ -1,7 +1,9 @@
 // A consumer that fails on every message. The broker retries a message once, through the topic %RETRY%GID_failing,
-// and then stores it in %DLQ%GID_failing. The program ends after the first failed retry.
+// and then stores it in %DLQ%GID_failing. The program ends after the first failed retry. The group stays, so that you can
+// look at both topics. Delete it afterwards, since the broker keeps its unread messages until then.
 //
 //   node dist/examples/failing-consumer.js [topic]
+//   gantry groups delete GID_failing
 
 import { PushConsumer } from 'gantry/client';
 
@@ -13,7 +15,6 @@ const wasRetried = new Promise<void>((resolve) => {
 const consumer = new PushConsumer({
   namesrvAddr: process.env['NAMESRV_ADDR'] ?? '127.0.0.1:9876',
   group: 'GID_failing',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
   maxReconsumeTimes: 1,
   retryDelayMs: () => 1000,
   listener: async (messages) => {

@@ -4,12 +4,12 @@
 //   node dist/examples/orderly-consumer.js [topic] [tags]
 
 import { PushConsumer } from 'gantry/client';
+import { deleteUnusedGroup } from './delete-group.ts';
 
 const topic = process.argv[2] ?? 'example';
 const consumer = new PushConsumer({
   namesrvAddr: process.env['NAMESRV_ADDR'] ?? '127.0.0.1:9876',
   group: 'GID_example_orderly',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
   maxReconsumeTimes: 16,
   orderlyListener: async ([message]) => {
     console.log(`${message!.queue.queueId}:${message!.queueOffset} ${message!.text()}`);
@@ -21,6 +21,7 @@ consumer.subscribe(topic, process.argv[3] ?? '*');
 await consumer.start();
 console.log(`consuming ${topic} in order: ${consumer.assignment.length} queues`);
 
-process.once('SIGINT', () => {
-  void consumer.close();
+process.once('SIGINT', async () => {
+  await consumer.close();
+  await deleteUnusedGroup(consumer.group);
 });

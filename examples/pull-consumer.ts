@@ -1,14 +1,15 @@
-// Reads all messages that a topic holds now, and stops. The group's position is saved, so a second run only finds new messages.
+// Reads all messages that a topic holds now, and stops. Each commit saves the group's position, so a program that keeps
+// its group only finds new messages in a second run.
 //
 //   node dist/examples/pull-consumer.js [topic]
 
 import { PullConsumer } from 'gantry/client';
+import { deleteUnusedGroup } from './delete-group.ts';
 
 const topic = process.argv[2] ?? 'example';
 const consumer = new PullConsumer({
   namesrvAddr: process.env['NAMESRV_ADDR'] ?? '127.0.0.1:9876',
   group: 'GID_example_reader',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
 });
 await consumer.start();
 
@@ -22,4 +23,5 @@ try {
   }
 } finally {
   await consumer.close();
+  await deleteUnusedGroup(consumer.group);
 }

@@ -3,12 +3,12 @@
 //   node dist/examples/push-consumer.js [topic] [tags]
 
 import { PushConsumer } from 'gantry/client';
+import { deleteUnusedGroup } from './delete-group.ts';
 
 const topic = process.argv[2] ?? 'example';
 const consumer = new PushConsumer({
   namesrvAddr: process.env['NAMESRV_ADDR'] ?? '127.0.0.1:9876',
   group: 'GID_example',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
   listener: async (messages) => {
     for (const message of messages) {
       console.log(`${message.queue.queueId}:${message.queueOffset} [${message.tags ?? ''}] ${message.text()}`);
@@ -21,6 +21,7 @@ consumer.subscribe(topic, process.argv[3] ?? '*');
 await consumer.start();
 console.log(`consuming ${topic}: ${consumer.assignment.length} queues`);
 
-process.once('SIGINT', () => {
-  void consumer.close();
+process.once('SIGINT', async () => {
+  await consumer.close();
+  await deleteUnusedGroup(consumer.group);
 });

@@ -3,6 +3,7 @@
 //   node dist/examples/request-reply.js [topic]
 
 import { Producer, PushConsumer } from 'gantry/client';
+import { deleteUnusedGroup } from './delete-group.ts';
 
 const topic = process.argv[2] ?? 'example-questions';
 const namesrvAddr = process.env['NAMESRV_ADDR'] ?? '127.0.0.1:9876';
@@ -28,5 +29,6 @@ try {
   console.log(`the answer: ${reply.text()}`);
 } finally {
   await consumer.close();
+  await deleteUnusedGroup(consumer.group);
   await producer.close();
 }

@@ -4,12 +4,12 @@
 //   node dist/examples/simple-consumer.js [topic]
 
 import { SimpleConsumer } from 'gantry/client';
+import { deleteUnusedGroup } from './delete-group.ts';
 
 const topic = process.argv[2] ?? 'example';
 const consumer = new SimpleConsumer({
   namesrvAddr: process.env['NAMESRV_ADDR'] ?? '127.0.0.1:9876',
   group: 'GID_example_simple',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
   awaitDurationMs: 3000,
 });
 await consumer.start();
@@ -28,4 +28,5 @@ try {
   }
 } finally {
   await consumer.close();
+  await deleteUnusedGroup(consumer.group);
 }
