@@ -54,7 +54,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ],
       [
         'RESPONSE',
-        'The peer has refused. In the client this is a `BrokerError` with `responseCode` and `remark`.',
+        'The peer has refused. In the client this is a `BrokerError` with `responseCode` and `remark`. A send that is stored, but could still be lost, gives a `NotDurableError`.',
         'See [response codes](#response-codes).',
       ],
       [
@@ -169,7 +169,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['LMQ_QUOTA_EXCEEDED', 'The broker has as many light queues as it may have.'],
     ],
   },
-  'Clients return 10, 11 and 12 as the `status` of a send, and throw no error. [The guarantees](../concepts/guarantees.md) and [replication](replication.md#what-send_ok-promises) say what such a message survives.',
+  "RocketMQ's clients return 10, 11 and 12 as the `status` of a send, and throw no error. Gantry's `Producer` rejects with a `NotDurableError`, whose `result` has that status. [The guarantees](../concepts/guarantees.md) and [replication](replication.md#what-send_ok-promises) say what such a message survives.",
   '### Consumers',
   {
     codes: ResponseCode,

@@ -444,6 +444,6 @@ test('settings: shown, changed in memory and in their file, refused', async () =
   assert.equal(context.config.autoCreateTopicEnable, false, 'all or none');
   assert.equal(runtime.dataVersion.counter, 1);
   const shown = await broker.ask(RequestCode.GET_BROKER_CONFIG);
-  assert.match(Buffer.from(shown.body).toString(), /^flushDiskType=ASYNC_FLUSH$/m);
+  assert.match(Buffer.from(shown.body).toString(), /^flushDiskType=SYNC_FLUSH$/m);
   assert.match(shown.ext['version']!, /^\{"counter":0,/);
 });

@@ -257,7 +257,7 @@ test('help has examples and the exit codes, and is answered on stdout with code 
 
 test('a command line that cannot be understood is one line, exit code 2, and names what is wrong', async () => {
   for (const [words, text] of [
-    [['consume', 'topic'], "gantry: required option '--group <group>' not specified; see --help\n"],
+    [['consume', 'topic', '--pop'], "gantry: --pop needs '--group <group>'; see --help\n"],
     [['consume', 'topic', '--grup', 'g'], "gantry: unknown option '--grup' (Did you mean --group?); see --help\n"],
     [['prodce', 'topic'], "gantry: unknown command 'prodce' (Did you mean produce?); see --help\n"],
     [['help', 'nope'], "gantry: unknown command 'nope'; see --help\n"],
@@ -268,7 +268,7 @@ test('a command line that cannot be understood is one line, exit code 2, and nam
     assert.equal(run.stderr, text);
     assert.equal(run.stdout, '');
   }
-  assert.match(await succeed(['consume', '--help']), /^Usage: gantry consume <topic> --group <group>/);
+  assert.match(await succeed(['consume', '--help']), /^Usage: gantry consume <topic> \[options]/);
 });
 
 test('a name server that is not there is one line with what to do', async () => {

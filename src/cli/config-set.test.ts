@@ -24,3 +24,33 @@ test('config set exits with 0 only if the value is in force, or if saving it was
   assert.match(ignored.stdout, /is saved, but has no effect in Gantry/);
   assert.equal(await run.stop(), 0);
 });
+
+for (const hasFile of [true, false]) {
+  test(`a default that is set counts as written, also after a restart ${hasFile ? 'with' : 'without'} a file`, async () => {
+    const file = `${base}/written.conf`;
+    writeFileSync(file, '');
+    const start = () =>
+      startServer(`${base}/written-${hasFile}`, ...(hasFile ? ['-c', file] : []), '--host', '127.0.0.1');
+    const written = async (namesrv: string): Promise<string[]> => {
+      const rows: Array<{ key: string; written: boolean }> = JSON.parse(
+        await succeed(['config', 'get', '--json', '-n', namesrv]),
+      );
+      return rows.filter((row) => row.written).map(({ key }) => key);
+    };
+    const first = await start();
+    const before = await written(first.namesrv);
+    assert.match(await succeed(['config', 'get', 'fileReservedTime', '-n', first.namesrv]), / default +72\n/);
+    await succeed(['config', 'set', 'fileReservedTime', '72', '-n', first.namesrv]);
+    assert.match(await succeed(['config', 'get', 'fileReservedTime', '-n', first.namesrv]), / written +72\n/);
+    assert.equal(await first.run.stop(), 0);
+    assert.doesNotMatch(first.run.stdout + first.run.stderr, /give up acknowledged/);
+
+    const second = await start();
+    assert.deepEqual(await written(second.namesrv), [...before, 'fileReservedTime'].sort());
+    assert.equal(await second.run.stop(), 0);
+    assert.match(
+      second.run.stdout + second.run.stderr,
+      /give up acknowledged messages: fileReservedTime=72 \([^)]*\)\n/,
+    );
+  });
+}

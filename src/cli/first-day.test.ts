@@ -54,10 +54,11 @@ describe('commands', { concurrency: 2 }, () => {
     assert.equal(await new Run(['produce', 'orders', 'x', '-n', namesrv], user('right')).end(), 0);
     for (const [more, environment] of [
       [[], {}],
-      [['--pop'], {}],
-      [[], user('wrong')],
+      [['--group', 'g'], {}],
+      [['--group', 'g', '--pop'], {}],
+      [['--group', 'g'], user('wrong')],
     ] as const) {
-      const consume = new Run(['consume', 'orders', '--group', 'g', '-n', namesrv, ...more], environment);
+      const consume = new Run(['consume', 'orders', '-n', namesrv, ...more], environment);
       assert.equal(await consume.end(), 1);
       assert.match(consume.stderr, /ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY\n$/);
     }

@@ -273,7 +273,7 @@ test('a master whose replicas confirm nothing is looked up again, even if the ro
   group.master.answer = ({ code }) =>
     code === RequestCode.SEND_MESSAGE_V2 ? { code: ResponseCode.FLUSH_SLAVE_TIMEOUT } : undefined;
   group.elect();
-  assert.equal(await send(), 'FLUSH_SLAVE_TIMEOUT');
+  await assert.rejects(send(), { name: 'NotDurableError', responseCode: ResponseCode.FLUSH_SLAVE_TIMEOUT });
   await group.pass(2000);
   assert.equal(await send(), 'SEND_OK');
 });

@@ -357,7 +357,9 @@ for (const delayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
   });
 
   test(`a drop says that an earlier kill repeats the message of a job that waits ${delayMs} ms`, async (t) => {
-    const { mq, send, stopWork, waiting, work } = await start(t, { config });
+    // An idle log is not synced then, so no offset is saved before the kill.
+    const storeConfig = { flushDiskType: 'ASYNC_FLUSH' } as const;
+    const { mq, send, stopWork, waiting, work } = await start(t, { config, storeConfig });
     await work('G', delayMs);
     await send('a bad');
     await waiting('G', 1);

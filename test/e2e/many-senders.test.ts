@@ -10,7 +10,8 @@ import { startBroker } from '../../src/testing/index.ts';
 const SENDERS = 200;
 
 test('in a turn with many senders each gets its own answer, and what was answered early can be read', async (t) => {
-  const broker = await startBroker();
+  // Only a send that waits for no sync can be answered within its turn.
+  const broker = await startBroker({ storeConfig: { flushDiskType: 'ASYNC_FLUSH' } });
   const port = Number(broker.address.split(':').at(-1));
   const peers = await Promise.all(Array.from({ length: SENDERS + 1 }, () => RawPeer.open(port)));
   t.after(async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { readBrokerSettings, replicaSettings } from '../../common/config/index.ts';
+import { readBrokerSettings, replicaSettings, SAFE_DEFAULTS } from '../../common/config/index.ts';
 import { readSettingsFile } from '../../server/settings-file.ts';
 import { base, Run, succeed } from '../run.test.support.ts';
 import { type ClusterSpec, planCluster } from './cluster-plan.ts';
@@ -25,6 +25,12 @@ test('neighbours form groups, the first three machines hold the controllers, and
   assert.equal(brokers.map(({ settings }) => settings['brokerName']!.at(-1)).join(''), 'aaabbb');
   const safe = replicaSettings({ controllers: ['a1:9878', 'a2:9878', '[::1]:9878'], replicas: 3 });
   for (const { settings } of brokers) assert.deepEqual({ ...settings, ...safe.broker }, settings);
+  // A default that is written would count as the user's choice.
+  for (const { settings } of brokers)
+    assert.deepEqual(
+      Object.keys(SAFE_DEFAULTS).filter((key) => key in settings),
+      [],
+    );
   const selves = serversOf('namesrv', { hosts }).map(({ host, settings }) => host + settings['controllerDLegerSelfId']);
   assert.deepEqual(selves, ['a1n0', 'a2n1', '::1n2']);
 });
@@ -48,6 +54,7 @@ test('whatever weakens the cluster is said', () => {
   assert.equal(warnings({}), '');
   assert.match(warnings({ settings: { flushDiskType: 'ASYNC_FLUSH' } }), /replaces SYNC_FLUSH/);
   assert.match(warnings({ hosts: ['a1', 'a2'], replicas: 2 }), /group of two refuses.*\nno master is elected/);
+  assert.match(warnings({ settings: { inSyncReplicas: '2' } }), /turns allAckInSyncStateSet off/);
   assert.match(warnings({ replicas: 1 }), /only one replica/);
   assert.match(warnings({ secrets: undefined }), /--acl/);
   assert.match(warnings({ store: 'data', tls: './tls' }), /^--store data is relative.*\n--tls \.\/tls is relative/);

@@ -5,6 +5,7 @@ import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError } from '../connection/client-errors.ts';
 import { parseNamesrvAddr } from '../connection/client-options.ts';
 import { FakeCluster } from '../fake-cluster.test.support.ts';
+import { NotDurableError } from './not-durable-error.ts';
 import { Producer, type ProducerOptions, selectByShardingKey } from './producer.ts';
 
 async function start(
@@ -140,18 +141,32 @@ function javaHash(text: string): number {
   return hash;
 }
 
-test('statuses that mean "stored, but" are results', async (t) => {
-  const { cluster, producer } = await start(t, { T: 1 });
-  const seen: string[] = [];
-  for (const code of [10, 11, 12]) {
-    cluster.broker.answer = (request) =>
-      request.code === RequestCode.SEND_MESSAGE_V2
-        ? { code, ext: { msgId: 'X', queueId: 0, queueOffset: 5 } }
-        : undefined;
-    seen.push((await producer.send({ topic: 'T', body: 'x' })).status);
-  }
-  assert.deepEqual(seen, ['FLUSH_DISK_TIMEOUT', 'SLAVE_NOT_AVAILABLE', 'FLUSH_SLAVE_TIMEOUT']);
-});
+for (const status of ['FLUSH_DISK_TIMEOUT', 'SLAVE_NOT_AVAILABLE', 'FLUSH_SLAVE_TIMEOUT'] as const) {
+  test(`a send, a batch and a request reject on ${status}, with the result, and are not repeated`, async (t) => {
+    const { cluster, producer } = await start(t, { T: 1 });
+    let sends = 0;
+    cluster.broker.answer = ({ code }) => {
+      if (code !== RequestCode.SEND_MESSAGE_V2 && code !== RequestCode.SEND_BATCH_MESSAGE) return undefined;
+      sends++;
+      return { code: ResponseCode[status], ext: { msgId: 'X', queueId: 0, queueOffset: 5 } };
+    };
+    const message = { topic: 'T', body: 'x' };
+    for (const call of [
+      () => producer.send(message),
+      () => producer.sendBatch([message]),
+      () => producer.request(message),
+    ]) {
+      await assert.rejects(call, (error) => {
+        assert.ok(error instanceof NotDurableError);
+        const { code, responseCode, result } = error;
+        assert.deepEqual([code, responseCode], ['RESPONSE', ResponseCode[status]]);
+        assert.deepEqual([result.status, result.offsetMsgId, result.queueOffset], [status, 'X', 5]);
+        return true;
+      });
+    }
+    assert.equal(sends, 3);
+  });
+}
 
 test('GO_AWAY is followed by one send on a new connection', async (t) => {
   const { cluster, producer } = await start(t, { T: 1 });
@@ -171,7 +186,7 @@ test('a broker that comes back at another address is found by the next send', as
   assert.equal(cluster.broker.of(RequestCode.SEND_MESSAGE_V2).length, 1);
 });
 
-test('a send that is not stored safely is tried elsewhere only if the producer wants that, and is never an error', async (t) => {
+test('a send that is not stored safely is tried elsewhere only if the producer wants that', async (t) => {
   for (const retryAnotherBrokerWhenNotStoreOK of [false, true]) {
     const { cluster, producer } = await start(t, { T: 1 }, ['a', 'b'], { retryAnotherBrokerWhenNotStoreOK });
     const answers = [ResponseCode.SLAVE_NOT_AVAILABLE, ResponseCode.MESSAGE_ILLEGAL];
@@ -179,7 +194,7 @@ test('a send that is not stored safely is tried elsewhere only if the producer w
     for (const broker of cluster.brokers) {
       broker.answer = (request) => (request.code === RequestCode.SEND_MESSAGE_V2 ? { code: code() } : undefined);
     }
-    assert.equal((await producer.send({ topic: 'T', body: 'x' })).status, 'SLAVE_NOT_AVAILABLE');
+    await assert.rejects(producer.send({ topic: 'T', body: 'x' }), { responseCode: ResponseCode.SLAVE_NOT_AVAILABLE });
     const sends = cluster.brokers.map((broker) => broker.of(RequestCode.SEND_MESSAGE_V2).length);
     assert.deepEqual(sends.sort(), retryAnotherBrokerWhenNotStoreOK ? [1, 1] : [0, 1]);
   }

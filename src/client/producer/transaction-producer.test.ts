@@ -97,9 +97,16 @@ test('a transaction that throws is left open, and the error is told', async (t) 
 
 test('a half message that is not safe enough is rolled back, and its transaction is not run', async (t) => {
   const { cluster, producer } = await rig(t, {}, ResponseCode.FLUSH_DISK_TIMEOUT);
-  const result = await producer.sendInTransaction({ topic: 'T', body: 'x' }, () => assert.fail('it ran'));
-  assert.deepEqual([result.state, result.status], ['ROLLBACK_MESSAGE', 'FLUSH_DISK_TIMEOUT']);
-  await cluster.until('the verdict', () => verdicts(cluster)[0]?.ext['commitOrRollback'] === '12');
+  const work = t.mock.fn(async () => 'COMMIT_MESSAGE' as const);
+  const notDurable = { name: 'NotDurableError', responseCode: ResponseCode.FLUSH_DISK_TIMEOUT };
+  await assert.rejects(producer.sendInTransaction({ topic: 'T', body: 'x' }, work), notDurable);
+  await assert.rejects(producer.transact({ topic: 'T', body: 'x' }, work), notDurable);
+  await cluster.until('the verdicts', () => verdicts(cluster).length === 2);
+  assert.deepEqual(
+    verdicts(cluster).map(({ ext }) => ext['commitOrRollback']),
+    ['12', '12'],
+  );
+  assert.equal(work.mock.callCount(), 0);
 });
 
 test('a half message that is refused has no transaction and no verdict; a delayed one is not sent', async (t) => {

@@ -24,21 +24,21 @@ test('a live setting reaches config objects before listeners are called, once fo
 
 test('the remark names what counts from the next start, and what has no effect', () => {
   const settings = read();
-  const config = settings.follow({ flushDiskType: 'ASYNC_FLUSH' });
+  const config = settings.follow({ flushDiskType: 'SYNC_FLUSH' });
   assert.equal(
-    change(settings, 'flushDiskType=SYNC_FLUSH\nsendMessageThreadPoolNums=8\ntraceOn=false'),
+    change(settings, 'flushDiskType=ASYNC_FLUSH\nsendMessageThreadPoolNums=8\ntraceOn=false'),
     'saved for the next start: flushDiskType; without effect in Gantry: sendMessageThreadPoolNums',
   );
-  assert.deepEqual([config.flushDiskType, settings.value('flushDiskType')], ['ASYNC_FLUSH', 'ASYNC_FLUSH']);
-  assert.deepEqual(settings.saved(), { flushDiskType: 'SYNC_FLUSH' });
-  assert.equal(change(settings, 'flushDiskType=ASYNC_FLUSH'), undefined);
+  assert.deepEqual([config.flushDiskType, settings.value('flushDiskType')], ['SYNC_FLUSH', 'SYNC_FLUSH']);
+  assert.deepEqual(settings.saved(), { flushDiskType: 'ASYNC_FLUSH' });
+  assert.equal(change(settings, 'flushDiskType=SYNC_FLUSH'), undefined);
   assert.deepEqual(settings.saved(), {});
 });
 
 test('the remark names an option that overrides the saved value, and new warnings of a start', () => {
   const settings = readBrokerSettings({ overrides: [{ key: 'listenPort', value: '1', from: '--port' }] });
   assert.match(change(settings, 'listenPort=2')!, /overridden at a start with the same options: listenPort \(--port\)/);
-  assert.match(change(settings, 'brokerRole=SYNC_MASTER')!, /waits for no slave/);
+  assert.match(change(settings, 'brokerId=3')!, /brokerId=3 .* is ignored/);
 });
 
 test('a change is refused if the running server or its next start would not pass the checks of a start', () => {

@@ -24,7 +24,7 @@ function refusal(text: string, code: keyof typeof ErrorCode): string {
 test('an empty file gives the defaults, and where they come from', () => {
   const settings = read('');
   assert.equal(settings.value('listenPort'), 10_911);
-  assert.equal(settings.value('flushDiskType'), 'ASYNC_FLUSH');
+  assert.equal(settings.value('flushDiskType'), 'SYNC_FLUSH');
   assert.equal(settings.text('storePathRootDir'), undefined);
   assert.equal(settings.origin('listenPort'), 'default');
   assert.deepEqual(settings.warnings, []);
@@ -128,7 +128,7 @@ test('a setting that decides who may write, who may connect, what is durable or 
 });
 
 test('settings of a group that contradict each other are named', () => {
-  assert.match(read('brokerRole=SYNC_MASTER').warnings.join(), /brokerRole=SYNC_MASTER .* waits for no slave/);
+  assert.deepEqual(read('brokerRole=SYNC_MASTER').warnings, []);
   assert.deepEqual(read('brokerRole=SLAVE\nbrokerId=1').warnings, []);
   assert.match(refusal('brokerRole=SLAVE', 'CONFIG_VALUE'), /needs a brokerId of 1 or more/);
   assert.match(refusal('enableControllerMode=true', 'CONFIG_VALUE'), /needs controllerAddr/);

@@ -273,3 +273,13 @@ test('a costly snapshot is shared, and kept in proportion to its cost', async ()
   clock.advance(1);
   assert.equal(await cached.get(), 2);
 });
+
+test('a send that could still be lost is reported as a failure', async (t) => {
+  const { mq, api } = await world(t);
+  await api.logIn();
+  brokerOf(mq).internals.store.replication.needed = 1;
+  await assert.rejects(
+    api.post('send', { topic, body: 'a' }),
+    /is stored, but could still be lost: SLAVE_NOT_AVAILABLE/,
+  );
+});

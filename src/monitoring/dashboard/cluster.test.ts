@@ -167,7 +167,8 @@ test('the roles move in a failover, and a copy that is cut off falls behind', as
 
   const slave = cluster.members.find(({ role }) => role === 'slave')!;
   cluster.partition(slave);
-  await cluster.publish(topic, { body: 'x'.repeat(1000), waitStoreMsgOK: false });
+  // The message is stored at once, but its answer waits for the slave, and may never come.
+  cluster.publish(topic, 'x'.repeat(1000)).catch(() => {});
   await until(async () => (await copies()).find(({ address }) => address === slave.address)!.behindBytes! > 1000);
 });
 

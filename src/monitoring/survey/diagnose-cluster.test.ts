@@ -8,6 +8,7 @@ import { BUILD, type ErrorDetail, FakeClock, GantryError, withDetail } from '../
 import { type Invoke, RequestCode } from '../../remoting/index.ts';
 import { diagnoseCluster } from './diagnose-cluster.ts';
 import { groupFindings } from './group-checks.ts';
+import { differingSettings } from './setting-checks.ts';
 import { type MemberState, type Survey, surveyCluster } from './survey.ts';
 
 const A = 'a:10911';
@@ -306,6 +307,20 @@ test('a live setting that only a Java master has is named before a failover chan
     'note transactionCheckMax',
     'warning fileReservedTime',
   ]);
+});
+
+test('a SYNC_MASTER that waits for one slave by default does not differ from that slave', async () => {
+  const cluster = new Scripted(CONTROLLED);
+  for (const address of [A, B]) cluster.reports[address] = () => ({ broker: {} });
+  const survey = await cluster.survey();
+  const differ = (ofMaster: string, ofSlave: string): boolean => {
+    const members = survey.members.map((one) => {
+      const [brokerRole, inSyncReplicas] = one.isMaster ? ['SYNC_MASTER', ofMaster] : ['SLAVE', ofSlave];
+      return { ...one, settings: new Map(Object.entries({ brokerRole, inSyncReplicas })) };
+    });
+    return [...differingSettings(members)].length > 0;
+  };
+  assert.deepEqual([differ('2', '1'), differ('2', '2'), differ('3', '1')], [false, false, true]);
 });
 
 test('two brokers with one address are both named, once for all name servers', async () => {

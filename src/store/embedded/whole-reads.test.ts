@@ -85,14 +85,16 @@ test('readByKey throws if the index is off or cannot be read', async (t) => {
   await assert.rejects(offsets(store.readByKey('t', 'k')), { code: 'IO' });
 });
 
+const SKIP = { onCorrupt: 'skip' } as const;
+
 for (const bad of [0, 50, 99]) {
-  test(`a read skips the corrupt message ${bad}, or throws at its place`, async (t) => {
+  test(`a read throws at the corrupt message ${bad}, unless it is told to skip it`, async (t) => {
     const { store, fs, places } = await events(t);
     flip(fs, FIRST_FILE, decodeOffsetMessageId(places[bad]!.id).offset + 90);
     for (const read of [store.read.bind(store, 't'), store.readByKey.bind(store, 't', 'k')]) {
-      assert.deepEqual(await offsets(read()), ALL.toSpliced(bad, 1));
+      assert.deepEqual(await offsets(read(SKIP)), ALL.toSpliced(bad, 1));
       const before: number[] = [];
-      await assert.rejects(offsets(read({ onCorrupt: 'throw' }), before), { code: 'STORE_DAMAGED' });
+      await assert.rejects(offsets(read(), before), { code: 'STORE_DAMAGED' });
       assert.deepEqual(before, ALL.slice(0, bad));
     }
   });
@@ -103,8 +105,8 @@ test('with forceVerifyPropCRC, no read returns a message whose header or propert
   // This is the last letter of the key "few".
   flip(fs, FIRST_FILE, decodeOffsetMessageId(places[50]!.id).offset + 106);
   for (const read of [store.read.bind(store, 't'), store.readByKey.bind(store, 't', 'k')]) {
-    assert.deepEqual(await offsets(read()), ALL.toSpliced(50, 1));
-    await assert.rejects(offsets(read({ onCorrupt: 'throw' })), { code: 'STORE_DAMAGED' });
+    assert.deepEqual(await offsets(read(SKIP)), ALL.toSpliced(50, 1));
+    await assert.rejects(offsets(read()), { code: 'STORE_DAMAGED' });
   }
   assert.equal(await store.findById(places[50]!.id), undefined);
   assert.equal((await store.findByKey('t', 'k')).length, 63);
@@ -115,7 +117,7 @@ test('a corrupt queue offset in a record hides no later message, and is reported
   for (const byte of [25, 27]) {
     const { store, fs, places } = await events(t);
     flip(fs, FIRST_FILE, decodeOffsetMessageId(places[50]!.id).offset + byte);
-    assert.deepEqual((await offsets(store.read('t'))).toSpliced(50, 1), ALL.toSpliced(50, 1));
+    assert.deepEqual((await offsets(store.read('t', SKIP))).toSpliced(50, 1), ALL.toSpliced(50, 1));
     await assert.rejects(offsets(store.read('t', { onCorrupt: 'throw' })), /the message at offset 50 /);
   }
 });
@@ -144,8 +146,8 @@ test('a read throws at the placeholder of a message that was too short for its m
   deps.fs.removeTree('/s/consumequeue');
   const store = await Store.open('/s', { ...SMALL, gantryDamagedRecord: 'skip' }, deps);
   t.after(() => store.close());
-  assert.deepEqual(await offsets(store.read('t')), [0, 1, 2]);
-  await assert.rejects(offsets(store.read('t', { onCorrupt: 'throw' })), /the message at offset 1 /);
+  assert.deepEqual(await offsets(store.read('t', SKIP)), [0, 1, 2]);
+  await assert.rejects(offsets(store.read('t')), /the message at offset 1 /);
 });
 
 test('a read goes on after messages that expire while it waits for the disk', async (t) => {

@@ -6,7 +6,7 @@ import { RecordView } from '../../message/index.ts';
 import { Bench } from '../derived/consume-queue/queue-stores.test.support.ts';
 
 async function withPool(): Promise<Bench> {
-  const bench = new Bench(1000, { transientStorePoolEnable: true });
+  const bench = new Bench(1000, { flushDiskType: 'ASYNC_FLUSH', transientStorePoolEnable: true });
   await bench.open();
   return bench;
 }

@@ -126,9 +126,11 @@ test('a lite topic that a send makes while its parent is being deleted goes with
   const hold = world.broker.fs.hold('sync', 'commitlog');
   const gone = world.broker.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'P' });
   for (let turn = 0; turn < 4; turn++) await Promise.resolve();
-  const sent = await world.send('b', 'b0');
+  const { wrote } = world.broker.context.store.watermarks;
+  const sent = world.send('b', 'b0');
+  while (world.broker.context.store.watermarks.wrote === wrote) await new Promise(setImmediate);
   hold.end();
-  assert.deepEqual([sent.code, (await gone).code], [0, 0]);
+  assert.deepEqual([(await sent).code, (await gone).code], [0, 0]);
   assert.equal(lite.lifecycle.lightQueues, 0);
 });
 

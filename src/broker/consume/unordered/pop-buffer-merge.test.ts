@@ -2,14 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
 import { PopBroker } from '../pop/pop-broker.test.support.ts';
 
 const bodies = (popped: ReadonlyArray<{ body: string }>): string[] => popped.map(({ body }) => body);
 
-async function open(broker: Partial<BrokerConfig> = {}): Promise<PopBroker> {
-  const w = await PopBroker.open({ broker: { enablePopBufferMerge: true, ...broker } });
+async function open(broker: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}): Promise<PopBroker> {
+  const w = await PopBroker.open({ broker: { enablePopBufferMerge: true, ...broker }, store });
   await w.send(numbered(6));
   return w;
 }
@@ -45,7 +46,8 @@ test('offsets move in the order of the pops', async () => {
 
 for (const batch of [false, true]) {
   test(`what stays too long is stored with its acknowledgements, ${batch ? 'in one record' : 'one by one'}`, async () => {
-    const w = await open({ enablePopBatchAck: batch });
+    // The saved offset waits for a sync, which comes late only in this mode.
+    const w = await open({ enablePopBatchAck: batch }, { flushDiskType: 'ASYNC_FLUSH' });
     const { popped, ext } = await w.pop({ maxMsgNums: 4 });
     await w.ackTogether([popped[1]!, popped[3]!]);
     await w.pass(9800);

@@ -15,6 +15,7 @@ test('an exhausted transient store pool is answered as RocketMQ does, with code 
         mappedFileSizeCommitLog: 64 * 1024,
         maxHashSlotNum: 100,
         maxIndexNum: 400,
+        flushDiskType: 'ASYNC_FLUSH',
         transientStorePoolEnable: true,
         transientStorePoolSize: 2,
         fastFailIfNoBufferInStorePool,

@@ -214,16 +214,19 @@ test('a waiting pull goes on when the other member leaves, and a little after it
   }
 });
 
-test('by default, the messages of other members are protected for 15 minutes', async () => {
+test('by default, the messages of other members wait without a limit', async () => {
   const w = serve(await PopBroker.open({ broker: { channelExpiredTimeout: 3_600_000 } }));
   const member = await Member.join(w, 'a');
-  await Member.join(w, 'b');
+  const other = await Member.join(w, 'b');
   await member.pull(0);
   await send(w, 'b0 a1');
-  await w.pass(15 * 60_000 - 1000, 10_000);
+  await w.pass(50 * 60_000, 10_000);
   assert.deepEqual(await member.read(0), ['', 0]);
-  await w.pass(1000, 1000);
-  assert.deepEqual(await member.read(0), ['a1', 2]);
+  const groups = await groupSnapshots(w.context, 'G');
+  assert.deepEqual(groups[0]!.topics[0]!.difference, { protectedMs: -1, skipped: 0 });
+  const advice = diagnose(await brokerSnapshot(w.context), groups).map((finding) => finding.advice);
+  assert.match(advice.join(), /same subscription\. Until then, the broker keeps messages/);
+  assert.deepEqual(await other.read(0), ['b0', 1]);
 });
 
 test('after the grace period, messages are skipped, counted once, and logged', async () => {

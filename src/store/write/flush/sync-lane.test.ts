@@ -79,7 +79,7 @@ test('each store with sync flush has a lane for its log alone, one sync at a tim
 test('with asynchronous flush there is none', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'gantry-lanes-'));
   const { fs, lanes } = watched();
-  const store = await open(folder, fs);
+  const store = await open(folder, fs, { flushDiskType: 'ASYNC_FLUSH' });
   assert.equal(await send(store), PutMessageStatus.PUT_OK);
   await store.close();
   assert.equal(lanes.length, 0);

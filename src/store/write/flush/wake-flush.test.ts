@@ -11,7 +11,7 @@ async function flushedWithoutTime(config: object): Promise<number> {
   const clock = new FakeClock();
   const fs = new MemoryFileSystem({ clock });
   const store = await MessageStore.open(
-    { storePathRootDir: '/store', maxHashSlotNum: 16, maxIndexNum: 64, ...config },
+    { storePathRootDir: '/store', flushDiskType: 'ASYNC_FLUSH', maxHashSlotNum: 16, maxIndexNum: 64, ...config },
     { fs, clock },
   );
   const put = new PutResult();

@@ -42,7 +42,7 @@ export async function controlledGroup(
   });
   t.after(() => controller.stop());
   return async (before) => {
-    const store = { enableControllerMode: true, allAckInSyncStateSet: true, minInSyncReplicas: 2, ...settings };
+    const store = { enableControllerMode: true, minInSyncReplicas: 2, ...settings };
     const broker = await group.start({ controllerAddr: controller.address, slaveReadEnable: false }, store, before);
     await group.until(() => broker.internals.role.isOnline);
     return broker;

@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
+import { PutResult } from '../../../../store/index.ts';
+import { putRequest } from '../../../../store/write/put/put-request.test.support.ts';
 import type { Broker } from '../../../broker.ts';
 import { controlledGroup, controlledPair } from '../handover/elected.test.support.ts';
 import { Group, stored, TOPIC } from './group.test.support.ts';
@@ -13,7 +15,13 @@ test('an empty replica joins a master that holds unconfirmed messages and a dele
   const group = new Group(t);
   const start = await controlledGroup(t, group);
   const master = await start();
-  for (const topic of ['Gone', TOPIC]) await group.send(master, { WAIT: 'false' }, topic);
+  for (const topic of ['Gone', TOPIC]) {
+    // The send is refused, but makes the topic. The put stands for a send whose replicas went away meanwhile.
+    await group.send(master, {}, topic);
+    const put = putRequest(topic, Buffer.from('body'));
+    put.waitStoreMsgOK = false;
+    master.internals.store.put(put, new PutResult());
+  }
   // This stands for replicas that go away just after they have confirmed the record ahead of the deletion.
   t.mock.method(master.internals.state, 'journalFirst', async () => {});
   await group.ask(master, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' });

@@ -50,7 +50,6 @@ const SMALL: Partial<MessageStoreConfig> = {
   compactionCqMappedFileSize: 4600,
   maxHashSlotNum: 100,
   maxIndexNum: 400,
-  flushDiskType: 'SYNC_FLUSH',
   syncFlushTimeout: LIMIT_MS,
   slaveTimeout: LIMIT_MS,
   messageDelayLevel: '1h 2h',

@@ -13,7 +13,7 @@ function start(saved: Map<string, JsonObject>, copyId: string | undefined, inFil
 function startWith(
   saved: Map<string, JsonObject>,
   { mayFileBeReset = false, ...given }: Partial<SettingDependencies> & { mayFileBeReset?: boolean },
-  inFile: string,
+  inFile: string | undefined,
   ...changes: string[]
 ) {
   let value = inFile;
@@ -26,8 +26,8 @@ function startWith(
     hasOwnFile: true,
     mayFileBeReset,
     knows: () => true,
-    value: () => value,
-    isGiven: () => true,
+    value: () => value ?? 'the default',
+    isGiven: () => value !== undefined,
     origin: () => 'the file',
     beforeChange: (given: typeof listener) => (listener = given),
     change: (body: Uint8Array) => set(Buffer.from(body).toString().trim().split('=')[1]!),
@@ -78,6 +78,12 @@ test('a change outlasts a deployment that writes a mounted file again, until tha
   assert.equal(mounted('1'), '2');
   mounted('2', '3');
   assert.deepEqual([mounted('1'), mounted('7'), mounted('1')], ['3', '7', '1']);
+});
+
+test('a default that was set stays written after a deployment has put the mounted file back', () => {
+  const saved = new Map<string, JsonObject>();
+  startWith(saved, { mayFileBeReset: true }, undefined, 'the default');
+  assert.equal(startWith(saved, { mayFileBeReset: true }, undefined), 'the default');
 });
 
 test('a former master saves an adopted value that a failed request has already put in force', () => {

@@ -1,8 +1,8 @@
 // Names the written settings by which a broker gives up acknowledged messages. People often copy them from RocketMQ's
 // sample files without meaning to, so every start says which are in force.
 
-import { isConfirmedByOthers, type MessageStore } from '../store/index.ts';
-import type { BrokerConfig } from './base/broker-config.ts';
+import { isConfirmedByOthers, type MessageStore } from '../../store/index.ts';
+import type { BrokerConfig } from './broker-config.ts';
 
 /** Returns the line for the log, or undefined if the broker gives up nothing. */
 export function lossySettingsText(
