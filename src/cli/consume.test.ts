@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { until } from '../common/until.test.support.ts';
 import { base, Run, startServer, succeed } from './run.test.support.ts';
@@ -20,7 +20,7 @@ test('without a group, consume prints all each time, and needs and leaves no gro
   }
   assert.equal(await gantry('groups', 'list', '--all'), groups);
   assert.equal(await run.stop(), 0);
-  assert.doesNotMatch(readFileSync(`${base}/look/config/consumerOffset.json`, 'utf8'), /orders@/);
+  assert.equal(existsSync(`${base}/look/config/consumerOffset.json`), false, 'an offset was saved');
 });
 
 test('a new group begins at the first message, and --from-now skips even a young queue', async () => {

@@ -1,5 +1,6 @@
 // `gantry consume TOPIC` prints messages, one a line. For a group, only what was printed counts as consumed.
 
+import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   ClientInstance,
@@ -93,9 +94,8 @@ async function look(topic: string, options: ConsumeOptions, interrupted: Promise
       for (const message of await reader.take(ROUTE_MS, Math.min(BATCH, count - printed), signal)) {
         if (signal.aborted) break;
         printed++;
-        const printing = print(message, options);
-        // A reader that has gone never takes the rest.
-        if (process.stdout.writableNeedDrain) await Promise.race([printing, interrupted]);
+        if (process.stdout.write(lineOf(message, options))) continue;
+        await once(process.stdout, 'drain', { signal }).catch(() => ending.abort());
       }
     }
   } finally {

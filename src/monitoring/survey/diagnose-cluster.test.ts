@@ -310,13 +310,13 @@ test('a live setting that only a Java master has is named before a failover chan
 });
 
 test('a SYNC_MASTER that waits for one slave by default does not differ from that slave', async () => {
-  const cluster = new Scripted(CONTROLLED);
-  for (const address of [A, B]) cluster.reports[address] = () => ({ broker: {} });
-  const survey = await cluster.survey();
+  const survey = await new Scripted(CONTROLLED).survey();
+  // Only Gantry's brokers have a report.
+  const report = {} as NonNullable<(typeof survey.members)[number]['report']>;
   const differ = (ofMaster: string, ofSlave: string): boolean => {
-    const members = survey.members.map((one) => {
-      const [brokerRole, inSyncReplicas] = one.isMaster ? ['SYNC_MASTER', ofMaster] : ['SLAVE', ofSlave];
-      return { ...one, settings: new Map(Object.entries({ brokerRole, inSyncReplicas })) };
+    const members = survey.members.map((one, at) => {
+      const [brokerRole, inSyncReplicas] = at === 0 ? ['SYNC_MASTER', ofMaster] : ['SLAVE', ofSlave];
+      return { ...one, report, settings: new Map(Object.entries({ brokerRole, inSyncReplicas })) };
     });
     return [...differingSettings(members)].length > 0;
   };

@@ -16,7 +16,8 @@ async function shown(group: Group, broker: Broker, key: string): Promise<[value:
 
 async function set(group: Group, broker: Broker, line: string): Promise<void> {
   const { code, remark } = await group.ask(broker, RequestCode.UPDATE_BROKER_CONFIG, {}, line);
-  assert.equal(code, ResponseCode.SUCCESS, String(remark));
+  // A master without its slave makes the change too, but says that it is not confirmed.
+  assert.ok(code === ResponseCode.SUCCESS || remark?.startsWith('the change is in force'), String(remark));
 }
 
 test('a SYNC_MASTER waits for one slave, and stores sends while that slave restarts', async (t) => {
