@@ -314,7 +314,7 @@ describe('what cannot be understood ends with exit code 2', { concurrency: 3 }, 
   for (const [args, culprit] of [
     [['strat'], /unknown command 'strat' \(Did you mean start\?\)/],
     [['start', '--prot', '1'], /unknown option '--prot'/],
-    [['consume', 'topic'], /--group/],
+    [['consume', 'topic', '--pop'], /--group/],
     [['consume', 'topic', '--group', 'g', '--count', '0'], /--count/],
     [['produce'], /'topic'/],
     [['start', '--log-level', 'loud'], /--log-level/],

@@ -250,7 +250,8 @@ follow('Replicas diverged', 'a slave that has messages which its master lacks', 
     await broker.until(/boot success|Ctrl-C stops it/);
     return broker;
   };
-  const asMaster = 'brokerRole=SYNC_MASTER';
+  // Logs diverge only if a master acknowledges without its slave.
+  const asMaster = 'brokerRole=ASYNC_MASTER';
   const asSlave = 'brokerRole=SLAVE\nbrokerId=1';
   book.use({ namesrvAddress });
   // The slave has served as master for a while, with the same first message.

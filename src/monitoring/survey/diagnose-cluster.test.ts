@@ -312,7 +312,7 @@ test('a live setting that only a Java master has is named before a failover chan
 test('a SYNC_MASTER that waits for one slave by default does not differ from that slave', async () => {
   const survey = await new Scripted(CONTROLLED).survey();
   // Only Gantry's brokers have a report.
-  const report = {} as NonNullable<(typeof survey.members)[number]['report']>;
+  const report = { broker: { address: A } } as NonNullable<(typeof survey.members)[number]['report']>;
   const differ = (ofMaster: string, ofSlave: string): boolean => {
     const members = survey.members.map((one, at) => {
       const [brokerRole, inSyncReplicas] = at === 0 ? ['SYNC_MASTER', ofMaster] : ['SLAVE', ofSlave];
