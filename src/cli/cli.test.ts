@@ -14,7 +14,7 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
     const store = `${base}/one`;
     const { run, namesrv } = await startServer(store);
     assert.match(run.stdout, /^Gantry \d+\.\d+\.\d+ is ready after/);
-    assert.match(run.stdout, new RegExp(`store +${store} \\(ASYNC_FLUSH\\)`));
+    assert.match(run.stdout, new RegExp(`store +${store} \\(SYNC_FLUSH\\)`));
     assert.match(run.stdout, /name server +(\S+)\n.*remoting +configure remoting clients .* with \1\n/s);
     assert.match(run.stdout, /^ +remoting .*^ +clients /ms, 'what a user must configure comes first');
     // Scripts find the two addresses by these words.
