@@ -77,7 +77,7 @@ test('pops from before the start do not count in what is in flight', async () =>
 });
 
 test('the offset that is saved waits until the check points of what was popped are synced', async () => {
-  const w = await PopBroker.open();
+  const w = await PopBroker.open({ store: { flushDiskType: 'ASYNC_FLUSH' } });
   await w.send(numbered(10));
   await w.pop({ maxMsgNums: 4 });
   // Everybody else sees the new offset at once.

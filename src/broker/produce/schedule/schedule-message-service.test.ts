@@ -384,7 +384,11 @@ test('delayed messages delivered again after restart: a kill repeats no more tha
 
 test('what the file says is never ahead of what is synced: no synced message is lost by power cuts', async () => {
   for (let seed = 1; seed <= seedCount(60); seed++) {
-    const w = new DelayBroker({ flushCommitLogThoroughInterval: 3000 }, { flushDelayOffsetInterval: 300 }, seed);
+    const w = new DelayBroker(
+      { flushDiskType: 'ASYNC_FLUSH', flushCommitLogThoroughInterval: 3000 },
+      { flushDelayOffsetInterval: 300 },
+      seed,
+    );
     await w.start();
     const sends = 5 + w.random.int(30);
     for (let i = 0; i < sends; i++) {
@@ -414,7 +418,11 @@ test('delay levels are numbers with s, m, h or d', () => {
 });
 
 test('a stop whose last sync fails saves no position of deliveries that are not on disk', async () => {
-  const w = await new DelayBroker({ flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 }).start();
+  const w = await new DelayBroker({
+    flushDiskType: 'ASYNC_FLUSH',
+    flushIntervalCommitLog: 100_000,
+    flushCommitLogThoroughInterval: 100_000,
+  }).start();
   for (let i = 0; i < 5; i++) await w.send(2, `m${i}`);
   await w.stop();
   await w.start();
@@ -447,7 +455,11 @@ test('a clock that steps back a little delivers no message before its time', asy
 });
 
 test('retention keeps a delayed message until its delivery is on disk', async () => {
-  const w = await new DelayBroker({ flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 }).start();
+  const w = await new DelayBroker({
+    flushDiskType: 'ASYNC_FLUSH',
+    flushIntervalCommitLog: 100_000,
+    flushCommitLogThoroughInterval: 100_000,
+  }).start();
   await w.send(1, 'm');
   await w.pass(2000);
   assert.deepEqual(await w.bodies(), ['m']);

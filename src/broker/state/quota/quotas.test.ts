@@ -130,6 +130,7 @@ test('delayed sends keep their order, and another topic on the connection passes
   const sends = Array.from({ length: 120 }, () => sender.ask({}, 'x', channel));
   void sender.ask({ b: 'U' }, 'x', channel);
   sender.endTurn();
+  await context.store.flushLog();
   await setImmediate();
   assert.deepEqual([storedIn('T'), storedIn('U')], [101, 1]);
   context.quotas.delete('Topic:*');

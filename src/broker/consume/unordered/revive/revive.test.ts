@@ -257,7 +257,9 @@ test('an orderly stop at any moment repeats nothing, whatever the order of the t
 test('a power cut before the log is flushed: the saved position is behind what was revived, which comes again', async (t) => {
   let lost = 0;
   for (let seed = 0; seed < 10; seed++) {
-    const w = await tenMessages(new ReviveBroker({}, { flushCommitLogThoroughInterval: 600_000 }, seed));
+    const w = await tenMessages(
+      new ReviveBroker({}, { flushDiskType: 'ASYNC_FLUSH', flushCommitLogThoroughInterval: 600_000 }, seed),
+    );
     await w.pop([0, 1]);
     while (w.position()[1] === 0) await w.pass(50, 50);
     // Everything except the retries is on disk.
