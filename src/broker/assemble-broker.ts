@@ -31,6 +31,7 @@ import { type IsGiven, refuseHalfChangedStore } from '../store/index.ts';
 import type { OpenTables } from '../store/tables/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
 import type { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
+import { lossySettingsText } from './base/lossy-settings.ts';
 import type { NameServers } from './base/name-servers.ts';
 import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
@@ -220,6 +221,9 @@ export async function assembleBroker(
   if (lowered > 0) store.lostEnd.note('truncation');
 
   context.state.load(hasTables);
+  // The state has brought back the settings that requests have written.
+  const lossy = lossySettingsText(shared, store);
+  if (lossy !== undefined) logger.info(lossy);
 
   undo.push(async () => (replication ?? ledger)?.close());
   const { namesrvAddrs: given = '', ownNamesrvAddr } = options;
