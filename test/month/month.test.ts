@@ -6,6 +6,8 @@ import { Month } from './month.ts';
 
 const asked = process.env['GANTRY_MONTH_SEED'];
 
+const trace = (line: string): void => console.log(`${(performance.now() / 1000).toFixed(1)} s  ${line}`);
+
 const SET_UPS = [
   { seed: 1, replicas: 1, hasRocksDb: false },
   { seed: 2, replicas: 1, hasRocksDb: true },
@@ -16,7 +18,7 @@ const SET_UPS = [
 for (const setUp of SET_UPS) {
   const where = `${setUp.replicas === 1 ? 'one broker' : 'three replicas'} with ${setUp.hasRocksDb ? 'RocksDB' : 'files'}`;
   test(`a month on a small disk loses no acknowledged message, and sends go on: ${where}`, async (t) => {
-    const month = await Month.start({ ...setUp, ...(asked && { seed: Number(asked), trace: console.log }) });
+    const month = await Month.start({ ...setUp, ...(asked && { seed: Number(asked), trace }) });
     t.after(() => month.stop());
     await month.run();
     t.diagnostic(`${month.model.acknowledgedCount} messages; copies: ${JSON.stringify(month.copies)}`);

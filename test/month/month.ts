@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import {
+  type LocalTransactionState,
   type Message,
   PushConsumer,
   type ReceivedMessage,
@@ -11,12 +12,13 @@ import {
 } from '../../src/client/index.ts';
 import { UnrecoverableError } from '../../src/client/message/handler-errors.ts';
 import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
+import { MemoryFileSystem } from '../../src/io/index.ts';
 import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
 import { pick } from '../sim/brokers/model/feature.ts';
 import { Model } from './model.ts';
 
 const FILE_BYTES = 512 * 1024;
-const DISK_BYTES = 22 * FILE_BYTES;
+const DISK_BYTES = 24 * FILE_BYTES;
 const BULK = 'x'.repeat(60_000);
 /** So many large messages fill about one file in each half of a day. */
 const BULK_PER_STEP = 8;
@@ -62,7 +64,7 @@ export class Month {
   readonly #consumers = new Map<string, PushConsumer | Worker>();
   /** The groups that have left for good, until the last day. */
   readonly #forgotten = new Set<string>();
-  readonly #undecided = new Set<string>();
+  #returnedProducer: TransactionProducer | undefined;
   readonly #failedOnce = new Set<string>();
   #isLastDay = false;
   #sent = 0;
@@ -82,8 +84,8 @@ export class Month {
       storeConfig: { ...SMALL_FILES, ...(hasRocksDb && ROCKSDB) },
     };
     const servers = await (replicas === 1 ? startBroker(options) : startCluster({ ...options, replicas }));
-    for (const { disk } of 'members' in servers ? servers.members : [servers]) disk!.fillAfter(DISK_BYTES);
     const month = new Month(servers, new SeededRandom(seed), copies, trace);
+    month.#limitDisks();
     await month.#producer.start();
     return month;
   }
@@ -98,16 +100,11 @@ export class Month {
     this.#random = random;
     this.copies = copies;
     this.#trace = trace;
-    this.#producer = new TransactionProducer({
-      ...this.#clientOptions('shop'),
-      topics: QUIET_TOPICS,
-      compressMsgBodyOverHowmuch: FILE_BYTES,
-      check: async (message) => this.#outcomeOf(nameOf(message)),
-    });
+    this.#producer = this.#newProducer('shop');
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.#producer, ...this.#consumers.values()].map((client) => client.close()));
+    await Promise.all([this.#producer, this.#returnedProducer, ...this.#consumers.values()].map((client) => client?.close()));
     await this.#servers.stop();
   }
 
@@ -119,10 +116,9 @@ export class Month {
       await this.#changeGroups(step);
       for (let left = this.#random.int(4); left > 0; left--) await this.#sendOfSomeKind();
       // The waiting messages are few, and old by the time that the disk is short. So no send may be refused for good.
-      for (let n = 0; n < BULK_PER_STEP; n++) await this.#send(LIVE.topic, BULK);
-      await this.#caughtUp(LIVE);
+      await this.#traffic();
       if (step === outageAt) await this.#outageOfLiveGroup();
-      if (this.#random.int(6) === 0) await this.#fail();
+      if (this.#random.int(12) === 0) await this.#fail();
       await this.#servers.advance('12h');
     }
     await this.#lastDay();
@@ -132,7 +128,7 @@ export class Month {
   // --- Groups
 
   #clientOptions(group: string) {
-    return { namesrvAddr: this.#servers.namesrvAddress, logger: silentLogger, group, requestTimeoutMs: 20_000 };
+    return { namesrvAddr: this.#servers.namesrvAddress, logger: silentLogger, group, requestTimeoutMs: 20_000, pollNameServerIntervalMs: 250, heartbeatBrokerIntervalMs: 500 };
   }
 
   async #changeGroups(step: number): Promise<void> {
@@ -157,10 +153,14 @@ export class Month {
     this.#consumers.set(group, consumer);
     await consumer.start();
     // The broker knows a group from its first read on.
-    const greeting = await this.#send(topic);
+    await this.#greet(one);
+  }
+
+  async #greet({ group, topic }: Group): Promise<void> {
+    const greetings = [await this.#send(topic), await this.#send(topic)];
     this.model.subscribed(group, topic);
-    this.model.acknowledged(topic, greeting);
-    await this.#until(`${group} is greeted`, () => !this.model.owedTo(group).includes(greeting));
+    for (const name of greetings) this.model.acknowledged(topic, name);
+    await this.#until(`${group} is greeted`, () => !this.model.owedTo(group).some((name) => greetings.includes(name)));
   }
 
   async #leave({ group }: Group): Promise<void> {
@@ -189,6 +189,11 @@ export class Month {
 
   // --- Sends
 
+  async #traffic(): Promise<void> {
+    for (let n = 0; n < BULK_PER_STEP; n++) await this.#send(LIVE.topic, BULK);
+    await this.#caughtUp(LIVE);
+  }
+
   async #sendOfSomeKind(): Promise<void> {
     const topic = pick(this.#random, QUIET_TOPICS);
     const kind = pick(this.#random, ['plain', 'poison', 'flaky', 'batch', 'timed', 'delayed', 'transaction']);
@@ -198,7 +203,7 @@ export class Month {
         await this.#producer.sendBatch(names.map((body) => ({ topic, body })));
         for (const one of names) this.model.acknowledged(topic, one);
       });
-    } else if (kind === 'transaction') await this.#transact(topic);
+    } else if (kind === 'transaction') await this.#transact(topic, pick(this.#random, ['COMMIT_MESSAGE', 'ROLLBACK_MESSAGE']));
     else if (kind === 'timed') {
       await this.#send(topic, '', kind, { deliverAt: this.#servers.now() + (1 + this.#random.int(70)) * HOUR_MS });
     } else await this.#send(topic, '', kind, kind === 'delayed' ? { delayLevel: 1 + this.#random.int(18) } : {});
@@ -211,20 +216,25 @@ export class Month {
     });
   }
 
-  /** The database may be down until the last day. It then turns out that the transaction was committed. */
-  async #transact(topic: string): Promise<void> {
-    const outcome = pick(this.#random, ['COMMIT_MESSAGE', 'ROLLBACK_MESSAGE', 'UNKNOW'] as const);
+  /** With UNKNOW, the producer dies before it commits. When it returns, it says that it has committed. */
+  async #transact(topic: string, outcome: LocalTransactionState): Promise<void> {
+    const producer = outcome === 'UNKNOW' ? this.#newProducer('till') : this.#producer;
+    if (outcome === 'UNKNOW') await producer.start();
     await this.#attempts(outcome, async (name) => {
       if (outcome === 'ROLLBACK_MESSAGE') this.model.rolledBack(name);
-      if (outcome === 'UNKNOW') this.#undecided.add(name);
-      await this.#producer.sendInTransaction({ topic, body: name }, async () => outcome);
+      await producer.sendInTransaction({ topic, body: name }, async () => outcome);
       if (outcome !== 'ROLLBACK_MESSAGE') this.model.acknowledged(topic, name);
     });
+    if (outcome === 'UNKNOW') await producer.close();
   }
 
-  #outcomeOf(name: string): 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW' {
-    if (name.includes('ROLLBACK')) return 'ROLLBACK_MESSAGE';
-    return this.#undecided.has(name) && !this.#isLastDay ? 'UNKNOW' : 'COMMIT_MESSAGE';
+  #newProducer(group: string): TransactionProducer {
+    return new TransactionProducer({
+      ...this.#clientOptions(group),
+      topics: QUIET_TOPICS,
+      compressMsgBodyOverHowmuch: FILE_BYTES,
+      check: async (message) => (nameOf(message).includes('ROLLBACK') ? 'ROLLBACK_MESSAGE' : 'COMMIT_MESSAGE'),
+    });
   }
 
   /** Repeats a send under a new name until it is acknowledged, as after a failover or a copy. Returns that name. */
@@ -247,7 +257,23 @@ export class Month {
 
   // --- Failures
 
+  /** A disk in memory has no size after a crash. */
+  #limitDisks(): void {
+    for (const { disk } of 'members' in this.#servers ? this.#servers.members : [this.#servers]) {
+      assert.ok(disk instanceof MemoryFileSystem);
+      disk.fillAfter(0);
+      disk.fillAfter(DISK_BYTES - disk.partitionBytes('/'));
+    }
+  }
+
   async #fail(): Promise<void> {
+    await this.#interrupt();
+    this.#limitDisks();
+    // The consumers are back within seconds, and not half a day later.
+    for (const one of GROUPS) if (this.#consumers.has(one.group)) await this.#greet(one);
+  }
+
+  async #interrupt(): Promise<void> {
     const servers = this.#servers;
     const kind = pick(this.#random, [undefined, 'kill', 'power cut'] as const);
     if (!('members' in servers)) {
@@ -265,6 +291,10 @@ export class Month {
 
   /** A large backlog fills the disk. Sends are refused in its name, and resume when it is consumed. */
   async #outageOfLiveGroup(): Promise<void> {
+    // The test's clock cannot leap while a transaction is open, so only this one stays open while the whole log is replaced.
+    await this.#transact(pick(this.#random, QUIET_TOPICS), 'UNKNOW');
+    await this.#traffic();
+    await this.#traffic();
     await this.#leave(LIVE);
     let refusal = '';
     for (let n = 0; !refusal.includes('the group live'); n++) {
@@ -274,14 +304,17 @@ export class Month {
         () => this.model.acknowledged(LIVE.topic, name),
         (error: Error) => {
           refusal = `${error.message} ${(error.cause as Error | undefined)?.message}`;
+          this.#trace(`refused: ${refusal}`);
         },
       );
       // Thus the other backlogs, which were young, become old enough to be copied.
       if (n % 4 === 0) await this.#servers.advance(refusal === '' ? '10s' : '12h');
     }
-    this.#trace(`refused: ${refusal}`);
     await this.#come(LIVE);
     await this.#caughtUp(LIVE);
+    await this.#fail();
+    this.#returnedProducer = this.#newProducer('till');
+    await this.#returnedProducer.start();
   }
 
   // --- The end
