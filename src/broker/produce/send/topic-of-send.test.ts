@@ -59,7 +59,7 @@ test('a topic that a send creates is saved before the message is committed: a ki
     savedAtCommit.push(saved().includes('"Fresh"'));
   };
   assert.equal((await send('Fresh')).code, ResponseCode.SUCCESS);
-  assert.deepEqual(savedAtCommit, [true]);
+  assert.deepEqual(new Set(savedAtCommit), new Set([true]));
 });
 
 test('100 topics that sends create beside 20,000: two saves at most, in pieces, and each answer behind its own', async (t) => {

@@ -125,13 +125,13 @@ test('a rest saves up no more than the burst, which is its own or that of the de
 });
 
 test('delayed sends keep their order, and another topic on the connection passes them', async (t) => {
-  const { context, run, sender, storedIn } = await open(t, { 'Topic:*': { sendMessages: 100 } });
+  const { broker, context, run, sender, storedIn } = await open(t, { 'Topic:*': { sendMessages: 100 } });
   const channel = new FakeChannel();
   const sends = Array.from({ length: 120 }, () => sender.ask({}, 'x', channel));
   void sender.ask({ b: 'U' }, 'x', channel);
   sender.endTurn();
-  await context.store.flushLog();
   await setImmediate();
+  await broker.dispatched();
   assert.deepEqual([storedIn('T'), storedIn('U')], [101, 1]);
   context.quotas.delete('Topic:*');
   sends.push(sender.ask({}, 'x', channel));
