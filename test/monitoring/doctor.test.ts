@@ -115,7 +115,8 @@ test('a broker with messages that wait as they should is healthy', async (t) => 
 });
 
 test('a sync that hangs, and then was slow', async (t) => {
-  const patient = await new Patient(t).start();
+  // No send notices it in this mode.
+  const patient = await new Patient(t).start({ flushDiskType: 'ASYNC_FLUSH' });
   await patient.send(1);
   const hold = patient.disk.hold('sync', 'commitlog');
   await patient.send(1, '', 64 * KIB);
