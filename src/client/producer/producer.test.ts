@@ -142,7 +142,7 @@ function javaHash(text: string): number {
 }
 
 for (const status of ['FLUSH_DISK_TIMEOUT', 'SLAVE_NOT_AVAILABLE', 'FLUSH_SLAVE_TIMEOUT'] as const) {
-  test(`a send, a batch and a request reject on ${status}, with the result, and are not repeated`, async (t) => {
+  test(`statuses that mean "stored, but" reject a send, a batch and a request, with the result: ${status}`, async (t) => {
     const { cluster, producer } = await start(t, { T: 1 });
     let sends = 0;
     cluster.broker.answer = ({ code }) => {
