@@ -22,7 +22,7 @@ const DISK_BYTES = 24 * FILE_BYTES;
 const BULK = 'x'.repeat(60_000);
 /** So many large messages fill about one file in each half of a day. */
 const BULK_PER_STEP = 8;
-const STEPS = 60;
+const STEPS = 48;
 const WAIT_MS = 60_000;
 
 const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
@@ -109,7 +109,7 @@ export class Month {
   }
 
   async run(): Promise<void> {
-    const outageAt = 30 + this.#random.int(20);
+    const outageAt = 30 + this.#random.int(15);
     await this.#come(LIVE);
     for (let step = 0; step < STEPS; step++) {
       this.#trace(`day ${step / 2}`);
@@ -291,6 +291,8 @@ export class Month {
 
   /** A large backlog fills the disk. Sends are refused in its name, and resume when it is consumed. */
   async #outageOfLiveGroup(): Promise<void> {
+    // The other backlogs become old enough to be copied.
+    await this.#servers.advance('150h');
     // The test's clock cannot leap while a transaction is open, so only this one stays open while the whole log is replaced.
     await this.#transact(pick(this.#random, QUIET_TOPICS), 'UNKNOW');
     await this.#traffic();
@@ -304,12 +306,11 @@ export class Month {
         () => this.model.acknowledged(LIVE.topic, name),
         (error: Error) => {
           refusal = `${error.message} ${(error.cause as Error | undefined)?.message}`;
-          this.#trace(`refused: ${refusal}`);
         },
       );
-      // Thus the other backlogs, which were young, become old enough to be copied.
-      if (n % 4 === 0) await this.#servers.advance(refusal === '' ? '10s' : '12h');
+      if (n % 4 === 0) await this.#servers.advance('10s');
     }
+    this.#trace(`refused: ${refusal}`);
     await this.#come(LIVE);
     await this.#caughtUp(LIVE);
     await this.#fail();

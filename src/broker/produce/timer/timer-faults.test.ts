@@ -41,7 +41,7 @@ test('what comes too late for its slot and could not be written is delivered aga
 test('a stop whose last sync fails saves no position of what is not on disk', async () => {
   const w = await new TimerBroker(
     {},
-    { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
+    { flushDiskType: 'ASYNC_FLUSH', flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
   ).start();
   const due = w.clock.now() + 3000;
   for (let i = 0; i < 5; i++) await w.at(due, `m${i}`);
@@ -231,7 +231,7 @@ test('a deleted topic keeps its figure while messages wait; a message with a del
 test('retention keeps a timer message until its delivery is on disk', async (t) => {
   const w = await new TimerBroker(
     {},
-    { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
+    { flushDiskType: 'ASYNC_FLUSH', flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
   ).start();
   const { timer, store } = w.broker.context;
   // The flush that the timer asks for is slow.

@@ -151,7 +151,7 @@ test('lost between two flushes: after kills and power cuts all that was synced a
     const random = new SeededRandom(seed);
     const w = new TimerBroker(
       { timerFlushIntervalMs: 200, mappedFileSizeTimerLog: 52 * 5 + 20, timerRollWindowSlot: 8 },
-      { flushCommitLogThoroughInterval: 1500, flushIntervalCommitLog: 100 },
+      { flushCommitLogThoroughInterval: 1500, flushDiskType: 'ASYNC_FLUSH', flushIntervalCommitLog: 100 },
       seed,
     );
     await w.start();

@@ -123,7 +123,7 @@ test('what is left for later is renewed when much has been scanned behind it', a
 test('a stop whose last sync fails saves no position of ends that are not on disk', async (t) => {
   const w = await new TransactionBroker(
     {},
-    { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
+    { flushDiskType: 'ASYNC_FLUSH', flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
   ).start();
   const { offsets, store, transactions } = w.broker.context;
   // The flush that the service asks for has not begun by the stop.
