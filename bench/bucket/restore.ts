@@ -42,7 +42,15 @@ const stayAlive = setInterval(() => {}, 1000);
 
 async function upload(store: MessageStore, bucket: Bucket): Promise<void> {
   const config = { brokerClusterName: 'c', brokerName: 'b', gantryBucketMaxLagMillis: 60_000, gantryBucketTakeOver: 0 };
-  const uploader = new Uploader({ ...deps, bucket, store, config, term: () => 0, tables: () => [], settings: {} });
+  const uploader = new Uploader({
+    ...deps,
+    bucket,
+    store,
+    config,
+    term: () => 0,
+    tables: () => [],
+    settings: () => ({}),
+  });
   uploader.start();
   do await uploader.uploadNow();
   while (uploader.status.behindBytes > 0);

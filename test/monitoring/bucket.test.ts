@@ -60,7 +60,7 @@ test('a request that hangs is named long before it times out, also on a quiet br
   const clock = new FakeClock();
   const bucket = new MemoryBucket();
   const { config, fs, random, store } = server.broker.internals;
-  const rest = { ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: {} };
+  const rest = { ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: () => ({}) };
   const uploader = new Uploader({ bucket, clock, config, fs, random, store, ...rest });
   const said = (lag = {}): string[] =>
     diagnose({ ...snapshot, bucket: { ...uploader.status, ...lag } })

@@ -66,7 +66,7 @@ export interface UploadDependencies extends DiskDependencies {
   tables(): Iterable<TableSource>;
   readonly compacted?: CompactedSource | undefined;
   /** `settings` and `entriesFrom` go into each manifest as they are. `Manifest` explains them. */
-  readonly settings: Readonly<Record<string, string>>;
+  settings(): Readonly<Record<string, string>>;
   readonly entriesFrom?: number | undefined;
   readonly sizes?: UploadSizes | undefined;
 }

@@ -170,7 +170,7 @@ export class Writer {
       restored,
       fileSize: store.config.mappedFileSizeCommitLog,
       entriesFrom: this.#deps.entriesFrom,
-      settings: this.#deps.settings,
+      settings: this.#deps.settings(),
       start: log.start,
       end: log.end,
       gaps: log.gaps,

@@ -69,7 +69,7 @@ export class Origin {
           read: () => (text ? Buffer.from(text) : undefined),
         }));
       },
-      settings: Object.fromEntries(Object.entries(SMALL).map(([key, value]) => [key, String(value)])),
+      settings: () => Object.fromEntries(Object.entries(SMALL).map(([key, value]) => [key, String(value)])),
       sizes: { logObjectBytes: 4096, smallBytes: 1, smallLogObjects: 1000, pageEntries: 4 },
     });
     uploader.start();

@@ -1,6 +1,6 @@
 // Chooses the settings with which the restored files are built. They must be the broker's, or it refuses the files.
 
-import { BROKER_TABLES, Settings } from '../../common/config/index.ts';
+import { BROKER_TABLES, EXPIRY_SETTINGS, Settings } from '../../common/config/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { defaultSettings, type StoreSettings } from '../../offline/index.ts';
 import type { Manifest } from '../format/index.ts';
@@ -46,6 +46,8 @@ export function settingsFor(
   if (store.enableDLegerCommitLog && !/^[\w.-]+$/.test(store.dLegerSelfId ?? '')) {
     throw new GantryError('CONFIG_VALUE', "this is the log of a DLedger group; name the member's broker.conf with -c");
   }
-  const needed = overrides.filter(({ key }) => key === 'brokerName' || settings.value(key) !== known.value(key));
+  const needed = overrides.filter(
+    ({ key }) => key === 'brokerName' || EXPIRY_SETTINGS.includes(key) || settings.value(key) !== known.value(key),
+  );
   return { store, needed: Object.fromEntries(needed.map(({ key, value }) => [key, value])) };
 }

@@ -8,11 +8,12 @@ export { shownValue } from './bucket-settings.ts';
 export { type Change, type ChangePlan, remarkOnPassing } from './change.ts';
 export { checkConfig } from './check-config.ts';
 export { type ConfigOf, defaultsOf, type FieldsOf } from './config-of.ts';
+export { EXPIRY_SETTINGS } from './expiry-settings.ts';
 export { MACHINE_SETTINGS } from './machine-settings.ts';
 export { NAMESRV_SETTINGS } from './namesrv-settings.ts';
 export { otherLimits } from './other-limits.ts';
 export { parsePeers } from './peers.ts';
-export { decodeProperties, editProperties, escapeValue, parseProperties } from './properties.ts';
+export { decodeProperties, editProperties, escapeValue, parseProperties, removeProperty } from './properties.ts';
 export { PROXY_SETTINGS } from './proxy-settings.ts';
 export { TLS_SETTINGS } from './remoting-settings.ts';
 export {

@@ -182,6 +182,13 @@ export function editProperties(text: string, key: string, value: string): string
   return lastEntry(edited, key)?.value === value ? edited : before + plain + after;
 }
 
+/** Returns the text without the key's entries. All of them go, because an earlier one would otherwise take effect. */
+export function removeProperty(text: string, key: string): string {
+  return parseProperties(text, 'the file')
+    .filter((entry) => entry.key === key)
+    .reduceRight((rest, { start, end }) => rest.slice(0, start) + rest.slice(end).replace(/^(\r\n?|\n)/, ''), text);
+}
+
 function lastEntry(text: string, key: string): PropertyEntry | undefined {
   return parseProperties(text, 'the file').findLast((entry) => entry.key === key);
 }

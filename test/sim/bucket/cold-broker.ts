@@ -101,7 +101,7 @@ export class ColdBroker {
       elections: () => disk.elections,
     };
     this.uploader = new Uploader({
-      ...{ ...common, bucket, sizes, config: this.config, settings: {} },
+      ...{ ...common, bucket, sizes, config: this.config, settings: () => ({}) },
       term: () => this.term ?? 0,
       tables: () => [],
       entriesFrom: disk.hasEntries ? 0 : undefined,

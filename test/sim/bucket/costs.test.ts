@@ -55,7 +55,7 @@ class Quiet {
       config: this.config,
       term: () => 0,
       tables: () => replica.tables(),
-      settings: {},
+      settings: () => ({}),
     });
     this.uploader.start();
   }

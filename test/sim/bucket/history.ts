@@ -158,7 +158,7 @@ class History {
       config,
       term: () => term,
       tables: () => replica.tables(),
-      settings: {},
+      settings: () => ({}),
       entriesFrom: this.#hasEntries ? 0 : undefined,
       sizes: this.#sizes,
     });

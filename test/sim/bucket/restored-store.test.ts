@@ -23,7 +23,7 @@ test('a store that an earlier version has restored asks again after the writer h
   const newStore = (root: string) => new Replica({ now: () => clock.now(), later: queueMicrotask }, root, false);
   const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis: 10_000, gantryBucketTakeOver: 0 };
   const start = async (store: Replica): Promise<Uploader> => {
-    const rest = { ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: {} };
+    const rest = { ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: () => ({}) };
     const uploader = new Uploader({ bucket, store, fs, clock, random, config, ...rest });
     uploader.start();
     await passUntil(() => uploader.status.state !== 'starting');
@@ -70,7 +70,7 @@ async function afterRestore(note: Partial<StoreNote> = {}, gantryBucketMaxLagMil
   const newStore = (root: string) => new Replica({ now: () => clock.now(), later: queueMicrotask }, root, false);
   const start = async (store: Replica, term = 0, gantryBucketTakeOver = 0): Promise<Uploader> => {
     const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis, gantryBucketTakeOver };
-    const rest = { ...onlyLogging(silentLogger), term: () => term, tables: () => [], settings: {} };
+    const rest = { ...onlyLogging(silentLogger), term: () => term, tables: () => [], settings: () => ({}) };
     const uploader = new Uploader({ bucket, store, fs, clock, random, config, ...rest });
     uploader.start();
     await passUntil(() => uploader.status.state !== 'starting');

@@ -13,7 +13,7 @@ test('a master whose claim was slow does not go on in the epoch of the manifest 
   const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis: 10_000, gantryBucketTakeOver: 0 };
   const start = (root: string, fraction: number): Uploader => {
     const uploader = new Uploader({
-      ...{ bucket, clock, config, ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: {} },
+      ...{ bucket, clock, config, ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: () => ({}) },
       store: new Replica({ now: () => clock.now(), later: queueMicrotask }, root, false),
       fs: new MemoryFileSystem({ clock }),
       random: { int: () => 0, fraction: () => fraction },

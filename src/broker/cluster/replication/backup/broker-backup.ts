@@ -12,7 +12,7 @@ import {
   type StoreNote,
 } from '../../../../bucket/index.ts';
 import { EpochFile, epochFilePath, type ReadOlder } from '../../../../cluster/replication/ha/index.ts';
-import { BROKER_SETTINGS, STORE_SETTINGS } from '../../../../common/config/index.ts';
+import { BROKER_SETTINGS, EXPIRY_SETTINGS, STORE_SETTINGS } from '../../../../common/config/index.ts';
 import {
   errorText,
   type FailStop,
@@ -58,8 +58,7 @@ const LAYOUT_SETTINGS = [
   'transRocksDBEnable',
   'popConsumerKVServiceInit',
   'popConsumerKVServiceEnable',
-  'fileReservedTime',
-  'gantryBucketReservedHours',
+  ...EXPIRY_SETTINGS,
 ];
 
 export class BrokerBackup {
@@ -101,7 +100,7 @@ export class BrokerBackup {
         Math.max(0, store.ledger?.endTerm ?? (store.config.enableControllerMode ? topics.dataVersion.stateVersion : 0)),
       tables: () => seal(deps.state.files()),
       compacted: compactedSource(store, topics),
-      settings: layoutSettings({ ...config, ...store.config }),
+      settings: () => layoutSettings({ ...config, ...store.config }, store.isGiven),
       entriesFrom: store.ledger?.entriesFrom,
     });
     role.addMasterDuty(this.uploader);
@@ -183,10 +182,15 @@ export function bucketOf(deps: Pick<Member, 'config' | 'fs' | 'peerClock' | 'ran
   return openBucket(config.gantryBucket, access, { fs, clock, random, logger, env: process.env });
 }
 
-/** Returns the layout settings that differ from their defaults. */
-function layoutSettings(values: Readonly<Record<string, unknown>>): Record<string, string> {
+/** Returns the layout settings that differ from their defaults, and the retention times that are written. */
+function layoutSettings(
+  values: Readonly<Record<string, unknown>>,
+  isGiven: (key: string) => boolean,
+): Record<string, string> {
   const rows = [...BROKER_SETTINGS.settings, ...STORE_SETTINGS.settings];
   const chosen = rows.filter(({ key, fixed }) => fixed || LAYOUT_SETTINGS.includes(key));
-  const changed = chosen.filter(({ key, default: initial }) => (values[key] ?? initial) !== initial);
+  const changed = chosen.filter(({ key, default: initial }) =>
+    EXPIRY_SETTINGS.includes(key) ? isGiven(key) : (values[key] ?? initial) !== initial,
+  );
   return Object.fromEntries(changed.map(({ key }) => [key, String(values[key])]));
 }

@@ -150,3 +150,21 @@ test('the original loses nothing to a rehearsal that has taken the backup over, 
   await world.freeze();
   assert.deepEqual([await world.numbers('T'), (await verifyBucket(world.bucket))!.problems], [range(0, 200), []]);
 });
+
+test('a restore names the retention times that are written, also with their defaults', async (t) => {
+  const world = await BucketBrokers.start(t);
+  await world.setTopic('T');
+  const named = async (): Promise<unknown[]> => {
+    await world.fill('T', 1);
+    await world.broker.internals.backup!.uploader.uploadNow();
+    const fs = new MemoryFileSystem({ clock: world.clock, directories: ['/store'] });
+    const deps = { fs, clock: world.clock, logger: world.group.logger };
+    const { settings } = await restoreStore(world.bucket, '/store', {}, deps);
+    return [settings['fileReservedTime'], settings['gantryBucketReservedHours']];
+  };
+  const lines = 'fileReservedTime=72\ngantryBucketReservedHours=168';
+  await world.group.ask(world.broker, RequestCode.UPDATE_BROKER_CONFIG, {}, lines);
+  assert.deepEqual(await named(), ['72', '168']);
+  await world.ask(RequestCode.UPDATE_BROKER_CONFIG, { gantryUnset: 'fileReservedTime' });
+  assert.deepEqual(await named(), [undefined, '168']);
+});
