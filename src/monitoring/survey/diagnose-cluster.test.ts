@@ -424,3 +424,22 @@ test("a Java member is named beside one of Gantry's, but not among its own kind"
     { addresses: B },
   );
 });
+
+test('a value that gives up messages is named if only some members have it written', async () => {
+  const survey = await new Scripted(CONTROLLED).survey();
+  const report = { broker: { address: A } } as NonNullable<(typeof survey.members)[number]['report']>;
+  const differ = (key: string, value: string, ofOthers: string[] | undefined): string[] => {
+    const members = survey.members.map((one, at) => {
+      const written = at === 0 ? [key] : ofOthers;
+      return { ...one, report, settings: new Map([[key, value]]), written: written && new Set(written) };
+    });
+    return [...differingSettings(members)].map(({ id, severity }) => `${severity} ${id}`);
+  };
+  const lossy = { fileReservedTime: '72', cleanFileForciblyEnable: 'true', transactionCheckMax: '15' };
+  for (const [key, value] of Object.entries(lossy)) {
+    assert.deepEqual(differ(key, value, []), ['warning live-settings-differ']);
+    assert.deepEqual([differ(key, value, [key]), differ(key, value, undefined)], [[], []]);
+  }
+  const harmless = { cleanFileForciblyEnable: 'false', gantryBucketReservedHours: '168', traceOn: 'true' };
+  for (const [key, value] of Object.entries(harmless)) assert.deepEqual(differ(key, value, []), []);
+});

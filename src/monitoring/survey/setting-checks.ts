@@ -28,6 +28,19 @@ const SHARED_SETTINGS = [
 /** A lower value removes messages. */
 const RETENTION_SETTINGS = ['fileReservedTime', 'gantryBucketReservedHours', 'gantryRetentionGraceHours'];
 
+/** These settings can have the same value on all members, and give up messages only where they are written. */
+const GIVES_UP: Readonly<Record<string, (value: string | undefined, group: readonly MemberState[]) => boolean>> = {
+  fileReservedTime: () => true,
+  gantryBucketReservedHours: (_, group) => group.some(({ settings }) => settings.get('gantryBucket')),
+  cleanFileForciblyEnable: (value) => value === 'true',
+  transactionCheckMax: () => true,
+  inSyncReplicas: (value, group) =>
+    Number(value) <= 1 &&
+    group.some(
+      ({ settings }) => settings.get('enableControllerMode') === 'true' || settings.get('brokerRole') === 'SYNC_MASTER',
+    ),
+};
+
 export function* differingSettings(present: readonly MemberState[]): Iterable<Finding> {
   const valuesOf = (setting: string, members: readonly MemberState[]): string =>
     members.map((member) => `"${member.settings.get(setting)}" on ${advertised(member)}`).join(', ');
@@ -48,12 +61,15 @@ export function* differingSettings(present: readonly MemberState[]): Iterable<Fi
     const { key: setting } = row;
     if (!row.live || row.secret || MACHINE_SETTINGS.includes(setting) || SHARED_SETTINGS.includes(setting)) continue;
     const members = present.filter(({ settings }) => settings.has(setting));
-    if (new Set(members.map(({ settings }) => plain(settings.get(setting)))).size < 2) continue;
+    const isSame = new Set(members.map(({ settings }) => plain(settings.get(setting)))).size < 2;
     const chosen = members.map((member) => {
       const value = plain(member.settings.get(setting));
       return value === plain(usualValue(row, member)) ? plain(row.default) : value;
     });
-    if (new Set(chosen).size < 2) continue;
+    if (isSame || new Set(chosen).size < 2) {
+      yield* partlyWritten(setting, members);
+      continue;
+    }
     const values = valuesOf(setting, members);
     const isRetention = RETENTION_SETTINGS.includes(setting);
     yield {
@@ -64,6 +80,22 @@ export function* differingSettings(present: readonly MemberState[]): Iterable<Fi
       advice: `Run "gantry config set ${setting} VALUE -b ADDRESS" for the master, and for each member that still differs then.`,
     };
   }
+}
+
+function* partlyWritten(setting: string, members: readonly MemberState[]): Iterable<Finding> {
+  const givingUp = members.filter(
+    ({ settings, written }) => written?.has(setting) && GIVES_UP[setting]?.(settings.get(setting), members),
+  );
+  const others = members.filter(({ written }) => written?.has(setting) === false);
+  if (givingUp.length === 0 || others.length === 0) return;
+  const values = `written on ${givingUp.map(advertised).join(', ')}, but not on ${others.map(advertised).join(', ')}`;
+  yield {
+    id: 'live-settings-differ',
+    severity: 'warning',
+    figures: { setting, values },
+    text: `${setting} is ${values}. It gives up messages only where it is written, so a failover changes what is kept.`,
+    advice: `To keep the messages, run "gantry config unset ${setting}". To give them up on all members, run "gantry config set ${setting} VALUE".`,
+  };
 }
 
 /** Returns the value that a member has if nobody has set it. That of inSyncReplicas depends on its role. */

@@ -51,6 +51,8 @@ export interface NameServerState extends Unanswered {
 export interface MemberState extends BrokerPlace, Reported {
   /** Empty if the broker has not answered. */
   readonly settings: ReadonlyMap<string, string>;
+  /** The settings that the user has written. It is undefined if the broker does not say. */
+  readonly written?: ReadonlySet<string> | undefined;
   readonly isMaster: boolean;
   /**
    * How many bytes a slave is short of the point where its master's log ended `CATCH_UP_MS` earlier. It is absent if
@@ -269,7 +271,7 @@ function placesIn(nameServers: readonly NameServerState[]): BrokerPlace[] {
 async function askMember(requests: AdminRequests, place: BrokerPlace): Promise<MemberState> {
   const { address } = place;
   try {
-    const settings = await requests.within(PROMPT_MS).settings(address);
+    const { values: settings, written } = await requests.within(PROMPT_MS).brokerSettings(address);
     const reported = await reportOf(requests, address);
     const own = reported.report?.broker;
     const state = {
@@ -277,6 +279,7 @@ async function askMember(requests: AdminRequests, place: BrokerPlace): Promise<M
       cluster: own?.cluster ?? settings.get('brokerClusterName') ?? place.cluster,
       brokerName: own?.name ?? settings.get('brokerName') ?? place.brokerName,
       settings,
+      written,
       isMaster: !isSlaveRole(own?.replication.role ?? settings.get('brokerRole')),
     };
     if (own === undefined || own.address === address) return state;
