@@ -51,7 +51,7 @@ export function checkTier(
       {
         id: ID,
         severity: 'note',
-        text: `Gantry reads the tier and adds nothing to it. Messages that are not in it yet stay for fileReservedTime, ${hours} hours.`,
+        text: `Gantry reads the tier and adds nothing to it. Messages that are not in it yet stay for fileReservedTime, ${hours} hours${settings?.isGiven('fileReservedTime') ? '' : ', and longer if they are unread'}.`,
         advice: 'To keep them longer, set gantryBucket.',
       },
       {
@@ -60,7 +60,7 @@ export function checkTier(
         text:
           'On the way back, Java continues the tier of a queue only if the log still has the first message that the tier ' +
           "lacks. Otherwise it deletes that queue's whole tier. It cannot read gantryBucket.",
-        advice: `Go back within ${hours} hours, or raise fileReservedTime until you are sure to stay.`,
+        advice: `Go back within ${hours} hours, or raise fileReservedTime until you are sure to stay. Once it is set, it deletes unread messages too.`,
       },
     ],
   };

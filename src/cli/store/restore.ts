@@ -154,7 +154,7 @@ function printRestored(root: string, { url }: Bucket, restored: Restored, isRehe
   if (Object.keys(restored.settings).length > 0) printSettings('The broker needs these settings:', restored.settings);
   if (isRehearsal) return print('This is a rehearsal: a broker on this store never writes to the backup.');
   print(`Give the broker this gantryBucket only if the old broker is gone for good, since it takes the backup over unless
-the old one is running. Give it the old gantryBucketReservedHours too, since it removes what is older than that.
+the old one is running. If gantryBucketReservedHours was set, set it again: by default, consumed messages go after 7 days.
 To try the backup out instead, restore with --rehearse.`);
   if (takeOver === undefined) return;
   print(`The bucket has newer messages, so this store is not backed up there. Give the broker a new prefix, or set
