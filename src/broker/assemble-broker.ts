@@ -157,7 +157,8 @@ export async function assembleBroker(
   const copies = new LogCopies({ ...options, ...deps, config: shared, invoke, hasReplicas: hasReplicaPort });
   // Requests write to these settings, so a broker has them even if a program has passed none.
   const live = settings ?? readBrokerSettings({});
-  const isGiven = deps.isGiven ?? givenIn({ ...options, settings: live });
+  const isPassed = deps.isGiven ?? givenIn({ ...options, settings: live });
+  const isGiven: IsGiven = (key) => isPassed(key) && !live.isUnset(key);
   const opening = openStore(options.storeConfig, shared, { ...deps, isGiven, repair: copies.forStore });
   const { store, tables, filters, useTopics } = await opening.finally(() => copies.endStart());
   undo.push(() => store.close());

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { AdminRequests, unsetSetting } from '../client/index.ts';
 import { base, Run, startServer, succeed } from './run.test.support.ts';
 
 test('config set exits with 0 only if the value is in force, or if saving it was asked for', async () => {
@@ -50,7 +51,35 @@ for (const hasFile of [true, false]) {
     assert.equal(await second.run.stop(), 0);
     assert.match(
       second.run.stdout + second.run.stderr,
-      /give up acknowledged messages: fileReservedTime=72 \([^)]*\)\n/,
+      /give up acknowledged messages: fileReservedTime=72 \([^)]*\); /,
     );
   });
 }
+
+test('config unset takes a setting back, at once or for the next start, and is an event', async () => {
+  const file = `${base}/unset.conf`;
+  writeFileSync(file, 'fileReservedTime=168\n# why\nflushDiskType=ASYNC_FLUSH\n');
+  const { run, namesrv } = await startServer(`${base}/unset`, '-c', file, '--host', '127.0.0.1');
+  const unset = (...words: string[]) => ['config', 'unset', ...words, '-n', namesrv];
+
+  const live = new Run(unset('fileReservedTime'));
+  assert.equal(await live.end(), 0, live.stderr);
+  assert.match(live.stdout, /fileReservedTime is unset/);
+  assert.match(live.stderr, /takes away the consumed messages from before/);
+  assert.match(await succeed(['config', 'get', 'fileReservedTime', '-n', namesrv]), / default +72\n/);
+  assert.match(await succeed(['events', '-n', namesrv]), /Settings are unset: fileReservedTime/);
+
+  const later = new Run(unset('flushDiskType'));
+  assert.equal(await later.end(), 1);
+  assert.match(later.stderr, /if that is enough, pass --next-start\n$/);
+  assert.match(await succeed(unset('flushDiskType', '--next-start')), /is unset for the next start/);
+  assert.match(await succeed(['config', 'get', 'flushDiskType', '-n', namesrv]), / written +ASYNC_FLUSH\n/);
+  assert.equal(readFileSync(file, 'utf8'), '# why\n');
+  assert.equal(await run.stop(), 0);
+  assert.match(run.stdout + run.stderr, /give up acknowledged messages: .*"gantry config unset KEY"/);
+});
+
+test('a broker that ignores an unset is not taken to have made it', async () => {
+  const requests = new AdminRequests(async () => ({ code: 0, ext: {}, body: new Uint8Array() }) as never);
+  await assert.rejects(unsetSetting(requests, '127.0.0.1:1', 'fileReservedTime'), /cannot unset/);
+});

@@ -46,3 +46,47 @@ test('a shorter fileReservedTime says what goes, and only a terminal is asked', 
   };
   assert.deepEqual([await set(3, '\n'), await set(2, 'y\n'), await set(1)], ['1 true 72', '0 true 2', '0 false 1']);
 });
+
+const HOLDER = { kind: 'group', topic: 'orders', group: 'billing', count: 7, position: 0 } as const;
+
+/** Starts a broker that holds messages of 100 hours, and returns a function that answers a question with no. */
+async function withHolder(t: TestContext, gantryBucket: string) {
+  const broker = await startBroker({ config: { gantryBucket } });
+  t.after(() => broker.stop());
+  const { heldLog, store } = broker.broker.internals;
+  const holders = [{ ...HOLDER, sinceMs: Date.now() - 100 * 3_600_000 }];
+  Object.defineProperty(heldLog, 'reported', { get: () => holders, set() {} });
+  const asTerminal = ['--import', 'data:text/javascript,process.stdin.isTTY=process.stderr.isTTY=true'];
+  const declined = async (key: string, value: string): Promise<string> => {
+    const words = [...asTerminal, PROGRAM, 'config', 'set', key, value];
+    const run = promisify(execFile)(process.execPath, words, { env: { NAMESRV_ADDR: broker.namesrvAddress } });
+    run.child.stdin!.end('\n');
+    return (await run.catch((error) => error)).stderr;
+  };
+  return { declined, disk: broker.disk, holders, store };
+}
+
+const ASKED = /unread messages .*7 messages of orders \(group billing\).*\[y\/N\].*nothing is changed/s;
+
+test('writing fileReservedTime for the first time asks only if unread messages would go', async (t) => {
+  const { declined, store } = await withHolder(t, '');
+  assert.match(await declined('fileReservedTime', '72'), ASKED);
+  assert.match(await declined('fileReservedTime', '96'), ASKED);
+  assert.equal(store.isGiven('fileReservedTime'), false);
+  assert.equal(await declined('fileReservedTime', '120'), '');
+  assert.equal(await declined('cleanFileForciblyEnable', 'true'), '');
+});
+
+test('with a bucket, only the time of the bucket takes unread messages away', async (t) => {
+  const { declined, holders } = await withHolder(t, 'file:///bucket');
+  holders[0]!.sinceMs -= 100 * 3_600_000;
+  assert.equal(await declined('fileReservedTime', '72'), '');
+  assert.match(await declined('gantryBucketReservedHours', '168'), ASKED);
+});
+
+test('writing cleanFileForciblyEnable=true asks if the disk is short', async (t) => {
+  const { declined, disk } = await withHolder(t, '');
+  Object.assign(disk!, { reportedBytes: 10e9, reportedUsedFraction: 0.88 });
+  assert.match(await declined('cleanFileForciblyEnable', 'true'), ASKED);
+  assert.equal(await declined('cleanFileForciblyEnable', 'false'), '');
+});

@@ -30,5 +30,6 @@ export function lossySettingsText(
   const named = Object.entries(lossOf)
     .filter(([key, loss]) => loss !== false && isGiven(key))
     .map(([key, loss]) => `${key}=${values[key]} (${loss})`);
-  return named.length === 0 ? undefined : `written settings give up acknowledged messages: ${named.join(', ')}`;
+  if (named.length === 0) return undefined;
+  return `written settings give up acknowledged messages: ${named.join(', ')}; "gantry config unset KEY" takes one back`;
 }

@@ -1,5 +1,5 @@
 // Shows and changes settings while the broker runs. A change is written into the file that the broker was started with.
-// Only the line of that setting is changed or added, so comments and order stay. A "live" setting takes effect
+// Only the line of that setting is changed, added or removed, so comments and order stay. A "live" setting takes effect
 // immediately, and any other at the next start. If the file is missing or temporary, the store keeps the live settings
 // (setting-kind.ts).
 //
@@ -17,6 +17,7 @@ import {
   otherLimits,
   parseProperties,
   remarkOnPassing,
+  removeProperty,
   type Settings,
   type SettingValue,
   shownValue,
@@ -29,6 +30,7 @@ import { ADDRESS_SETTINGS } from './live-address.ts';
 /** The origins of a change that is adopted from the master, and of one that a start restores. */
 export const FROM_MASTER = 'the master';
 export const FROM_STORE = 'an earlier change, which the store keeps in config/gantrySettings.json';
+const FROM_PROGRAM = 'the program';
 
 export interface RuntimeConfigOptions {
   readonly fs: FileSystem;
@@ -56,7 +58,9 @@ export class RuntimeConfig {
   readonly #hasPopDatabase: boolean;
   /** The entries of namesrvAddr at the start. A request may go back to a URL among them. */
   readonly #firstNameServers: readonly string[];
-  #beforeChange: ((key: string, value: SettingValue) => void) | undefined;
+  /** Where the start found each written setting. */
+  readonly #firstOrigins: ReadonlyMap<string, string>;
+  #beforeChange: ((change: Change) => void) | undefined;
 
   constructor(options: RuntimeConfigOptions) {
     this.#options = options;
@@ -64,6 +68,7 @@ export class RuntimeConfig {
       (key) => this.value(key) === true,
     );
     this.#firstNameServers = splitEntries(options.settings.text('namesrvAddr') ?? '');
+    this.#firstOrigins = new Map(this.writtenNames().map((name) => [name, this.origin(name)]));
     this.dataVersion = new DataVersion(options.nowMs);
     for (const table of options.tables) options.settings.follow(table);
   }
@@ -86,13 +91,17 @@ export class RuntimeConfig {
   /** Returns where the current value comes from, such as "broker.conf line 7". */
   origin(name: string): string {
     const { isWritten, settings } = this.#options;
-    return !settings.isGiven(name) && isWritten?.(name) ? 'the program' : settings.origin(name);
+    return !settings.isGiven(name) && isWritten?.(name) ? FROM_PROGRAM : settings.origin(name);
   }
 
-  /** Returns the settings that the user has written, whichever way the broker was started. */
-  writtenNames(): string[] {
+  /** Whether the user has written the setting, whichever way the broker was started. */
+  isWritten(name: string): boolean {
     const { isWritten, settings } = this.#options;
-    return [...settings.keys()].filter((name) => settings.isGiven(name) || isWritten?.(name));
+    return settings.isGiven(name) || isWritten?.(name) === true;
+  }
+
+  writtenNames(): string[] {
+    return [...this.#options.settings.keys()].filter((name) => this.isWritten(name));
   }
 
   /** Returns all current settings as lines `name=value`, ordered by name. */
@@ -123,7 +132,7 @@ export class RuntimeConfig {
   }
 
   /** Sets the listener that is called right before a request puts a new value of a live setting in force. */
-  beforeChange(listener: (key: string, value: SettingValue) => void): void {
+  beforeChange(listener: (change: Change) => void): void {
     this.#beforeChange = listener;
   }
 
@@ -143,31 +152,47 @@ export class RuntimeConfig {
     return this.#options.settings.file?.mayBeReset === true;
   }
 
+  /** Whether the next start may find a change only in the store. */
+  get mayLoseChanges(): boolean {
+    return !this.hasOwnFile || this.hasTemporaryFile || this.mayFileBeReset;
+  }
+
   /** Does the same as `change`, and returns the names of the settings. */
   update(body: Uint8Array, from: string, nowMs: number): string[] {
     return this.change(body, from, nowMs).changes.map(({ key }) => key);
   }
 
   /**
-   * Changes all given settings, or none if one is refused. `body` has the format of a properties file. `accept` gets
-   * the changed names and all values that would then be saved for the next start, and throws to refuse them. With
-   * `keepsAddress`, a new address is only saved.
+   * Changes all given settings, or none if one is refused. `body` has the format of a properties file, or names a
+   * setting that is to have its default and count as not written. `accept` gets the changed names and all values that
+   * would then be saved for the next start, and throws to refuse them. With `keepsAddress`, a new address is only saved.
    * @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED: responseCode 16 for a setting that can't be changed, 1 for
    * an unknown name or an invalid value; IO or DISK_FULL if the file can't be saved, in which case the changes that
    * take effect immediately still apply, but only until the next start
    */
   change(
-    body: Uint8Array,
+    body: Uint8Array | { readonly unset: string },
     from: string,
     nowMs: number,
     accept?: (keys: readonly string[], values: object) => void,
     keepsAddress = false,
   ): ChangePlan {
     const { isLive, isSlave, logger, settings } = this.#options;
-    const entries = parseProperties(decodeProperties(body).text, 'the request');
+    const entries =
+      'unset' in body
+        ? [{ key: body.unset, value: undefined }]
+        : parseProperties(decodeProperties(body).text, 'the request');
     this.#requireAllowed(entries);
     const isHeldBack = (key: string): boolean => keepsAddress && ADDRESS_SETTINGS.includes(key);
-    const plan = settings.plan(entries, from, (key, value) => !isHeldBack(key) && isLive?.(key, value) === true);
+    const isOfGroup = from === FROM_MASTER || from === FROM_STORE || isSlave?.() !== true;
+    const isInStore = (change: Change): boolean =>
+      isOfGroup && this.#isPassedOn(change) && !MACHINE_SETTINGS.includes(change.key);
+    const isKept = (change: Change): boolean => this.mayLoseChanges && isInStore(change);
+    const plan = settings.plan(entries, from, {
+      isLive: (key, value) => !isHeldBack(key) && isLive?.(key, value) === true,
+      isKept,
+      passed: [...this.#firstOrigins].flatMap(([key, origin]) => (origin === FROM_PROGRAM ? key : [])),
+    });
     const { changes } = plan;
     const isNewPort = changes.some(
       ({ effect, key, value }) => key === 'listenPort' && effect === 'now' && value !== this.value(key),
@@ -185,17 +210,15 @@ export class RuntimeConfig {
       throw refusal(`only a start reads ${names}, and the broker has no ${file} to save the change in`);
     }
     const atOnce = changes.filter(({ effect }) => effect !== 'nextStart');
-    for (const { key, value, effect } of atOnce) if (effect === 'now') this.#beforeChange?.(key, value);
+    for (const change of atOnce) if (this.#isPassedOn(change)) this.#beforeChange?.(change);
     settings.apply(atOnce);
     this.dataVersion.next(nowMs);
     const failure = later.length === 0 ? 'in effect until the next start, but not saved' : 'not saved';
     if (atOnce.length > 0) {
-      logger.info('settings are changed', Object.fromEntries(atOnce.map(({ key, value }) => [key, value])));
+      const what = 'unset' in body ? 'settings are unset' : 'settings are changed';
+      logger.info(what, Object.fromEntries(atOnce.map(({ key, value }) => [key, value])));
     }
-    const isOfGroup = from === FROM_MASTER || from === FROM_STORE || isSlave?.() !== true;
-    const notInStore = changes.filter(
-      ({ effect, key }) => effect !== 'now' || !isOfGroup || MACHINE_SETTINGS.includes(key),
-    );
+    const notInStore = changes.filter((change) => !isInStore(change));
     // A temporary file must keep its own value, by which a start tells whether its source has changed.
     this.#save(
       this.hasTemporaryFile ? notInStore : changes,
@@ -209,6 +232,7 @@ export class RuntimeConfig {
       plan.remark ?? [],
       isNewPort ? 'listenPort is advertised at once, but the broker goes on listening on its present port' : [],
       remarkOnPassing(passing, 'broker', settings.file),
+      from === FROM_STORE ? [] : changes.filter(isKept).flatMap((change) => this.#remarkOnSource(change)),
       otherLimits([settings], Object.keys(values)),
     ]
       .flat()
@@ -216,6 +240,21 @@ export class RuntimeConfig {
     if (remark !== '') logger.warn(`settings: ${remark}`, values);
     if (settings.file?.isShared !== true) return { changes, remark: remark || undefined };
     return { changes, remark: remark || `several brokers share ${settings.file.path}, so make the change there too` };
+  }
+
+  /**
+   * Whether the store and the slaves may learn of a change. A setting that only a start reads, such as brokerId, may be
+   * written on a slave for a reason, so each broker unsets it for itself.
+   */
+  #isPassedOn({ effect, isUnset, key }: Change): boolean {
+    return effect === 'now' && (!isUnset || this.#options.settings.setting(key).live === true);
+  }
+
+  /** Says what the next start does about a source that still has a setting which was unset. */
+  #remarkOnSource({ isUnset, key }: Change): string[] {
+    const origin = this.#firstOrigins.get(key);
+    if (!isUnset || origin === undefined) return [];
+    return [`the store keeps the change, so a start that finds the same value again ignores it: ${key} (${origin})`];
   }
 
   #requireAllowed(changes: ReadonlyArray<{ key: string }>): void {
@@ -245,7 +284,11 @@ export class RuntimeConfig {
     if (path === undefined || !this.hasOwnFile || changes.length === 0) return;
     try {
       const { text, encoding } = decodeProperties(readWhole(fs, path) ?? new Uint8Array(0));
-      const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);
+      const edited = changes.reduce(
+        (before, change) =>
+          change.isUnset ? removeProperty(before, change.key) : editProperties(before, change.key, change.text),
+        text,
+      );
       const before = fs.stat(path)?.permissions;
       const save = settings.file?.isMounted ? overwriteDurably : saveDurably;
       save(fs, path, Buffer.from(edited, encoding));

@@ -1,4 +1,5 @@
 import { type Command, Option } from 'commander';
+import type { RemotingResponse } from '../../remoting/index.ts';
 import { CommandFailure } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import type { ExplainOptions } from '../explain.ts';
@@ -9,6 +10,11 @@ import { clientCommand, command } from './frame.ts';
 interface ServerChoice {
   namesrv?: boolean;
   controller?: string;
+}
+
+interface ChangeOptions extends ServerChoice {
+  nextStart?: boolean;
+  yes?: boolean;
 }
 
 export function addConfig(program: Command): void {
@@ -23,12 +29,21 @@ A broker of RocketMQ does not say.`,
 The broker changes that one line of its file, or says if the change won't last. Exit code 0 means that the value is in force.
 A setting that only a start reads is saved too, but the exit code is 1 unless you pass --next-start.
 A lower fileReservedTime acts at once, so a terminal first gets a preview and a question.
+So it does if a setting that is written for the first time would delete unread messages that the broker holds.
 A lower gantryLocalReservedBytes or gantryBucketReservedHours deletes only after gantryRetentionGraceHours.`,
     examples: ['gantry config set fileReservedTime 168', 'gantry config set flushDiskType SYNC_FLUSH --next-start'],
-  })
-    .option('--next-start', 'succeed also if the value is only saved for the next start')
-    .option('--yes', 'do not ask on a terminal')
-    .action(onCluster(set));
+  }).action(onCluster(set));
+  const unsetCommand = clusterCommand(config, 'unset <key>', 'Give a setting of running masters its default again.', {
+    notes: `The setting then counts as not written, so fileReservedTime, for example, no longer deletes unread messages.
+The broker removes the setting from its file, or says what its next start does. The rules are those of "config set".
+A broker of RocketMQ, or of Gantry 0.11.0, cannot do this, and the command fails.`,
+    examples: ['gantry config unset fileReservedTime', 'gantry config unset flushDiskType --next-start'],
+  }).action(onCluster((cluster, key: string, options: ChangeOptions) => set(cluster, key, undefined, options)));
+  for (const one of [setCommand, unsetCommand]) {
+    one
+      .option('--next-start', 'succeed also if the value is only saved for the next start')
+      .option('--yes', 'do not ask on a terminal');
+  }
   for (const one of [getCommand, setCommand]) {
     const controller = new Option('-a, --controller <addresses>', 'the settings of these controllers instead');
     one
@@ -94,19 +109,15 @@ async function get(cluster: Cluster, only: string | undefined, choice: ServerCho
 
 /** A server names each change that is not in force in the remark of its answer, after one of these phrases. It sends no code for it. */
 const NOT_IN_FORCE = {
-  'saved for the next start': 'is saved for the next start, and the old value stays in force until then',
-  'without effect in Gantry': 'is saved, but has no effect in Gantry',
+  'saved for the next start': ' for the next start, and the old value stays in force until then',
+  'without effect in Gantry': ', but has no effect in Gantry',
 };
 
-async function set(
-  cluster: Cluster,
-  key: string,
-  value: string,
-  choice: ServerChoice & { nextStart?: boolean; yes?: boolean },
-): Promise<void> {
+/** Without a value, the setting is unset. */
+async function set(cluster: Cluster, key: string, value: string | undefined, choice: ChangeOptions): Promise<void> {
   if (!/^[\w.]+$/.test(key)) throw new CommandFailure(`${key} is not a setting`);
   const { escapeValue } = await import('../../common/config/index.ts');
-  const body = `${key}=${escapeValue(value)}\n`;
+  const [saved, changed] = value === undefined ? ['unset', 'unset'] : ['saved', 'changed'];
   const others = await otherServers(cluster, choice);
   const onlySaved = new Map<string, string>();
   const { warnOfShorterSetting } = await import('../shorter-retention.ts');
@@ -115,20 +126,26 @@ async function set(
   if (others === undefined) await warnOfShorterSetting(cluster, addresses, { key, value, asks });
   if (others === undefined && key === 'brokerPermission') await cluster.warnOfMovedKeys(cluster.options);
   const fields = { gantryExplain: true, gantryNextStart: choice.nextStart === true };
-  const { saveSettings } = await loadOperations();
+  const { saveSettings, unsetSetting } = await loadOperations();
+  const send = (address: string): Promise<RemotingResponse> =>
+    value === undefined
+      ? unsetSetting(cluster, address, key, fields)
+      : saveSettings(cluster, { address, kind: others?.kind ?? 'BROKER' }, `${key}=${escapeValue(value)}\n`, fields);
   const change = async (address: string): Promise<void> => {
-    const { remark } = await saveSettings(cluster, { address, kind: others?.kind ?? 'BROKER' }, body, fields);
+    const { remark } = await send(address);
     if (!remark) return;
     warn(`${address}: ${remark}`);
     for (const [phrase, outcome] of Object.entries(NOT_IN_FORCE)) {
-      if (remark.startsWith(`${phrase}: `)) onlySaved.set(address, outcome);
+      if (remark.startsWith(`${phrase}: `)) onlySaved.set(address, saved + outcome);
     }
   };
-  const done = (address: string): string => `${key} ${onlySaved.get(address) ?? 'is changed'}`;
+  const done = (address: string): string => `${key} is ${onlySaved.get(address) ?? changed}`;
   if (others === undefined) await changeEach(cluster, addresses, done, change);
   else await changeAll(cluster, addresses, done, change);
   if (onlySaved.size > 0 && choice.nextStart !== true) {
     const where = [...onlySaved.keys()].join(', ');
-    throw new CommandFailure(`${key} is saved but not in force on ${where}; if that is enough, pass --next-start`);
+    throw new CommandFailure(
+      `${value === undefined ? `the default of ${key}` : key} is saved but not in force on ${where}; if that is enough, pass --next-start`,
+    );
   }
 }

@@ -32,6 +32,23 @@ export function saveSettings(
   return requests.ask(address, `UPDATE_${kind}_CONFIG`, fields, { body: properties });
 }
 
+/**
+ * Gives a broker's setting its default, which then counts as not written. A broker that does not know this request
+ * takes it for an empty list of changes.
+ */
+export async function unsetSetting(
+  requests: AdminRequests,
+  broker: string,
+  key: string,
+  fields: ExtFields | null = null,
+): Promise<RemotingResponse> {
+  const answer = await saveSettings(requests, { address: broker, kind: 'BROKER' }, '', { ...fields, gantryUnset: key });
+  if (answer.ext['gantryUnset'] === key) return answer;
+  throw refusal(
+    `${broker} cannot unset a setting, since it runs RocketMQ, or Gantry 0.11.0 or earlier. It has changed nothing: remove ${key} from its configuration file and restart it`,
+  );
+}
+
 /** Without a value, the key is deleted. */
 export async function saveKeyValue(
   requests: AdminRequests,

@@ -13,6 +13,10 @@ export interface Change {
   /** Names the request in later messages. */
   readonly from: string;
   readonly effect: Effect;
+  /** Whether the setting no longer counts as given. `value` is then its default, and `text` is empty. */
+  readonly isUnset?: boolean;
+  /** An unset of what is not written leaves the value in force alone, since the start may have worked that out. */
+  readonly keepsValue?: boolean;
 }
 
 /** The checked changes of one request. */

@@ -49,6 +49,17 @@ interface Given {
   readonly value: SettingValue;
   /** Where the value was given, such as "broker.conf line 7" or "--port". */
   readonly from: string;
+  readonly isUnset?: boolean;
+}
+
+/** What a running server knows about a change, beyond its settings. */
+interface ChangeRules {
+  /** Whether a change of a setting whose row lacks `live` takes effect immediately anyway. */
+  readonly isLive?: (key: string, value: SettingValue) => boolean;
+  /** Whether the server makes the change again at its next start, over what an option says. */
+  readonly isKept?: (change: Change) => boolean;
+  /** The keys that a program has put into its config objects itself. They count as written without being given. */
+  readonly passed?: readonly string[];
 }
 
 /** How a start would treat one line of a file. */
@@ -77,6 +88,7 @@ export class Settings {
   readonly #given = new Map<string, Given>();
   /** The values that requests have saved for the next start. */
   readonly #saved = new Map<string, Given>();
+  readonly #unset = new Set<string>();
   readonly #followers: object[] = [];
   readonly #listeners: Array<{ keys: readonly string[]; listener: () => void }> = [];
 
@@ -139,6 +151,11 @@ export class Settings {
 
   isGiven(key: string): boolean {
     return this.#given.has(key);
+  }
+
+  /** Whether the last change of the key was an unset. That also overrules a value that a program has passed. */
+  isUnset(key: string): boolean {
+    return this.#unset.has(key);
   }
 
   /** Where the value comes from: "broker.conf line 7", "--port", or "default". */
@@ -220,22 +237,25 @@ export class Settings {
   /**
    * Checks the changes that a request asks for, without applying them. The start-up checks run twice: on the settings
    * that the running server would have, and on those of its next start. A change takes effect immediately if its row
-   * has `live`, or if `isLive` returns true for it.
+   * has `live`, or if `isLive` returns true for it. An entry without a value unsets its key.
    * @throws GantryError CONFIG_VALUE (response code 1) for an unknown key or a value that is not allowed,
    * CONFIG_UNSUPPORTED (response code 16, NO_PERMISSION) for a change that is dangerous.
    */
   plan(
-    entries: Iterable<{ readonly key: string; readonly value: string }>,
+    entries: Iterable<{ readonly key: string; readonly value: string | undefined }>,
     from: string,
-    isLive: (key: string, value: SettingValue) => boolean = () => false,
+    { isKept = () => false, isLive = () => false, passed = [] }: ChangeRules = {},
   ): ChangePlan {
     const texts = new Map(Array.from(entries, ({ key, value }) => [key, value]));
-    const changes = [...texts].flatMap(([key, text]) => this.#planOne(key, text, from, isLive) ?? []);
+    const changes = [...texts].flatMap(([key, text]) => this.#planOne(key, text, from, isLive, passed) ?? []);
     const changed = (list: readonly Change[]): Array<[string, Given]> => list.map((change) => [change.key, change]);
     this.#tryWith(changed(changes.filter(({ effect }) => effect === 'now')));
     const { warnings } = this.#tryWith([...this.#saved, ...changed(changes)]);
-    const overridden = this.#overrides
-      .filter(({ key }) => changes.some((change) => change.key === key))
+    const ofProgram = changes
+      .filter(({ isUnset, key }) => isUnset && passed.includes(key))
+      .map(({ key }) => ({ key, from: 'the program' }));
+    const overridden = [...this.#overrides, ...ofProgram]
+      .filter(({ key }) => changes.some((change) => change.key === key && !isKept(change)))
       .map(({ key, from }) => `${key} (${from})`);
     const fresh = warnings.filter((warning) => !this.warnings.includes(warning));
     return { changes, remark: remarkOn(changes, overridden, [...this.#clampWarnings(changed(changes)), ...fresh]) };
@@ -251,24 +271,38 @@ export class Settings {
         continue;
       }
       this.#saved.delete(key);
-      this.#given.set(key, change);
+      if (change.keepsValue) continue;
+      this.#put(key, change);
       inForce.add(key);
       for (const config of this.#followers) if (Object.hasOwn(config, key)) Object.assign(config, { [key]: value });
     }
     for (const { keys, listener } of this.#listeners) if (keys.some((key) => inForce.has(key))) listener();
   }
 
+  #put(key: string, given: Given): void {
+    if (given.isUnset) {
+      this.#given.delete(key);
+      this.#unset.add(key);
+    } else {
+      this.#given.set(key, given);
+      this.#unset.delete(key);
+    }
+  }
+
   #planOne(
     key: string,
-    text: string,
+    text: string | undefined,
     from: string,
     isLive: (key: string, value: SettingValue) => boolean,
+    passed: readonly string[],
   ): Change | undefined {
     const setting = this.#known.get(key);
     if (setting === undefined) {
       throw new GantryError('CONFIG_VALUE', `${key} is not a setting${this.#hint(key)}`, { responseCode: 1 });
     }
-    const value = parseValue(setting, text);
+    const isUnset = text === undefined;
+    const keepsValue = isUnset && !this.isGiven(key) && (!passed.includes(key) || this.isUnset(key));
+    const value = isUnset ? setting.default : parseValue(setting, text);
     if (value === undefined) {
       throw new GantryError('CONFIG_VALUE', `${key}=${text} is not allowed: use ${allowedValues(setting)}`, {
         responseCode: 1,
@@ -277,21 +311,16 @@ export class Settings {
     // A request that repeats the current value of a protected setting is accepted. For a secret it is refused, because
     // otherwise the answer would confirm a guess. The exception is a secret's default, which `entries` lists anyway.
     const isListed = !setting.isHidden || (value !== null && value === setting.default);
-    const isSame = value === this.#running(key) && isListed;
+    const isSame = (value === this.#running(key) && isListed) || keepsValue;
     const danger = setting.live === true ? undefined : dangerOf(setting, this.#tables);
-    if (danger !== undefined && isSame) return undefined;
+    if (danger !== undefined && isSame && !isUnset) return undefined;
     if (danger !== undefined) {
       const message = `${key} cannot be changed by a request, because ${danger}: change it in the configuration file and restart`;
       throw new GantryError('CONFIG_UNSUPPORTED', message, { responseCode: 16 });
     }
-    if (setting.state !== 'honoured') return { key, text, value, from, effect: 'none' };
-    return {
-      key,
-      text,
-      value,
-      from,
-      effect: setting.live === true || isSame || isLive(key, value) ? 'now' : 'nextStart',
-    };
+    const change = { key, text: text ?? '', value, from, ...(isUnset && { isUnset, keepsValue }) };
+    if (setting.state !== 'honoured') return { ...change, effect: 'none' };
+    return { ...change, effect: setting.live === true || isSame || isLive(key, value) ? 'now' : 'nextStart' };
   }
 
   /**
@@ -306,7 +335,7 @@ export class Settings {
   /** Returns a copy of these settings with `values` added. It throws if the copy fails the checks. */
   #tryWith(values: ReadonlyArray<readonly [string, Given]>): Settings {
     const copy = new Settings({ tables: this.#tables });
-    for (const [key, given] of [...this.#given, ...values]) copy.#given.set(key, given);
+    for (const [key, given] of [...this.#given, ...values]) copy.#put(key, given);
     try {
       copy.#guard();
       this.#check?.(copy);

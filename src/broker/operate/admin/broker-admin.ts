@@ -40,21 +40,27 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
   });
   registry.register(RequestCode.UPDATE_BROKER_CONFIG, (request) => {
     const from = `request of ${request.channel.remoteAddress}`;
+    const unset = request.header.get('gantryUnset');
+    const body = request.bodyCopy();
+    if (unset !== undefined && body.length > 0) {
+      return request.respond(ResponseCode.SYSTEM_ERROR, 'a request may either set or unset settings');
+    }
     const { changes, remark } = context.settings.change(
-      request.bodyCopy(),
+      unset === undefined ? body : { unset },
       from,
       context.clock.now(),
       (keys, values) => checkQueueLayout(context, keys, values),
       request.header.get('gantryNextStart') === 'true',
     );
     // A value may be a secret, so the history has only the names.
-    const text = `Settings are changed: ${listText(
+    const text = `Settings are ${unset === undefined ? 'changed' : 'unset'}: ${listText(
       changes.map(({ key }) => key),
       MAX_NAMED_SETTINGS,
     )}.`;
     if (changes.length > 0) context.recordEvent({ kind: 'change', text, by: senderOf(request) });
     if (changes.some(({ key }) => key === 'brokerPermission')) context.topics.touchAll();
-    request.respond(ResponseCode.SUCCESS, remark);
+    // Other brokers answer an unset with success too, so the client looks for the field.
+    request.respond(ResponseCode.SUCCESS, remark, unset === undefined ? undefined : { gantryUnset: unset });
   });
   registerDoubleWriteAdmin(registry, context);
   registry.register(RequestCode.GET_BROKER_RUNTIME_INFO, (request) => getRuntimeInfo(context, request));

@@ -17,14 +17,15 @@ function startWith(
   ...changes: string[]
 ) {
   let value = inFile;
-  let listener = (_key: string, _value: string): void => {};
+  let listener = (_change: { key: string; value: string }): void => {};
   const set = (next: string): void => {
-    listener(KEY, next);
+    listener({ key: KEY, value: next });
     value = next;
   };
   const settings = {
     hasOwnFile: true,
     mayFileBeReset,
+    mayLoseChanges: mayFileBeReset,
     knows: () => true,
     value: () => value ?? 'the default',
     isGiven: () => value !== undefined,
@@ -88,7 +89,7 @@ test('a default that was set stays written after a deployment has put the mounte
 
 test('a former master saves an adopted value that a failed request has already put in force', () => {
   const values = { inForce: '1', inFile: '1' };
-  let listener = (_key: string, _value: string): void => {};
+  let listener = (_change: { key: string; value: string }): void => {};
   const settings = {
     value: () => values.inForce,
     isGiven: () => true,
@@ -105,7 +106,7 @@ test('a former master saves an adopted value that a failed request has already p
     hasReplicas: () => true,
   };
   const kind = new SettingKind({ ...around, settings, table } as unknown as SettingDependencies);
-  listener(KEY, '2');
+  listener({ key: KEY, value: '2' });
   values.inForce = '2';
   kind.adopt({
     entries: { [KEY]: { value: '2', atMs: around.clock.now() + 1 } },

@@ -10,9 +10,17 @@
 //
 // A writable file that is mounted into the image receives each change, but a deployment may write its original text
 // again. So the change is `isKept` too, and `atStart` stays the value that the file had before the broker wrote to it.
+//
+// A setting that was unset has `isUnset`, and its default as `value`. Gantry 0.11.0 takes that for a change to the default.
 
 import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/index.ts';
-import { type BaseDependencies, errorText, type Findings, GantryError } from '../../../../common/index.ts';
+import {
+  type BaseDependencies,
+  errorText,
+  type Findings,
+  GantryError,
+  type JsonObject,
+} from '../../../../common/index.ts';
 import type { ConfigDependencies } from '../../../base/config-manager.ts';
 import { EntryTable } from '../../../base/entry-table.ts';
 import { readInteger, readObject, readText } from '../../../base/json-fields.ts';
@@ -39,6 +47,19 @@ export interface SettingDependencies extends BaseDependencies {
 interface Configured {
   readonly value: string;
   readonly isGiven: boolean;
+}
+
+interface Wanted {
+  readonly value: string;
+  readonly isUnset: boolean;
+}
+
+function wantedBy(entry: JsonObject): Wanted {
+  return { value: readText(entry, 'value') ?? '', isUnset: entry['isUnset'] === true };
+}
+
+function changeText(key: string, { isUnset, value }: Wanted): string {
+  return isUnset ? `${key} (unset)` : `${key}=${value}`;
 }
 
 const FINDING = 'setting-not-copied';
@@ -69,18 +90,22 @@ export class SettingKind implements StateKind {
     this.tables = [table];
     this.entries = {
       keys: () => table.keys(),
-      entry: (key) =>
-        settings.knows(key) && table.entry(key)?.['value'] === this.#valueOf(key) ? table.entry(key) : undefined,
+      entry: (key) => {
+        const entry = table.entry(key);
+        return entry !== undefined && settings.knows(key) && this.#isInForce(key, wantedBy(entry)) ? entry : undefined;
+      },
       whenChanged: (listener) => table.whenChanged(listener),
     };
-    settings.beforeChange((key, value) => {
+    settings.beforeChange(({ isUnset = false, key, value }) => {
       if (!this.#atStart.has(key)) this.#atStart.set(key, this.#configured(key));
       if (!isMaster() || MACHINE_SETTINGS.includes(key)) return;
-      const isFirst = table.entry(key) === undefined;
-      this.#note(key, String(value), clock.now());
+      const earlier = table.entry(key);
+      // Only the time tells an unset from a change to the default, if a member of 0.11.0 has passed it on.
+      const atMs = Math.max(clock.now(), (readInteger(earlier ?? {}, 'atMs') ?? -1) + 1);
+      this.#note(key, { value: String(value), isUnset }, atMs);
       // A restore needs the original value, which the configuration file is about to lose. And without a lasting
       // file, only the table has the change.
-      if (isFirst || this.#mayLoseChanges) table.persistIfChanged();
+      if (earlier === undefined || settings.mayLoseChanges) table.persistIfChanged();
     });
   }
 
@@ -103,20 +128,23 @@ export class SettingKind implements StateKind {
       // The file of a restored broker may be the original one, which has none of the saved changes.
       const bases = [readText(entry, 'atStart'), isRestored ? readText(entry, 'original') : undefined];
       if (!isLost) continue;
-      const saved = readText(entry, 'value') ?? '';
+      const saved = wantedBy(entry);
       const { isGiven, value: configured } = this.#configured(key);
       const isNewlyGiven = isGiven && entry['wasGiven'] === false && !isRestored;
-      if (settings.mayFileBeReset && isGiven && saved === configured && !isRestored) continue;
+      const differs = saved.value !== configured || (saved.isUnset && isGiven);
+      if (settings.mayFileBeReset && this.#isInForce(key, saved) && !isRestored) continue;
       if (isNewlyGiven || !bases.includes(configured)) {
-        if (saved !== configured) {
-          logger.info(`${key}=${configured} is configured, so the saved value ${saved} is not used`);
+        if (differs) {
+          logger.info(
+            `${key}=${configured} is configured, so the saved ${saved.isUnset ? 'unset' : `value ${saved.value}`} is not used`,
+          );
         }
         if (entry['isKept'] === true) table.adoptEntry(key, { ...entry, isKept: false });
         continue;
       }
-      if (isGiven && saved !== configured) {
+      if (isGiven && differs) {
         logger.warn(
-          `the store keeps the change ${key}=${saved}, which overrules ${configured} (${settings.origin(key)}); "gantry config set" changes it`,
+          `the store keeps the change ${changeText(key, saved)}, which overrules ${configured} (${settings.origin(key)}); "gantry config set" changes it`,
         );
       }
       this.#change(key, saved, FROM_STORE);
@@ -130,7 +158,7 @@ export class SettingKind implements StateKind {
     }
     for (const key of keys) {
       const { savedFor, ...entry } = table.entry(key)!;
-      const mark = entry['value'] === this.#valueOf(key) ? this.#markOfSingle : undefined;
+      const mark = this.#isInForce(key, wantedBy(entry)) ? this.#markOfSingle : undefined;
       if (savedFor !== mark?.savedFor) table.adoptEntry(key, { ...entry, ...mark });
     }
   }
@@ -152,11 +180,13 @@ export class SettingKind implements StateKind {
   adopt({ entries, isWhole, keys }: Part): void {
     for (const key of keys) {
       const entry = readObject(entries, key);
-      const [value, atMs] = entry === undefined ? [] : [readText(entry, 'value'), readInteger(entry, 'atMs')];
+      if (entry === undefined || readText(entry, 'value') === undefined || MACHINE_SETTINGS.includes(key)) continue;
+      const [wanted, atMs] = [wantedBy(entry), readInteger(entry, 'atMs')];
       const own = this.#deps.table.entry(key);
-      const isKnown = own !== undefined && own['atMs'] === atMs && own['value'] === value;
-      if (value === undefined || isKnown || MACHINE_SETTINGS.includes(key)) continue;
-      if (this.#change(key, value, FROM_MASTER)) this.#note(key, value, atMs ?? 0, readText(entry!, 'original'));
+      const isKnown = own !== undefined && own['atMs'] === atMs && own['value'] === wanted.value;
+      // Gantry 0.11.0 drops `isUnset`, so of two copies of a change, the one that has it is right.
+      if (isKnown && (own['isUnset'] === true || !wanted.isUnset)) continue;
+      if (this.#change(key, wanted, FROM_MASTER)) this.#note(key, wanted, atMs ?? 0, readText(entry, 'original'));
     }
     const suspects = isWhole ? [...this.entries.keys()] : this.#onlyHere;
     this.#report(suspects.filter((key) => this.entries.entry(key) !== undefined && !(key in entries)));
@@ -164,7 +194,7 @@ export class SettingKind implements StateKind {
 
   /** A master lacks a change if it ran an older version when that was made. Its own value is not known here. */
   #report(onlyHere: readonly string[]): void {
-    const { isMaster, findings } = this.#deps;
+    const { isMaster, findings, table } = this.#deps;
     this.#onlyHere = onlyHere;
     if (onlyHere.length === 0 || isMaster()) return findings.clear(SETTINGS_DIFFER);
     findings.raise({
@@ -173,9 +203,9 @@ export class SettingKind implements StateKind {
       text:
         'These settings were changed at run time on this slave, but its master has no ' +
         'record of the change: ' +
-        `${onlyHere.map((key) => `${key}=${this.#valueOf(key)}`).join(', ')}. ` +
+        `${onlyHere.map((key) => changeText(key, wantedBy(table.entry(key)!))).join(', ')}. ` +
         'A failover may change their values.',
-      advice: 'Set each of them again with "gantry config set".',
+      advice: 'Repeat each change with "gantry config set" or "gantry config unset".',
     });
   }
 
@@ -187,10 +217,10 @@ export class SettingKind implements StateKind {
     return { value: this.#valueOf(key), isGiven: this.#deps.settings.isGiven(key) };
   }
 
-  /** Whether the next start may find a change only in the store. */
-  get #mayLoseChanges(): boolean {
+  /** A default means more once it is written, so the value alone does not tell. */
+  #isInForce(key: string, { isUnset, value }: Wanted): boolean {
     const { settings } = this.#deps;
-    return !settings.hasOwnFile || settings.hasTemporaryFile || settings.mayFileBeReset;
+    return isUnset ? !settings.isWritten(key) : settings.isGiven(key) && value === this.#valueOf(key);
   }
 
   /** Returns what a start will read for a setting if its file has lost the changes. */
@@ -204,20 +234,21 @@ export class SettingKind implements StateKind {
   }
 
   /** A member takes the master's `original`, because its own file may have kept a change that its table has lost. */
-  #note(key: string, value: string, atMs: number, theirs?: string): void {
-    const { hasReplicas, isMaster, table } = this.#deps;
+  #note(key: string, { isUnset, value }: Wanted, atMs: number, theirs?: string): void {
+    const { hasReplicas, isMaster, settings, table } = this.#deps;
     const { isGiven: wasGiven, value: atStart } = this.#asDeployed(key);
     const original = theirs ?? readText(table.entry(key) ?? {}, 'original') ?? atStart;
     // The change of a single broker is noted too, for its backup and for replicas that may join it.
     table.adoptEntry(key, {
       value,
+      ...(isUnset && { isUnset }),
       atMs,
       atStart,
       wasGiven,
       original,
       inGroup: !isMaster() || hasReplicas(),
       // A single broker of 0.6.0 dropped its changes at the next start, and an upgrade must not bring those back.
-      ...(this.#mayLoseChanges && { isKept: true }),
+      ...(settings.mayLoseChanges && { isKept: true }),
       ...this.#markOfSingle,
     });
   }
@@ -226,13 +257,13 @@ export class SettingKind implements StateKind {
    * A setting that this member refuses holds up nothing else.
    * @throws GantryError DISK_FULL for a change from the master, which is then copied again
    */
-  #change(key: string, value: string, from: string): boolean {
+  #change(key: string, wanted: Wanted, from: string): boolean {
     const { clock, findings, settings } = this.#deps;
     try {
-      // An earlier change may be in force without being in the file, if the disk was full. And a default means more
-      // once it is written.
-      if (value !== this.#valueOf(key) || this.#atStart.has(key) || !settings.isGiven(key)) {
-        settings.change(Buffer.from(editProperties('', key, value)), from, clock.now());
+      // An earlier change may be in force without being in the file, if the disk was full.
+      if (!this.#isInForce(key, wanted) || this.#atStart.has(key)) {
+        const body = wanted.isUnset ? { unset: key } : Buffer.from(editProperties('', key, wanted.value));
+        settings.change(body, from, clock.now());
       }
       findings.clear(FINDING, key);
       return true;
@@ -242,9 +273,9 @@ export class SettingKind implements StateKind {
         id: FINDING,
         subject: key,
         severity: 'warning',
-        text: `This slave could not apply its master's setting ${key}=${value}: ${errorText(error)}.`,
+        text: `This slave could not apply its master's setting ${changeText(key, wanted)}: ${errorText(error)}.`,
         advice:
-          "Set it in this broker's configuration file, together with any " +
+          "Make the change in this broker's configuration file, together with any " +
           'settings that it depends on, and restart the broker.',
       });
       return false;
