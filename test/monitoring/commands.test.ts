@@ -78,6 +78,9 @@ test('capacity tells when the disk is full, and which retention fits', async () 
   const { daysUntilFull, hoursThatFit } = forecastOf(afterADay, { hours: 168 }, growth)!;
   assert.deepEqual([daysUntilFull!.toFixed(3), hoursThatFit], ['3.000', 95]);
   assert.match(await gantry.run('capacity --rate 10MB --copies 3'), /3 copies .* TiB.*\nfull +in 1\d h/s);
+  await gantry.run('config set fileReservedTime 72');
+  assert.doesNotMatch(await gantry.run('capacity --rate 10MB'), /\nunread /);
+  await gantry.run('config unset fileReservedTime');
   const text = await gantry.run('capacity --rate 10MB');
   assert.match(text, /\nunread +.*beyond that time/);
   assert.match(text, /set fileReservedTime to \d+ or less, which deletes unread messages of that age too/);
