@@ -23,7 +23,7 @@ const BULK = 'x'.repeat(60_000);
 /** So many large messages fill about one file in each half of a day. */
 const BULK_PER_STEP = 8;
 const STEPS = 48;
-const WAIT_MS = 60_000;
+const WAIT_MS = 40_000;
 
 const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
 const ROCKSDB = {
@@ -104,7 +104,9 @@ export class Month {
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.#producer, this.#returnedProducer, ...this.#consumers.values()].map((client) => client?.close()));
+    await Promise.all(
+      [this.#producer, this.#returnedProducer, ...this.#consumers.values()].map((client) => client?.close()),
+    );
     await this.#servers.stop();
   }
 
@@ -128,7 +130,14 @@ export class Month {
   // --- Groups
 
   #clientOptions(group: string) {
-    return { namesrvAddr: this.#servers.namesrvAddress, logger: silentLogger, group, requestTimeoutMs: 20_000, pollNameServerIntervalMs: 250, heartbeatBrokerIntervalMs: 500 };
+    return {
+      namesrvAddr: this.#servers.namesrvAddress,
+      logger: silentLogger,
+      group,
+      requestTimeoutMs: 20_000,
+      pollNameServerIntervalMs: 250,
+      heartbeatBrokerIntervalMs: 500,
+    };
   }
 
   async #changeGroups(step: number): Promise<void> {
@@ -203,7 +212,8 @@ export class Month {
         await this.#producer.sendBatch(names.map((body) => ({ topic, body })));
         for (const one of names) this.model.acknowledged(topic, one);
       });
-    } else if (kind === 'transaction') await this.#transact(topic, pick(this.#random, ['COMMIT_MESSAGE', 'ROLLBACK_MESSAGE']));
+    } else if (kind === 'transaction')
+      await this.#transact(topic, pick(this.#random, ['COMMIT_MESSAGE', 'ROLLBACK_MESSAGE']));
     else if (kind === 'timed') {
       await this.#send(topic, '', kind, { deliverAt: this.#servers.now() + (1 + this.#random.int(70)) * HOUR_MS });
     } else await this.#send(topic, '', kind, kind === 'delayed' ? { delayLevel: 1 + this.#random.int(18) } : {});
@@ -326,7 +336,7 @@ export class Month {
     for (const one of GROUPS) if (!this.#consumers.has(one.group)) await this.#come(one);
     await this.#servers.advance('72h');
     for (const one of GROUPS) {
-      await this.#servers.retryDeadJobs(one.group);
+      assert.deepEqual((await this.#servers.retryDeadJobs(one.group)).left, []);
       await this.#caughtUp(one);
     }
   }

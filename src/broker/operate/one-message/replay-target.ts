@@ -40,7 +40,9 @@ function retryWay(context: TargetContext, group: string, topic: string, isOnlyRe
   if (groups.find(group)?.consumeMessageOrderly || orders.includes('queue')) return { refusal: 'it consumes in order' };
   const isPopped = (name: string): boolean => topics.has(name) && (offsets.find(group, name)?.committed.size ?? 0) > 0;
   const hasRetried = popRetryTopics(topic, group).some(isPopped);
-  if (hasRetried || orders.includes('none')) return { isPopped: true };
+  // The broker forgets the pops of an idle queue, but not how the group reads.
+  if (hasRetried || orders.includes('none') || subscriptions.find(group, topic)?.mode === 'pop')
+    return { isPopped: true };
   return members?.subscriptions.has(topic) || members?.behaviour.consumeType === 'CONSUME_ACTIVELY'
     ? { refusal: 'its consumers read no retry topic' }
     : {};

@@ -7,6 +7,7 @@ import { dlqTopic } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { type MessageStoreConfig, PutMessageStatus } from '../../../store/index.ts';
 import type { LogHolder } from '../../base/log-holder.ts';
+import { messageWith } from '../../broker-fixture.test.support.ts';
 import { ALL_TOPICS } from '../../state/unconsumed/subscriptions.ts';
 import { planCopies } from './copy-plan.ts';
 import { HoldingBroker, SHORT } from './holding.test.support.ts';
@@ -72,11 +73,7 @@ test('a topic without a group is copied only on a short disk, and shows each mes
   assert.deepEqual([b.removedFiles, b.context.store.maxOffsetInQueue('trial', 0)], [0, 3]);
   await b.put('trial', 'young');
   const hold = await duringCopy(b);
-  const refused = await b.broker.put({
-    ...(await b.messages('trial'))[0]!,
-    bornHost: new Uint8Array(8),
-    waitStoreMsgOK: true,
-  });
+  const refused = await b.broker.put(messageWith({ topic: 'trial' }));
   assert.match(refused.reason, /the messages of trial are being copied/);
   hold.end();
   await b.pass(60_000);

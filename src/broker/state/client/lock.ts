@@ -2,12 +2,11 @@
 // lock, so that it outlasts a change of the master. RocketMQ has this in AdminBrokerProcessor.
 
 import { GantryError } from '../../../common/index.ts';
-import { BUILT_IN_GROUP, type MessageQueue } from '../../../protocol/index.ts';
+import type { MessageQueue } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import { readBoolean, readText } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { ALL_TOPICS } from '../unconsumed/subscriptions.ts';
 import { readMessageQueues } from './message-queues.ts';
 import { bodyObject } from './request-bodies.ts';
 
@@ -33,13 +32,7 @@ export function registerLock(registry: HandlerRegistry, context: Dependencies): 
       return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'only the master locks queues');
     }
     const held = locks.tryLockBatch(spec.group, spec.queues, spec.clientId);
-    if (
-      held.length > 0 &&
-      !subscriptions.find(spec.group, ALL_TOPICS)?.locksQueues &&
-      !BUILT_IN_GROUP.test(spec.group)
-    ) {
-      subscriptions.note(spec.group, ALL_TOPICS, { locksQueues: true });
-    }
+    if (held.length > 0) subscriptions.noteLock(spec.group);
     if (!isShared(spec)) return request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ lockOKMQSet: held }));
     answerLater(request, async (responder) => {
       const grants = await askOthers(context, RequestCode.LOCK_BATCH_MQ, { ...spec, queues: held });

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { until } from '../../../common/until.test.support.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { type ExtFields, parseJson, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
@@ -304,7 +305,8 @@ test('offsets of a queue that moved: beginning, end, time, and where a group sta
   const ofB = brokers.names.get('broker-b')!.context.offsets;
   // The part that the group has left counts as consumed, or it would hold its files for ever.
   const endAtA = brokers.names.get('broker-a')!.context.store.maxOffsetInQueue('T', 1);
-  assert.deepEqual([ofA.query('G', 'T', 1), ofB.query('G', 'T', 0), endAtA > 4], [endAtA, 2, true]);
+  await until(() => ofA.query('G', 'T', 1) > 4);
+  assert.deepEqual([ofA.query('G', 'T', 1), ofB.query('G', 'T', 0)], [endAtA, 2]);
   // An offset that is committed by a pull is a logic offset, too.
   await brokers.pull('broker-b', 0, 10_003, { sysFlag: 5, commitOffset: 10_003 });
   assert.equal(ofB.query('G', 'T', 0), 3);

@@ -1,8 +1,7 @@
 // A topic can have a retention time of its own, shorter than that of the log or the bucket. This service hides the
 // topic's older messages, by setting a limit in the store: the first offset of each queue that may still be read. Their
 // bytes are removed later, with the files that they share with other topics. Each broker of a group works this out for
-// itself, and saves nothing. The service also hides the messages that retention has copied to the end of their queue,
-// and drives the grace period of the disk's own limits.
+// itself, and saves nothing. The service also drives the grace period of the disk's own limits.
 
 import {
   type BaseDependencies,
@@ -14,9 +13,8 @@ import {
   reportBroken,
   type Timer,
 } from '../../../common/index.ts';
-import { COPIED_MARK, KEEP_ATTRIBUTE, keepOf, MARKS, parseKeep } from '../../../protocol/index.ts';
+import { KEEP_ATTRIBUTE, keepOf, parseKeep } from '../../../protocol/index.ts';
 import type { MessageStore, QueueMove, TopicLimit } from '../../../store/index.ts';
-import type { ConsumerOffsetManager, GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import type { TopicConfig } from './topic-config.ts';
 import type { TopicConfigManager } from './topic-config-manager.ts';
 
@@ -32,7 +30,6 @@ export interface TopicKeepingDependencies extends BaseDependencies {
   readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
-  readonly offsets: ConsumerOffsetManager;
   readonly config: { readonly gantryBucket: string };
   /** Returns the first message before the end of a range that must stay readable, or that end. */
   readonly firstNeeded?: (move: QueueMove) => number;
@@ -91,21 +88,10 @@ export class TopicKeeping {
     this.#deps = deps;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     // The offsets of a limit mean nothing in a new topic of the same name.
-    deps.store.watchLog({
-      topicDeleted: (topic) => {
-        this.#drop(topic);
-        deps.offsets.removeOfGroups(topic, MARKS);
-      },
-    });
-    deps.offsets.whenChanged((offsets) => offsets.group === COPIED_MARK && this.#hideCopied(offsets));
-  }
-
-  #hideCopied({ committed, removed, topic }: GroupOffsets): void {
-    this.#deps.store.older.hideBefore(topic, removed ? undefined : committed);
+    deps.store.watchLog({ topicDeleted: (topic) => this.#drop(topic) });
   }
 
   start(): void {
-    for (const offsets of this.#deps.offsets.entries(COPIED_MARK)) this.#hideCopied(offsets);
     this.#timer = this.#deps.clock.every(CHECK_INTERVAL_MS, () => void (this.#queued === 0 && this.check()));
     void this.check();
   }

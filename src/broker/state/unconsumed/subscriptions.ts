@@ -99,6 +99,11 @@ export class Subscriptions extends EntryTable {
     this.note(group, ALL_TOPICS, { members, leftMs });
   }
 
+  noteLock(group: string): void {
+    if (this.find(group, ALL_TOPICS)?.locksQueues || BUILT_IN_GROUP.test(group)) return;
+    this.note(group, ALL_TOPICS, { locksQueues: true });
+  }
+
   groups(): Iterable<string> {
     return this.#byGroup.keys();
   }

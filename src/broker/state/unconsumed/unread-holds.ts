@@ -4,6 +4,7 @@
 import { normalTopicOf } from '../../../message/index.ts';
 import {
   BUILT_IN_GROUP,
+  COPIED_MARK,
   DLQ_GROUP_TOPIC_PREFIX,
   groupOfOwner,
   isDeadLetterTopic,
@@ -16,6 +17,7 @@ import {
 } from '../../../protocol/index.ts';
 import type { MessageStore, QueueMove } from '../../../store/index.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
+import type { GroupOffsets } from '../offset/group-offsets.ts';
 import { liteParts } from '../topic/lite-names.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Unconsumed, UnconsumedMessages } from './unconsumed-messages.ts';
@@ -38,6 +40,18 @@ export class UnreadHolds {
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
+    // A mark means nothing in a new topic of the same name.
+    deps.store.watchLog({ topicDeleted: (topic) => deps.offsets.removeOfGroups(topic, MARKS) });
+  }
+
+  /** Hides the messages that have a newer copy, from now on. Call this once, when the offsets are loaded. */
+  hideOriginals(): void {
+    const { offsets, store } = this.#deps;
+    const hide = ({ committed, group, removed, topic }: GroupOffsets): void => {
+      if (group === COPIED_MARK) store.older.hideBefore(topic, removed ? undefined : committed);
+    };
+    for (const marks of offsets.entries(COPIED_MARK)) hide(marks);
+    offsets.whenChanged(hide);
   }
 
   /** Tells whether somebody waits for a message in these ranges, which end at the same place of the log. */

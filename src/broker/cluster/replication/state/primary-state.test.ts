@@ -410,6 +410,7 @@ test('a master on a new disk copies every kind back', async (t) => {
   await pair.must(master, 'SET_MESSAGE_REQUEST_MODE', {}, { topic: TOPIC, consumerGroup: GROUP, mode: 'POP' });
   await pair.expire(master);
   await pair.current(master, slave);
+  slave.internals.store.config.fileReservedTime = 48;
   await pair.group.until(() => {
     slave.internals.store.retention.request();
     return slave.internals.store.minOffsetInQueue(TOPIC, 0) === 3;
