@@ -9,37 +9,40 @@ import { ResponseCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { follow, type Runbook } from './runbook.ts';
 
-follow('Disk full', 'a disk that fills up with unread messages', async (book, t) => {
-  const server = await startBroker({ topics: ['orders'], storeConfig: { mappedFileSizeCommitLog: 65_536 } });
-  t.after(() => server.stop());
-  book.use(server);
-  const { store } = server.broker.internals;
-  await book.gantry('produce orders first');
-  await book.gantry('consume orders --group billing --from-start --count 1');
-  for (let i = 0; i < 60; i++) await server.publish('orders', { body: 'x'.repeat(3000) });
-  await server.advance('30h');
-  const fill = async (reportedUsedFraction: number): Promise<void> => {
-    Object.assign(server.disk!, { reportedBytes: 1e12, reportedUsedFraction });
-    await server.advance('10s');
-  };
-  await fill(0.82);
-  await book.sees('disk-nearly-full');
-  assert.match(await book.run('gantry capacity'), /growth .* a day/);
-  assert.match(await book.run('gantry lag'), /billing .*60/);
-  await book.run('gantry config set cleanFileForciblyEnable false');
-  await fill(0.95);
-  assert.match(await book.gantry('produce orders refused', 1), /disk/);
-  assert.equal(store.watermarks.minimum, 0);
+for (const command of [
+  'gantry reset billing orders --to end --drop-retries --yes',
+  'gantry groups delete billing',
+  'gantry topics set orders --keep 24h',
+]) {
+  follow('Disk full', `a disk that fills up with unread messages: ${command}`, async (book, t) => {
+    const server = await startBroker({ topics: ['orders'], storeConfig: { mappedFileSizeCommitLog: 65_536 } });
+    t.after(() => server.stop());
+    book.use(server);
+    const { store } = server.broker.internals;
+    await book.gantry('produce orders first');
+    await book.gantry('consume orders --group billing --count 1');
+    for (let i = 0; i < 60; i++) await server.publish('orders', { body: 'x'.repeat(3000) });
+    await server.advance('30h');
+    const fill = async (reportedUsedFraction: number): Promise<void> => {
+      Object.assign(server.disk!, { reportedBytes: 1e9, reportedUsedFraction });
+      await server.advance('30s');
+    };
+    await fill(0.95);
+    assert.match(await book.gantry('produce orders refused', 1), /disk is full.*the group billing/s);
+    assert.match((await book.sees('log-held')).text, /60 messages of orders that the group billing/);
+    await book.sees('disk-nearly-full');
+    assert.match(await book.run('gantry capacity'), /growth .* a day/);
+    assert.equal(store.watermarks.minimum, 0);
 
-  await book.run('gantry config set fileReservedTime 24');
-  await book.run('gantry maintain expire-log');
-  await until(() => store.watermarks.minimum > 0, { everyMs: 20 });
-  await fill(0.5);
-  await book.gantry('produce orders taken');
-  const left = new Map((await book.findings()).map(({ id, text }) => [id, text]));
-  assert.deepEqual([...left.keys()].sort(), ['consumers-behind', 'messages-lost', 'sends-refused']);
-  assert.match(left.get('sends-refused')!, /did not get SEND_OK in the last minute.*the disk was full/);
-});
+    await book.run(command);
+    await fill(0.95);
+    await until(() => store.watermarks.minimum > 0, { everyMs: 20 });
+    await fill(0.5);
+    await book.gantry('produce orders taken');
+    await server.advance('1m');
+    assert.ok((await book.findings()).every(({ id }) => id !== 'log-held' && id !== 'disk-nearly-full'));
+  });
+}
 
 /** Stores 600 messages in two files of the log, and returns a function that corrupts the body of one in the first. */
 async function fill(book: Runbook): Promise<() => void> {

@@ -2,7 +2,6 @@
 // They are rare compared with sends from clients, so they may be built from objects. The stored bytes are the same as
 // if a client had sent the message.
 
-import { GantryError } from '../../common/index.ts';
 import {
   CRC_PROPERTY_BYTES,
   hostField,
@@ -145,26 +144,6 @@ export function putInternal(
     done(status, result, reason);
   });
   return result;
-}
-
-/**
- * Stores copies of waiting messages in their order, and resolves when neither a power failure nor a failover can take
- * them any more.
- * @throws GantryError STORE_UNWRITABLE, in which case some of the copies may be stored.
- */
-export async function storeAgain(
-  store: MessageStore,
-  copies: readonly InternalMessage[],
-  storeHost: Uint8Array,
-): Promise<void> {
-  const put = (copy: InternalMessage): Promise<void> =>
-    new Promise((resolve, reject) => {
-      putInternal(store, copy, storeHost, (status, _, reason) =>
-        status === PutMessageStatus.PUT_OK ? resolve() : reject(new GantryError('STORE_UNWRITABLE', reason)),
-      );
-    });
-  await Promise.all(copies.map(put));
-  await store.flushLog();
 }
 
 /** Returns how long the properties of a put may be, given that the store may append a checksum to them. */

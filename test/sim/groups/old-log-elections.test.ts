@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { controlledGroup, ledgerGroup } from '../../../src/broker/cluster/replication/handover/elected.test.support.ts';
-import { Group } from '../../../src/broker/cluster/replication/role/group.test.support.ts';
+import { GROUP, Group, HOUR_MS } from '../../../src/broker/cluster/replication/role/group.test.support.ts';
 import type { Broker } from '../../../src/broker/index.ts';
 import { pause } from '../../../src/common/index.ts';
 import type { MemoryFileSystem } from '../../../src/io/index.ts';
@@ -12,6 +12,8 @@ import { test } from './simulated-host.ts';
 
 const HEARTBEATS_MS = 5000;
 const ELECTION_MS = 40_000;
+/** A master lists who holds its log once a minute. */
+const LISTING_MS = 70_000;
 
 const isMaster = ({ internals }: Broker): boolean => internals.role.isActive;
 
@@ -27,14 +29,15 @@ async function started(t: TestContext, mode: string) {
   const { groups, offsets } = master.internals;
   groups.findOrCreate('reader');
   offsets.commit('test', 'reader', 'T', 0, 5);
-  const deleteFirstFile = async (chosen: Broker[], how: 'early' | 'expired'): Promise<void> => {
+  const deleteFirstFile = async (chosen: Broker[], how: 'early' | 'expired' | 'otherwise'): Promise<void> => {
     for (const { fs, store } of chosen.map(({ internals }) => internals)) {
       if (how === 'early') (fs as MemoryFileSystem).reportedUsedFraction = 0.88;
-      else Object.assign(store.config, { fileReservedTime: 0 });
+      else Object.assign(store.config, how === 'expired' ? { fileReservedTime: 0 } : { gantryLocalReservedBytes: 1 });
       await group.until(() => {
         store.retention.request();
         return store.watermarks.minimum > 0;
       });
+      store.config.gantryLocalReservedBytes = 0;
     }
     await pause(group.peerClock, HEARTBEATS_MS);
   };
@@ -80,4 +83,44 @@ for (const mode of ['controller', 'DLedger']) {
       assert.doesNotMatch(group.logger.texts('warn').join(), /lacks old messages/);
     });
   }
+
+  for (const isRead of [false, true]) {
+    const outcome = isRead ? 'consumed messages take over' : 'unread messages wait for the last master';
+    test(`${mode}: members that lack expired ${outcome}`, async (t) => {
+      const { group, master, slaves, deleteFirstFile } = await started(t, mode);
+      if (!isRead) master.internals.offsets.assignReset('reader', 'T', 0, 0);
+      await deleteFirstFile(slaves, 'otherwise');
+      group.aheadMs += 100 * HOUR_MS;
+      await pause(group.peerClock, LISTING_MS);
+      await master.stop();
+      await pause(group.peerClock, ELECTION_MS);
+      assert.equal(slaves.some(isMaster), isRead);
+    });
+  }
 }
+
+test('a slave with a smaller disk has its master copy a small backlog, and keeps what is popped and unfinished', async (t) => {
+  const { group, master, slaves } = await started(t, 'controller');
+  const { fs, store } = slaves[0]!.internals;
+  const { offsets } = master.internals;
+  const fill = async (): Promise<void> => {
+    for (let i = 0; i < 9; i++) await group.send(master, { filler: 'x'.repeat(20_000) }, 'Filler');
+  };
+  await group.send(master, {}, 'Few');
+  await fill();
+  await group.send(master);
+  offsets.commit('test', GROUP, 'T', 0, 5);
+  assert.equal((await group.pop(master)).code, ResponseCode.SUCCESS);
+  const popped = master.internals.store.positionAtOnce('T', 0, 5)!;
+  await fill();
+  offsets.commit('test', 'reader', 'T', 0, 6);
+  offsets.commit('test', 'reader', 'Filler', 0, 18);
+  (fs as MemoryFileSystem).reportedUsedFraction = 0.88;
+  await pause(group.peerClock, 2 * LISTING_MS);
+  assert.deepEqual([store.minOffsetInQueue('Few', 0), store.maxOffsetInQueue('Few', 0)], [1, 2]);
+  assert.deepEqual(
+    [master.internals.store.watermarks.minimum, store.watermarks.minimum],
+    [0, popped - (popped % 65_536)],
+  );
+  assert.equal(slaves[0]!.internals.heldLog.from, popped);
+});

@@ -75,6 +75,8 @@ test('a topic without a group is copied only on a short disk, and shows each mes
   const hold = await duringCopy(b);
   const refused = await b.broker.put(messageWith({ topic: 'trial' }));
   assert.match(refused.reason, /the messages of trial are being copied/);
+  // A slow sync is no failure, after which the copy would be repeated.
+  await b.pass(30_000);
   hold.end();
   await b.pass(60_000);
   assert.equal((await b.put('trial', 'next')).status, PutMessageStatus.PUT_OK);

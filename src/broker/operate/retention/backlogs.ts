@@ -42,14 +42,20 @@ export class Backlogs {
   #restUntilMs = 0;
   #noCopyUntilMs = 0;
   #tookMs = 0;
+  #cuts = 0;
   /** The holder that was too large to copy, and the end of the stretch that it was to leave. */
   #blocker: { readonly key: string; readonly end: number } | undefined;
 
   constructor(context: Context) {
     this.#context = context;
     this.#list = new BacklogList(context);
-    const forget = (): void => this.#list.forget();
-    context.store.watchLog({ cut: forget, topicDeleted: forget });
+    context.store.watchLog({
+      cut: () => {
+        this.#cuts++;
+        this.#list.forget();
+      },
+      topicDeleted: () => this.#list.forget(),
+    });
     const hurry = (): void => void (context.clock.monotonic() >= this.#restUntilMs && this.#rounds?.run());
     context.heldLog.onWish = hurry;
     context.pop.rebuild.whenDone(hurry);
@@ -61,7 +67,11 @@ export class Backlogs {
       clock,
       logger,
       failure: 'waiting messages keep their files of the log',
-      work: () => this.#round(() => !rounds.stopped),
+      work: () => {
+        // A truncation may take copies whose originals the round is about to release.
+        const cuts = this.#cuts;
+        return this.#round(() => !rounds.stopped && cuts === this.#cuts);
+      },
       pauseMs: () => Math.max(LIST_INTERVAL_MS, this.#tookMs * REST_FACTOR),
     });
     this.#rounds = rounds;
@@ -74,20 +84,20 @@ export class Backlogs {
     this.#report([]);
   }
 
-  async #round(isMaster: () => boolean): Promise<void> {
+  async #round(goesOn: () => boolean): Promise<void> {
     const { clock, config, heldLog, pop, store } = this.#context;
     const wishes = heldLog.takeWishes();
     const { dispatched } = store.watermarks;
     if (dispatched - store.older.minimum < store.config.mappedFileSizeCommitLog && wishes.length === 0) {
       heldLog.from = store.older.minimum;
       this.#report([]);
-      return await hideExpiredCopies(this.#context, isMaster);
+      return await hideExpiredCopies(this.#context, goesOn);
     }
     if (pop.pending.queries.isRebuilding) return;
     const beganMs = clock.monotonic();
-    const backlogs = await this.#list.list(isMaster);
+    const backlogs = await this.#list.list(goesOn);
     const ofServices = await this.#holdersOfServices();
-    if (!isMaster()) return;
+    if (!goesOn()) return;
     const all = [...backlogs, ...ofServices].sort(byPosition);
     // The services have floors of their own on every member.
     heldLog.from = backlogs.reduce((first, { position }) => Math.min(first, position), dispatched);
@@ -95,20 +105,20 @@ export class Backlogs {
     for (const wish of wishes) {
       // With a bucket, unread messages hold the objects there, and not the files of the disk.
       const areUnreadFree = wish.isOverLimit || (wish.isDiskShort && config.gantryBucket !== '');
-      const own = areUnreadFree ? [] : backlogs.map((backlog) => this.#holderOf(backlog, wish, isMaster));
+      const own = areUnreadFree ? [] : backlogs.map((backlog) => this.#holderOf(backlog, wish, goesOn));
       const holders = [...own, ...ofServices].sort(byPosition);
       const plan = await planCopies(holders, wish, store.config.mappedFileSizeCommitLog);
       if ('blocker' in plan) this.#blocker = { key: keyOf(plan.blocker), end: wish.end };
       else if (plan.holders.length > 0) plans.push(plan);
     }
-    if (!isMaster()) return;
+    if (!goesOn()) return;
     if (plans.length > 0) this.#blocker = undefined;
     this.#report(all);
     this.#tookMs = clock.monotonic() - beganMs;
     this.#restUntilMs = clock.monotonic() + this.#tookMs * URGENT_REST_FACTOR;
     // The first copies outdate the other plans. Their wishes come again.
-    if (plans[0] !== undefined) await this.#copy(plans[0].holders, plans[0].end, isMaster);
-    await hideExpiredCopies(this.#context, isMaster);
+    if (plans[0] !== undefined) await this.#copy(plans[0].holders, plans[0].end, goesOn);
+    await hideExpiredCopies(this.#context, goesOn);
   }
 
   async #holdersOfServices(): Promise<LogHolder[]> {
@@ -116,8 +126,8 @@ export class Backlogs {
     return [await timer.holder(), await transactions.holder()].filter((holder) => holder !== undefined);
   }
 
-  #holderOf(backlog: Backlog, { isDiskShort }: HeldRange, isMaster: () => boolean): LogHolder {
-    const isWanted = (): boolean => isMaster() && (isDiskShort || backlog.kind === 'dead-letters');
+  #holderOf(backlog: Backlog, { isDiskShort }: HeldRange, goesOn: () => boolean): LogHolder {
+    const isWanted = (): boolean => goesOn() && (isDiskShort || backlog.kind === 'dead-letters');
     const copy = new (backlog.kind === 'group' ? ForgottenBacklog : QueueCopy)(this.#context, backlog, isWanted);
     return {
       ...backlog,
@@ -126,11 +136,11 @@ export class Backlogs {
     };
   }
 
-  async #copy(holders: readonly LogHolder[], end: number, isMaster: () => boolean): Promise<void> {
+  async #copy(holders: readonly LogHolder[], end: number, goesOn: () => boolean): Promise<void> {
     const { clock } = this.#context;
     if (clock.monotonic() < this.#noCopyUntilMs) return;
     try {
-      for (const holder of holders) if (isMaster()) await holder.copyOut(end);
+      for (const holder of holders) if (goesOn()) await holder.copyOut(end);
     } catch (error) {
       this.#noCopyUntilMs = clock.monotonic() + FAILURE_PAUSE_MS;
       throw error;

@@ -2,8 +2,8 @@
 
 import { GantryError, type TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
-import type { MessageStore, QueueMove, TagFilter } from '../../../store/index.ts';
-import type { InternalMessage } from '../../base/internal-put.ts';
+import { type MessageStore, PutMessageStatus, type QueueMove, type TagFilter } from '../../../store/index.ts';
+import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { selectLater } from '../../base/store-reads.ts';
 
 const READ_MESSAGES = 256;
@@ -59,4 +59,22 @@ export function asCopyOf(original: StoredMessage, copy: InternalMessage): Intern
   copy.properties.delete(PropertyName.INNER_MULTI_DISPATCH);
   copy.properties.delete(PropertyName.INNER_MULTI_QUEUE_OFFSET);
   return { ...copy, sysFlag: copy.sysFlag & ~SysFlag.TRANSACTION_MASK, preparedTransactionOffset: 0 };
+}
+
+/**
+ * Stores copies in their order, and resolves when they are synced and can be read. It has no time limit, because a copy
+ * that is repeated after a slow sync would be a duplicate. It also resolves if the log is truncated, so check for that.
+ * @throws GantryError STORE_UNWRITABLE, IO or DISK_FULL, in which case some of the copies may be stored.
+ */
+export async function storeAgain(
+  store: MessageStore,
+  copies: readonly InternalMessage[],
+  storeHost: Uint8Array,
+): Promise<void> {
+  for (const copy of copies) {
+    const { reason, status } = putInternal(store, copy, storeHost, () => {});
+    if (status !== PutMessageStatus.PUT_OK) throw new GantryError('STORE_UNWRITABLE', reason);
+  }
+  await store.whenDispatched(store.watermarks.wrote);
+  await store.flushLog();
 }

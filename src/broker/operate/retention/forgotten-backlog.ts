@@ -4,14 +4,13 @@ import { countOf, HOUR_MS, MINUTE_MS, type OffsetRange, shellWord, TimeSlice } f
 import { type StoredMessage, topicTypeOf } from '../../../message/index.ts';
 import { COPIED_MARK, dlqTopic, isLightQueue, isOrderedByKey, keepOf } from '../../../protocol/index.ts';
 import type { QueueMove } from '../../../store/index.ts';
-import { storeAgain } from '../../base/internal-put.ts';
 import type { LogHolder } from '../../base/log-holder.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
 import { ALL_TOPICS } from '../../state/unconsumed/subscriptions.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
-import { asCopyOf, measure } from './copies.ts';
+import { asCopyOf, measure, storeAgain } from './copies.ts';
 import type { Backlog } from './list-backlogs.ts';
 
 export type ForgottenContext = Pick<

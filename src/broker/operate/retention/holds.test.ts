@@ -2,10 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { FakeClock, HOUR_MS, silentLogger } from '../../../common/index.ts';
+import { MemoryFileSystem } from '../../../io/index.ts';
 import { dlqTopic, lightQueueOf, retryTopic } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { PutMessageStatus } from '../../../store/index.ts';
-import { FULL, HoldingBroker, SHORT } from './holding.test.support.ts';
+import { MessageStore, PutMessageStatus } from '../../../store/index.ts';
+import { putInternal } from '../../base/internal-put.ts';
+import { messageWith } from '../../broker-fixture.test.support.ts';
+import { FILE_BYTES, FULL, HoldingBroker, SHORT } from './holding.test.support.ts';
 
 const GIB = 1024 ** 3;
 
@@ -142,7 +147,12 @@ test('system topics, the groups of tools, broadcasting groups and other tags hol
   b.subscribe('screens', 'news');
   subscriptions.change('screens', 'news', { mode: 'broadcast' });
   b.subscribe('refunds', 'orders');
-  offsets.history.subscribed('orders@refunds', [{ expressionType: 'TAG', subString: 'refund' }], false, () => undefined);
+  offsets.history.subscribed(
+    'orders@refunds',
+    [{ expressionType: 'TAG', subString: 'refund' }],
+    false,
+    () => undefined,
+  );
   for (const topic of ['RMQ_SYS_TRACE_TOPIC', 'news', 'orders']) await b.put(topic, 'hello', 0, { TAGS: 'sale' });
   await b.traffic(3);
   await b.age(100);
@@ -191,5 +201,28 @@ test('a lite topic holds its unread messages, until they are consumed or its par
     else await setTopic('+gantry.keep=1h');
     await b.pass(60_000);
     assert.ok(b.removedFiles >= 19, end);
+  }
+});
+
+test('a store without a broker deletes nothing unless a limit is passed', async () => {
+  for (const limit of [{}, { fileReservedTime: 72 }]) {
+    const clock = new FakeClock();
+    const fs = new MemoryFileSystem({ clock, directories: ['/store'] });
+    const config = {
+      storePathRootDir: '/store',
+      mappedFileSizeCommitLog: FILE_BYTES,
+      maxHashSlotNum: 100,
+      maxIndexNum: 400,
+      ...limit,
+    };
+    const store = await MessageStore.open(config, { fs, clock, logger: silentLogger });
+    const message = messageWith({ body: Buffer.alloc(5000) });
+    for (let n = 0; n < 6; n++) await new Promise((resolve) => putInternal(store, message, message.bornHost, resolve));
+    clock.jump(100 * HOUR_MS);
+    fs.reportedUsedFraction = SHORT;
+    store.retention.request();
+    for (let turn = 0; turn < 300; turn++) await setImmediate();
+    assert.equal(store.minOffsetInQueue('T', 0), 'fileReservedTime' in limit ? 3 : 0);
+    await store.close();
   }
 });

@@ -4,11 +4,11 @@
 import { TimeSlice } from '../../../common/index.ts';
 import { COPIED_MARK, keepOf, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
 import type { QueueMove } from '../../../store/index.ts';
-import { copyOf, storeAgain } from '../../base/internal-put.ts';
+import { copyOf } from '../../base/internal-put.ts';
 import type { LogHolder } from '../../base/log-holder.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { asCopyOf, measure } from './copies.ts';
+import { asCopyOf, measure, storeAgain } from './copies.ts';
 import type { Backlog } from './list-backlogs.ts';
 
 export type QueueCopyContext = Pick<
@@ -107,7 +107,6 @@ export class QueueCopy implements Pick<LogHolder, 'bytesToCopy' | 'copyOut'> {
           count += messages.length;
         }
       }
-      await store.whenDispatched(store.watermarks.wrote);
       if (!this.#mayCopy()) return;
       offsets.commit('', COPIED_MARK, topic, queueId, queue.to);
       offsets.reportAsChange(COPIED_MARK, topic);

@@ -9,6 +9,9 @@ import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { GROUP, HOUR_MS, stored } from '../role/group.test.support.ts';
 import { BucketBrokers, DAY_MS, FILE_BYTES, range } from './bucket-brokers.test.support.ts';
 
+/** Only a written limit lets unread messages expire. */
+const A_WEEK = { store: { gantryBucketReservedHours: 168 } };
+
 function bytesOf(world: BucketBrokers, prefix: string): number {
   return world.keys(prefix).reduce((sum, key) => sum + world.bucket.objects.get(key)!.length, 0);
 }
@@ -20,7 +23,7 @@ async function pass(world: BucketBrokers, ms: number): Promise<void> {
 }
 
 test('the log expires from the bucket, and a topic that is kept longer is repacked and then expires too', async (t) => {
-  const world = await BucketBrokers.start(t);
+  const world = await BucketBrokers.start(t, A_WEEK);
   await world.setTopic('T');
   await world.setTopic('Long', '+gantry.keep=30d', 2);
   await world.setTopic('Reserved', '+reserve.time=240');
@@ -45,7 +48,7 @@ test('the log expires from the bucket, and a topic that is kept longer is repack
   await world.group.until(() => world.logged(/unread messages are removed now/));
   await world.group.until(() => world.settle().then(() => !world.bucket.objects.has(pieces[0]!)));
   assert.ok(bytesOf(world, 'cold/topics/') < 100_000);
-  await world.restart();
+  await world.restart(A_WEEK);
   assert.deepEqual((await world.drain('Long')).slice(0, 30), before);
   assert.deepEqual(await world.numbers('Long'), range(0, 35));
   assert.deepEqual(await world.numbers('Long', { queueId: 1 }), range(0, 30));
@@ -64,7 +67,7 @@ test('the log expires from the bucket, and a topic that is kept longer is repack
 });
 
 test('verify names damaged objects of the cold tier, but none that expire while it runs', async (t) => {
-  const world = await BucketBrokers.start(t);
+  const world = await BucketBrokers.start(t, A_WEEK);
   await world.setTopic('Long', '+gantry.keep=30d');
   await world.fill('Long', 200);
   await world.freeze();
@@ -103,7 +106,7 @@ test('verify names damaged objects of the cold tier, but none that expire while 
 });
 
 test('a master that has not noticed its successor lets no repacked topic expire', async (t) => {
-  const world = await BucketBrokers.start(t);
+  const world = await BucketBrokers.start(t, A_WEEK);
   await world.setTopic('Long', '+gantry.keep=30d');
   await world.fill('Long', 10);
   await world.freeze();
@@ -119,7 +122,7 @@ test('a master that has not noticed its successor lets no repacked topic expire'
 });
 
 test('--keep hides messages on the disk too, and reserve.time only those in the bucket', async (t) => {
-  const world = await BucketBrokers.start(t);
+  const world = await BucketBrokers.start(t, A_WEEK);
   const topics = ['Short', 'Reserved'];
   await world.setTopic('Short', '+gantry.keep=1h');
   await world.setTopic('Reserved', '+reserve.time=1');
@@ -161,7 +164,7 @@ test('without a bucket a topic can be kept for a shorter time, and a longer one 
 });
 
 test('a topic that is deleted and created again never gets its old messages', async (t) => {
-  const world = await BucketBrokers.start(t);
+  const world = await BucketBrokers.start(t, A_WEEK);
   await world.setTopic('T', '+gantry.keep=30d');
   await world.fill('T', 100);
   await world.freeze();
@@ -175,7 +178,7 @@ test('a topic that is deleted and created again never gets its old messages', as
   assert.deepEqual([await world.numbers('T'), await world.byKey('T', 'all')], [[], []]);
   await world.fill('T', 20, { bytes: 10 });
   await world.freeze();
-  await world.restart();
+  await world.restart(A_WEEK);
   assert.deepEqual(
     (await world.drain('T')).map(({ body }) => body.length),
     Array(20).fill(10),
@@ -200,7 +203,7 @@ test('the bucket keeps what a timer still needs', async (t) => {
 
 test('with a bucket that fails, loses answers and delivers late, nothing that is kept is lost or left over', async (t) => {
   for (const seed of [1, 2, 3]) {
-    const world = await BucketBrokers.start(t);
+    const world = await BucketBrokers.start(t, A_WEEK);
     const { bucket } = world;
     const random = new SeededRandom(seed);
     await world.setTopic('Long', '+gantry.keep=300d');
@@ -226,7 +229,7 @@ test('with a bucket that fails, loses answers and delivers late, nothing that is
 });
 
 test('expiry comes before indexing that can wait, but an expiry that fails does not hold the indexing up', async (t) => {
-  const world = await BucketBrokers.start(t);
+  const world = await BucketBrokers.start(t, A_WEEK);
   await world.setTopic('T');
   await world.fill('T', 1);
   await world.freeze();
@@ -242,4 +245,19 @@ test('expiry comes before indexing that can wait, but an expiry that fails does 
   await world.fill('Filler', 1, { bytes: FILE_BYTES * 0.9 });
   await world.settle();
   assert.deepEqual(steps.slice(0, 3), ['sweep', 'index', 'sweep']);
+});
+
+test('by default, unread messages stay in the bucket until they are consumed', async (t) => {
+  const world = await BucketBrokers.start(t);
+  const { groups, offsets } = world.broker.internals;
+  await world.fill('T', 200);
+  await world.freeze();
+  groups.findOrCreate(GROUP);
+  offsets.commit('test', GROUP, 'T', 0, 0);
+  await pass(world, 30 * DAY_MS);
+  assert.deepEqual(await world.numbers('T'), range(0, 200));
+  assert.ok(world.logged(/is expired and stays: some of it is still needed by consumers/));
+  offsets.commit('test', GROUP, 'T', 0, 200);
+  await pass(world, HOUR_MS);
+  assert.ok((await world.minOffset('T')) > 0);
 });
