@@ -10,7 +10,7 @@ import { startBroker } from '../../src/testing/index.ts';
 import { follow, type Runbook } from './runbook.ts';
 
 for (const command of [
-  'gantry reset billing orders --to end --drop-retries --yes',
+  'gantry reset billing orders --to end --yes',
   'gantry groups delete billing',
   'gantry topics set orders --keep 24h',
 ]) {

@@ -22,7 +22,7 @@ function wordsOf({ count, group, kind, topic }: Holder): [who: string, advice: s
       return [
         `${countOf(count, 'message')} of ${topic} that the group ${group} has not consumed`,
         `Let the group consume them. To give them up, run "gantry groups delete ${shellWord(group)}", ` +
-          `"gantry reset ${shellWord(group)} ${shellWord(topic)} --to end --drop-retries --yes" or ${keep}.`,
+          `"gantry reset ${shellWord(group)} ${shellWord(topic)} --to end --yes" or ${keep}.`,
       ];
     case 'topic':
       return [

@@ -88,7 +88,10 @@ export class Backlogs {
     const { clock, config, heldLog, pop, store } = this.#context;
     const wishes = heldLog.takeWishes();
     const { dispatched } = store.watermarks;
-    if (dispatched - store.older.minimum < store.config.mappedFileSizeCommitLog && wishes.length === 0) {
+    const hasOldFiles = dispatched - store.older.minimum >= store.config.mappedFileSizeCommitLog;
+    // Finding a backlog in a bucket costs requests, so that waits until retention has met one.
+    const isNeeded = config.gantryBucket === '' ? hasOldFiles : heldLog.reported.length > 0;
+    if (!isNeeded && wishes.length === 0) {
       heldLog.from = store.older.minimum;
       this.#report([]);
       return await hideExpiredCopies(this.#context, goesOn);

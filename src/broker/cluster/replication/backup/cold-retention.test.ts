@@ -250,6 +250,7 @@ test('expiry comes before indexing that can wait, but an expiry that fails does 
 test('by default, unread messages stay in the bucket until they are consumed', async (t) => {
   const world = await BucketBrokers.start(t);
   const { groups, offsets } = world.broker.internals;
+  await world.setTopic('T');
   await world.fill('T', 200);
   await world.freeze();
   groups.findOrCreate(GROUP);
