@@ -187,7 +187,8 @@ follow('Missing message', 'one that a filter has rejected, and one without a key
 });
 
 follow('Lost messages', 'messages that expire unread', async (book, t) => {
-  const { admin, send, server } = await brokerFor(book, t, { storeConfig: { mappedFileSizeCommitLog: 65_536 } });
+  const storeConfig = { mappedFileSizeCommitLog: 65_536, fileReservedTime: 72 };
+  const { admin, send, server } = await brokerFor(book, t, { storeConfig });
   const { offsets, store } = server.broker.internals;
   await admin.createSubscriptionGroup('G');
   offsets.commit('test', 'G', 'T', 0, 0);

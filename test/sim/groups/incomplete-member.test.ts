@@ -175,6 +175,9 @@ test('after early deletion on a full disk, a handover is refused only while the 
   const group = new Group(t);
   const [master, slave] = await controlledPair(t, group);
   for (let i = 0; i < 5; i++) await group.send(master, { filler: 'x'.repeat(20_000) });
+  // Only consumed messages are deleted early.
+  master.internals.groups.findOrCreate('reader');
+  master.internals.offsets.commit('test', 'reader', 'T', 0, 5);
   const planAfterDeletion = async ({ internals: { fs, store } }: Broker) => {
     (fs as MemoryFileSystem).reportedUsedFraction = 0.88;
     await group.until(() => {
@@ -184,7 +187,7 @@ test('after early deletion on a full disk, a handover is refused only while the 
     return (await stateOf(group, master, { plan: true })).plan!;
   };
   assert.match((await planAfterDeletion(slave)).obstacle ?? '', /lacks old messages/);
-  assert.equal((await group.pull(master, 0)).code, ResponseCode.SUCCESS);
+  assert.equal(master.internals.store.minOffsetInQueue('T', 0), 0);
   assert.equal((await planAfterDeletion(master)).obstacle, undefined);
 });
 

@@ -85,30 +85,21 @@ export class Backlogs {
   }
 
   async #round(goesOn: () => boolean): Promise<void> {
-    const { clock, config, heldLog, pop, store } = this.#context;
+    const { clock, heldLog, pop, store } = this.#context;
     const wishes = heldLog.takeWishes();
-    const { dispatched } = store.watermarks;
-    const hasOldFiles = dispatched - store.older.minimum >= store.config.mappedFileSizeCommitLog;
-    // Finding a backlog in a bucket costs requests, so that waits until retention has met one.
-    const isNeeded = config.gantryBucket === '' ? hasOldFiles : heldLog.reported.length > 0;
-    if (!isNeeded && wishes.length === 0) {
-      heldLog.from = store.older.minimum;
-      this.#report([]);
-      return await hideExpiredCopies(this.#context, goesOn);
-    }
     if (pop.pending.queries.isRebuilding) return;
     const beganMs = clock.monotonic();
-    const backlogs = await this.#list.list(goesOn);
-    const ofServices = await this.#holdersOfServices();
+    const { dispatched } = store.watermarks;
+    const isListed = this.#needsList(wishes);
+    const backlogs = isListed ? await this.#list.list(goesOn) : [];
     if (!goesOn()) return;
-    const all = [...backlogs, ...ofServices].sort(byPosition);
     // The services have floors of their own on every member.
-    heldLog.from = backlogs.reduce((first, { position }) => Math.min(first, position), dispatched);
+    const unknownFrom = isListed ? dispatched : store.older.minimum;
+    heldLog.from = backlogs.reduce((first, { position }) => Math.min(first, position), unknownFrom);
+    const ofServices = wishes.length > 0 || this.#blocker !== undefined ? await this.#holdersOfServices() : [];
     const plans = [];
     for (const wish of wishes) {
-      // With a bucket, unread messages hold the objects there, and not the files of the disk.
-      const areUnreadFree = wish.isOverLimit || (wish.isDiskShort && config.gantryBucket !== '');
-      const own = areUnreadFree ? [] : backlogs.map((backlog) => this.#holderOf(backlog, wish, goesOn));
+      const own = this.#isHeldByUnread(wish) ? backlogs.map((backlog) => this.#holderOf(backlog, wish, goesOn)) : [];
       const holders = [...own, ...ofServices].sort(byPosition);
       const plan = await planCopies(holders, wish, store.config.mappedFileSizeCommitLog);
       if ('blocker' in plan) this.#blocker = { key: keyOf(plan.blocker), end: wish.end };
@@ -116,12 +107,26 @@ export class Backlogs {
     }
     if (!goesOn()) return;
     if (plans.length > 0) this.#blocker = undefined;
-    this.#report(all);
+    this.#report([...backlogs, ...ofServices].sort(byPosition));
     this.#tookMs = clock.monotonic() - beganMs;
     this.#restUntilMs = clock.monotonic() + this.#tookMs * URGENT_REST_FACTOR;
     // The first copies outdate the other plans. Their wishes come again.
     if (plans[0] !== undefined) await this.#copy(plans[0].holders, plans[0].end, goesOn);
     await hideExpiredCopies(this.#context, goesOn);
+  }
+
+  /** Finding a backlog in a bucket costs requests, so that waits until one keeps the bucket from expiring. */
+  #needsList(wishes: readonly HeldRange[]): boolean {
+    const { config, heldLog, store } = this.#context;
+    if (wishes.some((wish) => this.#isHeldByUnread(wish))) return true;
+    if (config.gantryBucket !== '') return heldLog.reported.length > 0;
+    return store.watermarks.dispatched - store.older.minimum >= store.config.mappedFileSizeCommitLog;
+  }
+
+  /** With a bucket, unread messages hold the objects there, and not the files of the disk. */
+  #isHeldByUnread({ isDiskShort, isOverLimit, start }: HeldRange): boolean {
+    const { config, store } = this.#context;
+    return !isOverLimit && (config.gantryBucket === '' || (!isDiskShort && start < store.watermarks.minimum));
   }
 
   async #holdersOfServices(): Promise<LogHolder[]> {

@@ -28,7 +28,8 @@ export async function planCopies(
     let written = 0;
     let largest = { holder: inside[0]!, bytes: 0 };
     for (const holder of inside) {
-      const bytes = await holder.bytesToCopy(end, budget - written);
+      // What cannot be read cannot be copied, and its holder must still be named.
+      const bytes = await holder.bytesToCopy(end, budget - written).catch(() => Number.POSITIVE_INFINITY);
       if (bytes > largest.bytes) largest = { holder, bytes };
       written += bytes;
       if (written > budget) return { blocker: largest.holder };

@@ -101,7 +101,10 @@ test('records stay as they are while the memory of the cache is used again, howe
 test('old messages are read over S3, and their consumers wait while it refuses', async (t) => {
   const s3 = await startFakeS3();
   const deps = { fs: new MemoryFileSystem(), clock: systemClock, random: systemRandom, env: FAKE_CREDENTIALS };
-  const open = () => ({ bucket: openBucket(`s3://${FAKE_BUCKET}/a`, { endpoint: s3.endpoint }, deps) });
+  const open = () => ({
+    bucket: openBucket(`s3://${FAKE_BUCKET}/a`, { endpoint: s3.endpoint }, deps),
+    store: { gantryBucketReservedHours: 168 },
+  });
   const world = await BucketBrokers.start(t, open()).finally(() => t.after(() => s3.close()));
   s3.pageObjects = 2;
   await world.setTopic('T');

@@ -212,7 +212,7 @@ test('a mistyped prefix begins no backup that hides the old messages, unless tha
 });
 
 test('files wait for their upload, until a full disk forces them out, which is said', async (t) => {
-  const world = await BucketBrokers.start(t);
+  const world = await BucketBrokers.start(t, { store: { cleanFileForciblyEnable: true } });
   const { store } = world.broker.internals;
   await world.setTopic('T');
   await world.fill('T', 100);
