@@ -14,6 +14,7 @@ import { UnrecoverableError } from '../../src/client/message/handler-errors.ts';
 import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
+import { diskOf } from '../../src/testing/whole.test.support.ts';
 import { pick } from '../sim/brokers/model/feature.ts';
 import { Model } from './model.ts';
 
@@ -122,6 +123,7 @@ export class Month {
       if (step === outageAt) await this.#outageOfLiveGroup();
       if (this.#random.int(12) === 0) await this.#fail();
       await this.#servers.advance('12h');
+      await this.#slavesKeepUp();
     }
     await this.#lastDay();
     assert.deepEqual(this.model.wrong, []);
@@ -276,6 +278,15 @@ export class Month {
     }
   }
 
+  /** A slave learns in real time what it may delete, while the days pass in less than a second. */
+  async #slavesKeepUp(): Promise<void> {
+    if (!('members' in this.#servers)) return;
+    const { members } = this.#servers;
+    const used = () => members.map(({ disk }) => diskOf({ disk }).partitionBytes('/'));
+    const isLevel = () => Math.max(...used()) <= Math.max(0.8 * DISK_BYTES, Math.min(...used()) + FILE_BYTES / 2);
+    await this.#until('the slaves have deleted what their master has', isLevel, () => used().join());
+  }
+
   async #fail(): Promise<void> {
     await this.#interrupt();
     this.#limitDisks();
@@ -319,6 +330,7 @@ export class Month {
         },
       );
       if (n % 4 === 0) await this.#servers.advance('10s');
+      await this.#slavesKeepUp();
     }
     this.#trace(`refused: ${refusal}`);
     await this.#come(LIVE);

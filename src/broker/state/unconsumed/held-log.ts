@@ -47,7 +47,12 @@ export class HeldLog implements Readers {
   }
 
   hasUnread({ end, moves }: Removal): boolean {
-    return (isSlaveRole(this.#store.config.brokerRole) && end > this.from) || this.#holds.hasUnread(moves);
+    if (isSlaveRole(this.#store.config.brokerRole)) {
+      if (end > this.from) return true;
+      // Offsets reach a slave only behind the log. If its disk has no room for that, its own are out of date for good.
+      if (this.#store.writeRefusal !== undefined && Number.isFinite(this.from)) return false;
+    }
+    return this.#holds.hasUnread(moves);
   }
 
   held(wish: HeldRange): void {
