@@ -109,7 +109,7 @@ export { loopShare, spareTime } from './loop-share.ts';
 export { mark } from './marks.ts';
 export { hardMemoryLimit, heapLimit, memoryLimit } from './memory-limit.ts';
 export { addressServerUrl, lookupOf, type NameServerLookup, splitEntries } from './name-server-entry.ts';
-export { nearestName } from './nearest.ts';
+export { editDistance, nearestName } from './nearest.ts';
 export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { openFileLimit } from './open-file-limit.ts';
 export { setOwn } from './own-property.ts';

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { type Override, Settings, TLS_SETTINGS } from '../common/config/index.ts';
+import { nearMiss, type Override, Settings, TLS_SETTINGS } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 import { JVM_VARIABLES, type JvmOption } from './jvm-options.ts';
 import { readSettingsFile } from './settings-file.ts';
@@ -32,11 +32,17 @@ export function tlsOptionsIn(options: Options): Override[] {
   return TLS_SETTINGS.settings.flatMap(({ key }) => (options.has(key) ? { key, ...options.get(key)! } : []));
 }
 
-/** A mistyped option would otherwise leave a server unprotected without a word. */
+/**
+ * Returns a warning for each option that only looks like a TLS setting.
+ * @throws GantryError CONFIG_VALUE for a misspelt one, which would leave the server unprotected.
+ */
 export function warningsOfUnknownTls(options: Options): string[] {
-  return [...options]
-    .filter(([name]) => /^tls/i.test(name) && !TLS_SETTINGS.settings.some(({ key }) => key === name))
-    .map(([name, { from }]) => `-D${name} (${from}) is not a TLS setting, and has no effect`);
+  const unknown = [...options].filter(
+    ([name]) => /^tls/i.test(name) && !TLS_SETTINGS.settings.some(({ key }) => key === name),
+  );
+  const misses = unknown.flatMap(([key, { value, from }]) => nearMiss({ key, value }, from, [TLS_SETTINGS]) ?? []);
+  if (misses.length > 0) throw new GantryError('CONFIG_VALUE', misses.join('; '));
+  return unknown.map(([name, { from }]) => `-D${name} (${from}) is not a TLS setting, and has no effect`);
 }
 
 function tlsOverrides(own: Settings, options: Options, asRocketMq: boolean): Override[] {

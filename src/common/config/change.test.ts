@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseProperties } from './properties.ts';
-import { BROKER_TABLES, NAMESRV_TABLES, readBrokerSettings, readNamesrvSettings } from './roles.ts';
+import { readBrokerSettings, readNamesrvSettings } from './roles.ts';
 import type { Settings } from './settings.ts';
+import { BROKER_TABLES, NAMESRV_TABLES } from './tables.ts';
 
 const read = (text = ''): Settings => readBrokerSettings({ file: { path: 'broker.conf', text } });
 

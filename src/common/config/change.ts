@@ -1,5 +1,6 @@
 // Decides what becomes of a setting that a request changes while its server runs, and builds the text of the answer.
 
+import { protectedConcernOf } from './concern.ts';
 import type { Setting, SettingTable, SettingValue } from './setting.ts';
 
 /** A change takes effect immediately, at the next start, or never (if Gantry doesn't use the setting). */
@@ -26,22 +27,11 @@ export interface ChangePlan {
   readonly remark: string | undefined;
 }
 
-/** Matches the keys of all settings whose value is a file or a folder. */
-export const NAMES_A_PATH: RegExp = /Path|Dir$|Home$/;
-const NAMES_A_BUCKET =
-  /^gantryBucket(Endpoint|Region|Addressing|Credentials\w+|InstanceRole|Encryption\w*|SecretsKeyFile)?$/;
-
-const GRANTS_ACCESS = ['gantryStoreReadableByOthers', 'gantryAddressServerChangeEnable'];
-const PROTECTING_PARTS = ['TLS', 'access control', 'signatures', 'Dashboard'];
-
 /** Says why a setting may be changed only by somebody who can edit the file. Returns undefined for most settings. */
-export function dangerOf({ key, fixed, secret }: Setting, tables: readonly SettingTable[]): string | undefined {
-  const protects = tables.some(
-    ({ part, settings }) => PROTECTING_PARTS.includes(part) && settings.some((setting) => setting.key === key),
-  );
-  if (protects || secret || GRANTS_ACCESS.includes(key)) return 'it decides who gets access';
-  if (NAMES_A_PATH.test(key) || NAMES_A_BUCKET.test(key)) return 'it decides where files are read and written';
-  return fixed ? 'the files that are stored already depend on it' : undefined;
+export function dangerOf(setting: Setting, tables: readonly SettingTable[]): string | undefined {
+  const concern = protectedConcernOf(setting, tables);
+  if (concern !== undefined) return `it decides ${concern}`;
+  return setting.fixed ? 'the files that are stored already depend on it' : undefined;
 }
 
 /**

@@ -49,6 +49,7 @@ export const OUTDATED: ReadonlySet<string> = new Set([
   'mapedFileSizeConsumeQueue',
   'storePathConsumeQueue',
   'storePathIndex',
+  'storePathConfig',
   'storeCheckpoint',
   'storePathCheckpoint',
   'abortFile',

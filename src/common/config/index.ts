@@ -11,6 +11,7 @@ export { type ConfigOf, defaultsOf, type FieldsOf } from './config-of.ts';
 export { EXPIRY_SETTINGS } from './expiry-settings.ts';
 export { MACHINE_SETTINGS } from './machine-settings.ts';
 export { NAMESRV_SETTINGS } from './namesrv-settings.ts';
+export { nearMiss } from './near-miss.ts';
 export { otherLimits } from './other-limits.ts';
 export { parsePeers } from './peers.ts';
 export { decodeProperties, editProperties, escapeValue, parseProperties, removeProperty } from './properties.ts';
@@ -24,10 +25,6 @@ export {
   weakenedSettings,
 } from './replica-settings.ts';
 export {
-  BROKER_TABLES,
-  CONTAINER_TABLES,
-  NAMESRV_TABLES,
-  PROXY_TABLES,
   parseAddressList,
   readBrokerSettings,
   readContainerSettings,
@@ -37,4 +34,5 @@ export {
 export type { Setting, SettingTable, SettingValue } from './setting.ts';
 export { type Override, Settings, type SettingsFile, type Verdict } from './settings.ts';
 export { STORE_SETTINGS } from './store-settings.ts';
+export { BROKER_TABLES, CONTAINER_TABLES, NAMESRV_TABLES, PROXY_TABLES } from './tables.ts';
 export { allowedValues, parseValue } from './value.ts';

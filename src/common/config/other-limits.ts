@@ -1,7 +1,7 @@
 // A message passes several limits of size and delay, and the lowest counts. So raising one may have no effect.
 
-import { BROKER_TABLES, PROXY_TABLES } from './roles.ts';
 import { Settings } from './settings.ts';
+import { BROKER_TABLES, PROXY_TABLES } from './tables.ts';
 
 /** No setting changes the longest request of the remoting protocol. */
 const MAX_FRAME_BYTES = 16_777_216;

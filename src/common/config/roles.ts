@@ -1,52 +1,10 @@
-// Says which tables apply to the file of a broker, a name server and a proxy, and makes the checks that need more than
-// one setting.
+// Reads the settings of a broker, a name server and a proxy, and makes the checks that need more than one setting.
 
 import { addressServerUrl, GantryError, lookupOf, splitEntries } from '../index.ts';
-import { AUTH_SETTINGS, SIGNATURE_SETTINGS } from './auth-settings.ts';
-import { BROKER_SETTINGS } from './broker-settings.ts';
-import { CONTAINER_SETTINGS } from './container-settings.ts';
-import { CONTROLLER_SETTINGS } from './controller-settings.ts';
-import { DASHBOARD_SETTINGS } from './dashboard-settings.ts';
 import { checkDLedger } from './dledger-checks.ts';
-import { NAMESRV_SETTINGS } from './namesrv-settings.ts';
-import { PROXY_SETTINGS } from './proxy-settings.ts';
-import { CLIENT_SETTINGS, SERVER_SETTINGS, TLS_SETTINGS } from './remoting-settings.ts';
 import { checkReplication } from './replication-checks.ts';
-import type { SettingTable } from './setting.ts';
 import { Settings, type SettingsInput } from './settings.ts';
-import { STORE_SETTINGS } from './store-settings.ts';
-
-/** A broker.conf may hold the keys of these tables. */
-export const BROKER_TABLES: readonly SettingTable[] = [
-  BROKER_SETTINGS,
-  STORE_SETTINGS,
-  SERVER_SETTINGS,
-  CLIENT_SETTINGS,
-  TLS_SETTINGS,
-  AUTH_SETTINGS,
-  DASHBOARD_SETTINGS,
-];
-
-/** A namesrv.conf may hold the keys of these tables. */
-export const NAMESRV_TABLES: readonly SettingTable[] = [
-  NAMESRV_SETTINGS,
-  SERVER_SETTINGS,
-  CLIENT_SETTINGS,
-  TLS_SETTINGS,
-  CONTROLLER_SETTINGS,
-  SIGNATURE_SETTINGS,
-];
-
-/** The file of a broker container may hold the keys of these tables. */
-export const CONTAINER_TABLES: readonly SettingTable[] = [
-  CONTAINER_SETTINGS,
-  SERVER_SETTINGS,
-  TLS_SETTINGS,
-  SIGNATURE_SETTINGS,
-];
-
-/** An rmq-proxy.json may hold the keys of these tables. */
-export const PROXY_TABLES: readonly SettingTable[] = [PROXY_SETTINGS, TLS_SETTINGS, AUTH_SETTINGS];
+import { BROKER_TABLES, CONTAINER_TABLES, NAMESRV_TABLES, PROXY_TABLES } from './tables.ts';
 
 /** Reads and checks the settings of a broker. @throws GantryError as the constructor of `Settings` does. */
 export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settings {

@@ -1,11 +1,13 @@
 // Holds the settings of one server. A file overrides the defaults, and the command line or the environment overrides
 // the file. All values are checked here, before anything is opened.
 
-import { GantryError, nearestName } from '../index.ts';
+import { GantryError } from '../index.ts';
 import { shownValue } from './bucket-settings.ts';
-import { type Change, type ChangePlan, dangerOf, NAMES_A_PATH, remarkOn } from './change.ts';
+import { type Change, type ChangePlan, dangerOf, remarkOn } from './change.ts';
+import { NAMES_A_PATH } from './concern.ts';
 import { FileNotes, OUTDATED } from './file-notes.ts';
 import { isJsonSettings, parseJsonSettings } from './json-settings.ts';
+import { meantSetting, nearMiss } from './near-miss.ts';
 import { type PropertyEntry, parseProperties } from './properties.ts';
 import type { Setting, SettingState, SettingTable, SettingValue } from './setting.ts';
 import { allowedValues, clampWarning, parseValue } from './value.ts';
@@ -39,7 +41,7 @@ export interface SettingsInput {
   readonly tables: readonly SettingTable[];
   readonly file?: SettingsFile | undefined;
   readonly overrides?: readonly Override[];
-  /** Whether unknown keys are refused. Otherwise they cause a warning. */
+  /** Whether unknown keys are refused. Otherwise they cause a warning, except for a `nearMiss`. */
   readonly strict?: boolean;
   /** Makes the checks that need more than one setting, at the start and for each change. It throws to refuse. */
   readonly check?: (settings: Settings) => void;
@@ -118,7 +120,10 @@ export class Settings {
     const settings = new Settings({ tables });
     return lastEntries(file, new FileNotes()).map((entry): Verdict => {
       const { key, line } = entry;
-      if (!settings.knows(key)) return { key, line, verdict: 'unknown' };
+      if (!settings.knows(key)) {
+        const reason = nearMiss(entry, `${file.path} line ${line}`, tables);
+        return reason === undefined ? { key, line, verdict: 'unknown' } : { key, line, verdict: 'refused', reason };
+      }
       try {
         settings.#given.clear();
         const state = settings.#readEntry(file, entry, new FileNotes());
@@ -348,6 +353,7 @@ export class Settings {
 
   #readFile(file: SettingsFile, strict: boolean): void {
     const notes = new FileNotes();
+    const nearMisses: string[] = [];
     let firstUnknown: string | undefined;
     for (const entry of lastEntries(file, notes)) {
       const { key, line } = entry;
@@ -357,6 +363,8 @@ export class Settings {
         continue;
       }
       firstUnknown ??= key;
+      const miss = nearMiss(entry, `${file.path} line ${line}`, this.#tables);
+      if (miss !== undefined) nearMisses.push(miss);
       if (OUTDATED.has(key)) notes.add('outdated', `${key} (line ${line})`);
       else notes.add('unknown', `${key} (line ${line}${this.#hint(key)})`);
     }
@@ -364,6 +372,7 @@ export class Settings {
       const names = [notes.list('unknown'), notes.list('outdated')].filter((names) => names !== undefined);
       throw new GantryError('CONFIG_VALUE', `${file.path}: unknown settings: ${names.join(', ')}`);
     }
+    if (nearMisses.length > 0) throw new GantryError('CONFIG_VALUE', nearMisses.join('; '));
     this.warnings.push(...notes.warnings(file.path));
   }
 
@@ -437,8 +446,8 @@ export class Settings {
   }
 
   #hint(key: string): string {
-    const name = nearestName(key, this.#known.keys());
-    return name === undefined ? '' : `; did you mean ${name}?`;
+    const meant = meantSetting(key, this.#tables);
+    return meant === undefined ? '' : `; did you mean ${meant.key}?`;
   }
 }
 

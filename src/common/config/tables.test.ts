@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { CHECKOUT } from '../checkout.test.support.ts';
-import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES, readBrokerSettings } from './roles.ts';
+import { readBrokerSettings } from './roles.ts';
 import type { Setting } from './setting.ts';
+import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES } from './tables.ts';
 import { parseValue } from './value.ts';
 
 // dist/src/common/config and .build/NAME/src/common/config alike: the fixtures lie in the sources.
