@@ -14,7 +14,7 @@ import { UnrecoverableError } from '../../src/client/message/handler-errors.ts';
 import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
-import { diskOf } from '../../src/testing/whole.test.support.ts';
+import { brokerOf } from '../../src/testing/whole.test.support.ts';
 import { pick } from '../sim/brokers/model/feature.ts';
 import { Model } from './model.ts';
 
@@ -282,9 +282,11 @@ export class Month {
   async #slavesKeepUp(): Promise<void> {
     if (!('members' in this.#servers)) return;
     const { members } = this.#servers;
-    const used = () => members.map(({ disk }) => diskOf({ disk }).partitionBytes('/'));
-    const isLevel = () => Math.max(...used()) <= Math.max(0.8 * DISK_BYTES, Math.min(...used()) + FILE_BYTES / 2);
-    await this.#until('the slaves have deleted what their master has', isLevel, () => used().join());
+    const starts = () => members.map((member) => brokerOf(member).internals.store.watermarks.minimum);
+    const { store } = brokerOf(members[0]!).internals;
+    const isShort = () => store.watermarks.wrote - Math.min(...starts()) > 0.7 * DISK_BYTES;
+    const isLevel = () => !isShort() || new Set(starts()).size === 1;
+    await this.#until('the slaves have deleted what their master has', isLevel, () => starts().join());
   }
 
   async #fail(): Promise<void> {

@@ -255,7 +255,7 @@ export class ElectionEligibility {
     findings.raise({
       id: 'disk-cannot-lead',
       severity: 'error',
-      text: `This replica's disk is full or failing, so it leaves the master's role to an in-sync replica with a healthy one: ${fault}.`,
+      text: `This replica's disk is full or failing, so it leaves the master's role to an in-sync replica with a healthy one: ${fault!.replace(/\.$/, '')}.`,
       advice:
         failure === undefined
           ? 'Check the disk, or the storage server if it is a network volume ("iostat -x 1", ' +
