@@ -60,3 +60,7 @@ export function hostBytes(ip: string, port: number): Uint8Array {
   new DataView(bytes.buffer).setInt32(address.length, port);
   return bytes;
 }
+
+export function isLoopback(ip: string): boolean {
+  return ip === '::1' || (isIPv4(plainIp(ip)) && plainIp(ip).startsWith('127.'));
+}

@@ -1,7 +1,7 @@
 // Most bodies are JSON, so the JSON functions are exported here too.
 
 export { type JsonObject, type JsonValue, parseJson, SlabPool, toJson, toJsonBytes } from '../common/index.ts';
-export { addressText, hostBytes, ipBytes, plainIp, splitAddress } from './address.ts';
+export { addressText, hostBytes, ipBytes, isLoopback, plainIp, splitAddress } from './address.ts';
 export { MAX_TABLE_FRAME_BYTES } from './answer-limit.ts';
 export {
   AnswerBody,

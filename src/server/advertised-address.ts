@@ -11,6 +11,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { isIP, SocketAddress } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { attempt, GantryError } from '../common/index.ts';
+import { isLoopback } from '../remoting/index.ts';
 
 /** An address of this machine. */
 export interface LocalAddress {
@@ -141,10 +142,6 @@ export function listenAddress(host: string, advertised?: string, given?: readonl
   if (isIP(ip) !== 6) return host;
   const wanted = new SocketAddress({ address: ip, family: 'ipv6' }).address;
   return local.some(({ address, internal }) => address === wanted && !internal) ? '::' : host;
-}
-
-export function isLoopback(ip: string): boolean {
-  return ip === '::1' || ip.startsWith('127.') || ip.toLowerCase().startsWith('::ffff:127.');
 }
 
 export function isWildcard(ip: string): boolean {

@@ -87,7 +87,7 @@ export function banner(facts: ServerFacts, gantry: string): string {
   if (facts.masterPid !== undefined) add('failover', `to see one, end the master: ${kill} ${facts.masterPid}`);
   if (facts.dashboard !== undefined) {
     const { host, url, password } = facts.dashboard;
-    add('dashboard', url + (password === undefined ? '' : ` (for changes, log in with ${password})`) + listening(host));
+    add('dashboard', url + (password === undefined ? '' : ` (log in with ${password})`) + listening(host));
   }
   lines.push(`Try:  ${suggestion(facts, gantry)}`, 'Ctrl-C stops it.');
   return `${lines.join('\n')}\n`;

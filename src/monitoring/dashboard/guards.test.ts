@@ -6,6 +6,7 @@ import { FakeClock, SeededRandom, systemClock } from '../../common/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { brokerOf } from '../../testing/whole.test.support.ts';
 import { guardedDashboard, PASSWORD, position, serve, world } from './dashboard.test.support.ts';
+import { isLocal } from './server/http-rules.ts';
 
 const MESSAGE = { topic: 'orders', body: 'hello' };
 const SEND = { method: 'POST', path: '/api/send' };
@@ -165,4 +166,23 @@ test('under ACL no answer names or holds what the user may not see', async (t) =
   assert.deepEqual((await api.get('messages', { by: 'id', id: offsetId, topic: 'orders' })).rows, []);
   await assert.rejects(api.post('send', MESSAGE), /403.*Pub on Topic:orders/);
   await assert.rejects(api.post('reset', { group: 'billing', topic: 'orders' }), /403.*Update on Group:billing/);
+});
+
+test('only a visitor on this machine reads without the password', async (t) => {
+  const { api } = await world(t, {}, { hostNames: ['mq.example'] });
+  const read = (headers: Record<string, string>) => api.raw({ path: '/api/messages?by=newest&topic=orders', headers });
+  const strangers = [{ host: 'mq.example' }, { host: '192.0.2.1:8082' }, { 'x-forwarded-for': '192.0.2.7' }];
+  for (const host of ['localhost:8082', '127.0.0.1', '[::1]:8082']) await read({ host });
+  for (const headers of strangers) {
+    await assert.rejects(read(headers), /401/);
+    assert.equal(JSON.parse(await api.raw({ path: '/api/session', headers })).broker, undefined);
+  }
+  await api.logIn();
+  for (const headers of strangers) await read(headers);
+});
+
+test('a visitor from another address is no local one, whatever it claims', () => {
+  const from = (remoteAddress: string) =>
+    isLocal({ headers: { host: 'localhost' }, socket: { remoteAddress } } as never);
+  assert.deepEqual(['::ffff:127.0.0.1', '::1', '192.0.2.7', '::ffff:192.0.2.7'].map(from), [true, true, false, false]);
 });

@@ -110,7 +110,7 @@ async function openMember(
       logger,
       failStop,
     );
-    const hint = page?.password === undefined ? '' : '; to make changes there, set GANTRY_DASHBOARD_PASSWORD';
+    const hint = page?.password === undefined ? '' : '; to log in there, set GANTRY_DASHBOARD_PASSWORD';
     if (page !== undefined) logger.info(`the dashboard is at ${page.url}${hint}`);
   }
   const ports = { listenPort: String(broker.port), haListenPort: broker.haAddress?.split(':').at(-1) };

@@ -3,6 +3,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { isJsonObject } from '../../../common/index.ts';
+import { isLoopback } from '../../../remoting/index.ts';
 import { Input, Refusal } from './input.ts';
 
 export const SAFE_HEADERS = {
@@ -14,16 +15,27 @@ export const SAFE_HEADERS = {
 } as const;
 
 /** Another site can point its own name at this address (DNS rebinding), so only known names are served. */
-export function checkHost({ host = '' }: IncomingHttpHeaders, names: readonly string[]): void {
-  const name = host
-    .toLowerCase()
-    .replace(/:\d+$/, '')
-    .replace(/^\[(.*)\]$/, '$1');
+export function checkHost(headers: IncomingHttpHeaders, names: readonly string[]): void {
+  const name = hostNameOf(headers);
   if (isIP(name) !== 0 || name === 'localhost' || names.some((known) => known.toLowerCase() === name)) return;
   throw new Refusal(
     403,
     'This host name is not allowed. Use the IP address, or add the name to gantryDashboardHostNames.',
   );
+}
+
+function hostNameOf({ host = '' }: IncomingHttpHeaders): string {
+  return host
+    .toLowerCase()
+    .replace(/:\d+$/, '')
+    .replace(/^\[(.*)\]$/, '$1');
+}
+
+/** A reverse proxy on this machine connects from the loopback too. It passes on another name, or says that it forwards. */
+export function isLocal({ headers, socket }: IncomingMessage): boolean {
+  const name = hostNameOf(headers);
+  const isForwarded = ['forwarded', 'x-forwarded-for', 'x-real-ip'].some((header) => header in headers);
+  return isLoopback(socket.remoteAddress ?? '') && !isForwarded && (name === 'localhost' || isLoopback(name));
 }
 
 /**

@@ -14,7 +14,7 @@ import type { DashboardOptions } from './dashboard.ts';
 import { deploymentOf } from './deployment.ts';
 import { events } from './events.ts';
 import { setOrder } from './group-order.ts';
-import { checkHost, checkOrigin, readJson, SAFE_HEADERS } from './http-rules.ts';
+import { checkHost, checkOrigin, isLocal, readJson, SAFE_HEADERS } from './http-rules.ts';
 import { Input, Refusal } from './input.ts';
 import { changeGroupJobs, jobs } from './jobs.ts';
 import { Logins } from './logins.ts';
@@ -127,6 +127,7 @@ export class Site {
     const user = new User(deployment.access, await this.#logins.loginOf(token), {
       ip: plainIp(remoteAddress),
       port,
+      isLocal: isLocal(request),
     });
     if (request.method !== 'POST') {
       if (name === 'session') return session({ deployment, user });

@@ -25,6 +25,7 @@ export class User {
   readonly port: number;
   readonly #access: AccessControl;
   readonly #via: string | undefined;
+  readonly #isLocal: boolean;
 
   /**
    * If the user's address was passed on by a process that is not a trusted proxy, `via` is the address of that
@@ -33,8 +34,9 @@ export class User {
   constructor(
     access: AccessControl,
     login: Login | undefined,
-    peer: { ip: string; port: number; via?: string | undefined },
+    peer: { ip: string; port: number; via?: string | undefined; isLocal?: boolean },
   ) {
+    this.#isLocal = peer.isLocal === true;
     this.#via = peer.via;
     this.#access = access;
     this.name = login?.user;
@@ -47,12 +49,21 @@ export class User {
     return this.#access.enabled;
   }
 
+  /** Only on the dashboard's own machine does a visitor read without a login. */
   get mayRead(): boolean {
-    return this.name !== undefined || !this.isUnderAcl;
+    return this.name !== undefined || (!this.isUnderAcl && this.#isLocal);
   }
 
   sees(type: Need['type'], name: string): boolean {
     return this.has(needOf(type, name, SEE));
+  }
+
+  /** Tells whether a rule that names the topic, or a prefix of it, hides it. */
+  isDeniedByName(topic: string): boolean {
+    const account = this.#access.accounts.get(this.name ?? '');
+    const need: Need = { type: 'Topic', name: topic, actions: SEE };
+    const rules = [this.ip, this.#via ?? this.ip].map((ip) => account?.decidingEntry(need, ip));
+    return rules.some((rule) => rule?.decision === 'Deny' && rule.resource.pattern !== 'ANY') && !this.has(need);
   }
 
   /** A broker checks this caller's rights on each message or job that a request of the dashboard finds. */
