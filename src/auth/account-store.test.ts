@@ -2,18 +2,16 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { CollectingLogger, GantryError, SeededRandom, silentLogger } from '../common/index.ts';
+import { GantryError, SeededRandom } from '../common/index.ts';
 import { MemoryFileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
 import { Account } from './account.ts';
 import { readAclInfo, readUserInfo } from './account-info.ts';
 import { AccountStore } from './account-store.ts';
 import { type Action, resourceKey } from './model.ts';
-import { migratePlainAcl, readPlainAcl } from './plain-acl.ts';
 import { RocksFolder } from './rocksdb/folder.ts';
 
 /** Written by RocketMQ 5.5.0 in two runs. The first left tables; the second was killed, so its changes are in logs. */
 const JAVA = JSON.parse(gunzipSync(readFileSync('test/fixtures/auth/java-550-folders.json.gz')).toString());
-const PLAIN = readFileSync('test/fixtures/auth/plain_acl.yml', 'utf8');
 
 function javaDisk(): MemoryFileSystem {
   const fs = new MemoryFileSystem();
@@ -134,66 +132,5 @@ test('the most exact entry decides, and Deny wins a tie', () => {
       const decision = account('a', ...ordered).decide({ type: 'Topic', name: 'orders', actions: [action] }, ip);
       assert.equal(decision, expected, String(ordered));
     }
-  }
-});
-
-test('plain_acl.yml is migrated once, with passwords as they are written', () => {
-  const fs = new MemoryFileSystem({ directories: ['/conf/acl'] });
-  const logger = new CollectingLogger();
-  writeWhole(fs, '/conf/plain_acl.yml', `\ufeff${PLAIN.replaceAll('\n', '\r\n')}`);
-  writeWhole(fs, '/conf/acl/more.yaml', 'accounts: [{accessKey: more, secretKey: 1e3}]');
-  for (let start = 0; start < 2; start++) migratePlainAcl(fs, '/conf', new AccountStore(fs, '/c'), logger);
-  assert.ok(logger.texts('warn').every((text) => text.includes('white addresses')));
-  writeWhole(fs, '/conf/plain_acl.yml', PLAIN.replace('012345678', 'changed'));
-  const store = new AccountStore(fs, '/c');
-  migratePlainAcl(fs, '/conf', store, logger);
-  assert.match(logger.texts('warn').at(-1)!, /shop exists already/);
-  assert.deepEqual(
-    store.list().map(({ user }) => `${user.password} ${user.userType}`),
-    ['1e3 Normal', 'geheim-ä Super', '012345678 Normal'],
-  );
-  assert.deepEqual(linesOf(store.get('shop')), [
-    'Allow Pub,Sub Topic:orders',
-    'Allow Sub Topic:prices',
-    'Deny All Group:billing',
-    'Allow Pub Topic:RMQ_SYS_TRACE_TOPIC',
-    'Deny All Topic:*',
-    'Allow Sub Group:*',
-  ]);
-});
-
-test('a migrated account may store traces, also after an earlier migration, unless the file denies it', () => {
-  const fs = new MemoryFileSystem({ directories: ['/conf'] });
-  const logger = new CollectingLogger();
-  const text = `accounts:
-- {accessKey: earlier, secretKey: s, defaultTopicPerm: DENY}
-- {accessKey: bare, secretKey: s}
-- {accessKey: denied, secretKey: s, topicPerms: [RMQ_SYS_TRACE_TOPIC=DENY]}`;
-  writeWhole(fs, '/conf/plain_acl.yml', text);
-  new AccountStore(fs, '/c').put(readPlainAcl(Buffer.from(text), 'plain_acl.yml', logger)[0]!);
-  for (let start = 0; start < 2; start++) migratePlainAcl(fs, '/conf', new AccountStore(fs, '/c'), logger);
-  const store = new AccountStore(fs, '/c');
-  const decisions = (action: Action) =>
-    ['earlier', 'bare', 'denied'].map((name) =>
-      store.get(name)!.decide({ type: 'Topic', name: 'RMQ_SYS_TRACE_TOPIC', actions: [action] }, '127.0.0.1'),
-    );
-  assert.deepEqual(decisions('Pub'), ['Allow', 'Allow', 'Deny']);
-  assert.deepEqual(decisions('Sub'), ['Deny', undefined, 'Deny']);
-  assert.deepEqual(logger.texts('warn'), []);
-});
-
-test('a mistake in plain_acl.yml is named and grants nothing', () => {
-  for (const [good, bad, message] of [
-    ['billing=DENY', 'billing=deny', /account 1: "deny" is no permission/],
-    ['groupPerms', 'groupperms', /account 1: groupperms is not a known key/],
-    ['prices=SUB', 'prices', /"prices" is not NAME=PERMISSION/],
-    ['geheim-ä', '', /account 2: secretKey is missing/],
-    ['    admin: true', '\tadmin: true', /plain_acl.yml: line 18: Tabs/],
-  ] as const) {
-    const fs = new MemoryFileSystem({ directories: ['/conf'] });
-    const store = new AccountStore(fs, '/c');
-    writeWhole(fs, '/conf/plain_acl.yml', PLAIN.replace(good, bad));
-    assert.throws(() => migratePlainAcl(fs, '/conf', store, silentLogger), message);
-    assert.deepEqual(store.list(), []);
   }
 });

@@ -5,6 +5,7 @@ import type { FileSystem } from '../io/index.ts';
 import { Account, type Accounts } from './account.ts';
 import { isAddressRange } from './address-ranges.ts';
 import { type Fields, listIn, objectOf, objectsIn, parseObject, refuse, textIn, textsIn } from './fields.ts';
+import type { FileUsers } from './file-users.ts';
 import {
   ACTIONS,
   DECISIONS,
@@ -32,6 +33,8 @@ export class AccountStore implements Accounts {
   readonly fromSettings: Set<string> = new Set();
   /** The users that a request had deleted before this start. */
   readonly deletedAtStart: Set<string> = new Set();
+  /** This is set if the settings ask for the users of plain_acl.yml. */
+  fromFile: FileUsers | undefined;
   /** Whether this broker is a slave, which gets the changes of its master too. */
   isCopy: () => boolean = () => false;
   readonly #listeners: Array<(username: string) => void> = [];

@@ -10,6 +10,7 @@ import { Account } from './account.ts';
 import { registerAccountAdmin, warnOfInnerUser } from './account-admin.ts';
 import { AccountStore } from './account-store.ts';
 import { authConfigOf, credentialsIn, hasOldSwitch, innerCredentials } from './auth-config.ts';
+import type { FileUserTable } from './file-users.ts';
 import { RemotingGuard } from './remoting-guard.ts';
 
 export interface BrokerAccessOptions extends DiskDependencies {
@@ -18,7 +19,9 @@ export interface BrokerAccessOptions extends DiskDependencies {
   /** The store's folder `config`. */
   readonly folder: string;
   /** Returns the users that a request has ever changed or deleted. No file brings those back. */
-  readonly decidedUsers?: () => Iterable<string>;
+  readonly decidedUsers: () => Iterable<string>;
+  /** Loads the table that remembers what plain_acl.yml has said. */
+  readonly fileUserTable: () => FileUserTable;
   /** Takes the handlers that manage users and ACLs. The default is the server. */
   readonly registry: Pick<RemotingServer, 'register'>;
 }
@@ -48,15 +51,17 @@ export async function protectBroker(server: RemotingServer, options: BrokerAcces
 export async function openAccounts(
   settings: Settings,
   enabled: boolean,
-  { decidedUsers, folder, fs, logger }: Pick<BrokerAccessOptions, 'decidedUsers' | 'folder' | 'fs' | 'logger'>,
+  options: Pick<BrokerAccessOptions, 'decidedUsers' | 'fileUserTable' | 'folder' | 'fs' | 'logger'>,
 ): Promise<AccountStore | undefined> {
+  const { decidedUsers, folder, fs, logger } = options;
   const migrates = settings.value('migrateAuthFromV1Enabled') === true || hasOldSwitch(settings);
   // A broker may keep users without checking them. Its proxies may need them, or an operator may create them before
   // turning access control on.
   if (!enabled && !migrates && settings.text('authenticationMetadataProvider') === undefined) return undefined;
   const store = new AccountStore(fs, folder);
   // A store without any user, as after a restore without them, is seeded again.
-  const decided = store.list().length === 0 ? [] : [...(decidedUsers?.() ?? [])];
+  const isSeed = store.list().length === 0;
+  const decided = isSeed ? [] : decidedUsers();
   for (const username of decided) if (store.get(username) === undefined) store.deletedAtStart.add(username);
   const first = [credentialsIn(settings, 'initAuthenticationUser', 'username', 'password'), innerCredentials(settings)];
   for (const { accessKey: username, secretKey: password } of first.filter((user) => user !== undefined)) {
@@ -69,8 +74,10 @@ export async function openAccounts(
     store.put(new Account({ username, password, userType: 'Super', userStatus: 'enable' }, []));
   }
   if (migrates) {
-    const { migratePlainAcl } = await import('./plain-acl.ts');
-    migratePlainAcl(fs, plainAclFolder(settings), store, logger);
+    const { FileUsers } = await import('./file-users.ts');
+    const file = { folder: plainAclFolder(settings), isOnlySource: hasOldSwitch(settings) };
+    store.fromFile = new FileUsers({ ...file, decidedUsers, fs, logger, store, table: options.fileUserTable() });
+    store.fromFile.apply(isSeed);
   }
   if (enabled && store.list().length === 0) {
     const advice = migrates

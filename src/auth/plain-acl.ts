@@ -1,6 +1,5 @@
 // Reads plain_acl.yml, the file of access control in RocketMQ 4.x. RocketMQ calls this AuthMigrator.
 
-import { isDeepStrictEqual } from 'node:util';
 import { parseDocument } from 'yaml';
 import { decodeProperties } from '../common/config/index.ts';
 import { errorText, GantryError, type Logger, lineAt } from '../common/index.ts';
@@ -8,7 +7,6 @@ import { type FileSystem, readWhole } from '../io/index.ts';
 import { TRACE_TOPIC, withoutRetryPrefix } from '../protocol/index.ts';
 import { Account } from './account.ts';
 import { choice, readUserInfo } from './account-info.ts';
-import type { AccountStore } from './account-store.ts';
 import { type Fields, objectOf, objectsIn, refuse, textIn, textsIn } from './fields.ts';
 import { type Action, mergeEntries, type PolicyEntry, type Resource } from './model.ts';
 
@@ -17,41 +15,49 @@ const PERMISSIONS = new Map<string, Action[]>([
   ['SUB', ['Sub']],
   ['PUB|SUB', ['Pub', 'Sub']],
   ['SUB|PUB', ['Pub', 'Sub']],
-  ['ANY', ['Pub', 'Sub']],
   ['DENY', ['All']],
 ]);
 const ACCOUNT_KEYS = /^(accessKey|secretKey|whiteRemoteAddress|admin|default(Topic|Group)Perm|(topic|group)Perms)$/;
 
-/**
- * Reads the accounts in `folder/plain_acl.yml` and in the files below `folder/acl`, and adds those that the store
- * doesn't have yet.
- * @throws GantryError CONFIG_FILE if a file has an error. Nothing is added then.
- */
-export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountStore, logger: Logger): void {
-  const paths = [...yamlFiles(fs, `${folder}/acl`), ...yamlFiles(fs, `${folder}/plain_acl.yml`)];
-  if (paths.length === 0) logger.warn(`no users are migrated: there is no ${folder}/plain_acl.yml`);
-  const added = new Map<string, Account>();
-  for (const path of paths) {
-    for (const account of readPlainAcl(readWhole(fs, path)!, path, logger)) {
-      const { username } = account.user;
-      if (store.deletedAtStart.has(username)) continue;
-      const known = added.get(username) ?? store.get(username);
-      const wanted = withTraces(account);
-      if (known !== undefined && isSame(known, wanted)) continue;
-      // An existing account that is exactly as in the file was migrated by RocketMQ or by an earlier version of Gantry.
-      // It lacks the right to store traces, so it is replaced.
-      if (known === undefined || isSame(known, account)) added.set(username, wanted);
-      else {
-        logger.warn(`${path}: ${username} exists already with other settings, which stay; see "gantry users"`);
-      }
-    }
-  }
-  store.put(...added.values());
-  if (added.size > 0) logger.info(`migrated from ${paths.join(', ')}: ${[...added.keys()].join(', ')}`);
+export interface FileAccount {
+  readonly path: string;
+  /** It has the rights that the file gave in RocketMQ 4.9. */
+  readonly account: Account;
+  /** It has one entry for each line, as RocketMQ 5 migrates it. */
+  readonly literal: Account;
 }
 
-function isSame(a: Account, b: Account): boolean {
-  return isDeepStrictEqual([a.user, a.entries], [b.user, b.entries]);
+/** Lists the files below `folder/acl`, and `folder/plain_acl.yml`. */
+export function plainAclFiles(fs: FileSystem, folder: string): string[] {
+  return [...yamlFiles(fs, `${folder}/acl`), ...yamlFiles(fs, `${folder}/plain_acl.yml`)];
+}
+
+/** As in RocketMQ 4.9, the first account of a name counts. @throws GantryError CONFIG_FILE */
+export function readPlainAclFiles(fs: FileSystem, paths: readonly string[], logger: Logger): Map<string, FileAccount> {
+  const accounts = new Map<string, FileAccount>();
+  for (const path of paths) {
+    for (const literal of readPlainAcl(readWhole(fs, path)!, path, logger)) {
+      const { username } = literal.user;
+      const first = accounts.get(username);
+      if (first === undefined) accounts.set(username, { path, literal, account: withTraces(withLimits(literal)) });
+      else logger.warn(`${path}: ${username} is ignored, because ${first.path} has that account already`);
+    }
+  }
+  return accounts;
+}
+
+/**
+ * In plain_acl.yml the line of a topic or group replaces the default, but in an ACL the default adds its actions. So a
+ * more exact default entry denies those that the line lacks.
+ */
+function withLimits({ entries, user }: Account): Account {
+  const allowed = entries.filter(({ decision }) => decision === 'Allow');
+  const limits = allowed.flatMap((line): PolicyEntry[] => {
+    const fallback = allowed.find((one) => one.policyType === 'Default' && one.resource.type === line.resource.type);
+    const actions = fallback?.actions.filter((action) => !line.actions.includes(action)) ?? [];
+    return actions.length > 0 ? [{ ...line, policyType: 'Default', actions, decision: 'Deny' }] : [];
+  });
+  return new Account(user, [...entries, ...limits]);
 }
 
 /**

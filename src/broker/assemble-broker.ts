@@ -48,7 +48,7 @@ import type { Elector } from './cluster/replication/role/elector.ts';
 import type { LedgerRole } from './cluster/replication/role/ledger-role.ts';
 import type { Replication } from './cluster/replication/role/replication.ts';
 import { takeBackProgress } from './cluster/replication/state/take-back.ts';
-import { loadTables, openStore, takeBrokerStore, versionedUsers } from './open-store.ts';
+import { fileUserTable, loadTables, openStore, takeBrokerStore, versionedUsers } from './open-store.ts';
 import { Backlogs } from './operate/retention/backlogs.ts';
 import { SendDeduplication } from './produce/send/send-deduplication.ts';
 import type { WindowFollower } from './produce/send/window-follower.ts';
@@ -141,6 +141,7 @@ export async function assembleBroker(
     cluster: config.brokerClusterName,
     folder: `${options.storeConfig.storePathRootDir}/config`,
     decidedUsers: () => versionedUsers(deps, options.storeConfig.storePathRootDir),
+    fileUserTable: () => fileUserTable(deps, options.storeConfig.storePathRootDir),
     registry: withGuards(server, () => context),
   });
   const replicaAccess = new ReplicaAccess(settings, tls, { accounts: access.accounts, clock: peerClock, logger });
@@ -207,6 +208,8 @@ export async function assembleBroker(
     },
   });
   context.role.addMasterDuty(new Backlogs(context));
+  const fromFile = access.accounts instanceof AccountStore ? access.accounts.fromFile : undefined;
+  if (fromFile) context.role.addMasterDuty({ start: () => fromFile.watch(peerClock), stop: () => fromFile.stop() });
   undo.push(() => context.pop.close());
   undo.push(async () => context.backup?.close());
   warnOfBucket(context);

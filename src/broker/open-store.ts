@@ -137,9 +137,19 @@ function checkTables(deps: ConfigDependencies, config: BrokerConfig, enableLmq: 
 }
 
 /** Returns the users that have a version, which deleted ones keep. @throws GantryError CONFIG_FILE */
-export function versionedUsers({ clock, fs }: ResolvedDependencies, root: string): Iterable<string> {
+export function versionedUsers(
+  { clock, fs }: Pick<ResolvedDependencies, 'clock' | 'fs'>,
+  root: string,
+): Iterable<string> {
   const files = { clock, fs, ...onlyLogging(silentLogger), folder: `${root}/config` };
   const versions = new EntryTable(files, 'gantryUserVersions.json');
   versions.check();
   return versions.keys();
+}
+
+/** Loads what plain_acl.yml has said. The users are needed before the store opens. */
+export function fileUserTable(deps: Omit<ConfigDependencies, 'folder'>, root: string): EntryTable {
+  const table = new EntryTable({ ...deps, folder: `${root}/config` }, 'gantryFileUsers.json', { isReadOffline: true });
+  table.load();
+  return table;
 }

@@ -2,8 +2,9 @@
 // The users go into a copy of their folders in memory.
 
 import { authConfigOf, openAccounts } from '../../auth/index.ts';
+import { fileUserTable, versionedUsers } from '../../broker/index.ts';
 import type { Settings } from '../../common/config/index.ts';
-import { CollectingLogger, errorText, GantryError, systemClock } from '../../common/index.ts';
+import { CollectingLogger, errorText, GantryError, onlyLogging, systemClock } from '../../common/index.ts';
 import { type FileSystem, MemoryFileSystem, nodeFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import type { Remark } from '../findings.ts';
 
@@ -19,8 +20,13 @@ export async function checkAccess(root: string, settings: Settings | undefined):
   const errors: Remark[] = [];
   try {
     const { authentication, authorization } = authConfigOf(settings);
-    const fs = withCopyInMemory(folder);
-    await openAccounts(settings, authentication.enabled || authorization.enabled, { folder, fs, logger });
+    const deps = { ...onlyLogging(logger), clock: systemClock, fs: withCopyInMemory(folder) };
+    await openAccounts(settings, authentication.enabled || authorization.enabled, {
+      ...deps,
+      folder,
+      decidedUsers: () => versionedUsers(deps, root),
+      fileUserTable: () => fileUserTable(deps, root),
+    });
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;
     errors.push(remark('error', `A start is refused: ${errorText(error)}`));
@@ -33,7 +39,8 @@ function withCopyInMemory(folder: string): FileSystem {
   const real = nodeFileSystem;
   const memory = new MemoryFileSystem({ clock: systemClock, directories: ['/store/config'] });
   const isOfStore = (path: unknown): path is string =>
-    typeof path === 'string' && (path === folder || /^\/(users|acls)(\/|\.|$)/.test(path.replace(folder, '')));
+    typeof path === 'string' &&
+    (path === folder || /^\/(users|acls|gantryFileUsers)(\/|\.|$)/.test(path.replace(folder, '')));
   const inMemory = (path: unknown): unknown => (isOfStore(path) ? path.replace(folder, '/store/config') : path);
   for (const name of ['users', 'acls'].filter((one) => real.stat(`${folder}/${one}`)?.isDirectory)) {
     memory.makeDirectory(`/store/config/${name}`);
@@ -44,6 +51,8 @@ function withCopyInMemory(folder: string): FileSystem {
       if (bytes !== undefined) writeWhole(memory, `/store/config/${name}/${file}`, bytes, false);
     }
   }
+  const said = readWhole(real, `${folder}/gantryFileUsers.json`);
+  if (said !== undefined) writeWhole(memory, '/store/config/gantryFileUsers.json', said, false);
   return new Proxy(memory, {
     get(_, name) {
       const member = Reflect.get(memory, name);

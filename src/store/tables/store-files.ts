@@ -37,7 +37,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('primary', 'config/gantryQueueLocks.json config/gantrySubscriptions.json config/gantryRollbacks.json'),
   // With configManagerVersion=v2 or storeType=defaultRocksDB, tables are in these databases.
   ...each('primary', 'config/topics config/subscriptionGroups config/consumerOffsets config/metadata config/rdb'),
-  ...each('primary', 'config/users config/acls', { isSecret: true }),
+  ...each('primary', 'config/users config/acls config/gantryFileUsers.json', { isSecret: true }),
   ...each('primary', 'config/tieredStoreMetadata.json gantry/java-tier.json gantry/kvConfig.json'),
   ...each('primary', 'gantry/deleted-topics.json epochFileCheckpoint compaction', { hasPositions: true }),
   // Of queues whose records have expired, the ends are primary. A copy gets them as numbers, and not as files.

@@ -1,7 +1,7 @@
 // Declares all primary state of a broker. To add a kind, add it here, and its files to src/store/tables/store-files.ts.
 
 import type { AccessControl, AccountStore } from '../../../../auth/index.ts';
-import { isSlaveRole, toJson } from '../../../../common/index.ts';
+import { type Clock, isSlaveRole, toJson } from '../../../../common/index.ts';
 import type { Request } from '../../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigDependencies } from '../../../base/config-manager.ts';
@@ -64,6 +64,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
   const backupOnly = (name: string, list: NonNullable<StateKind['files']>): StateKind => {
     return { name, title: name, needsLog: false, files: list };
   };
+  const fileUsers = accounts?.fromFile?.table;
   if (accounts !== undefined) accounts.isCopy = () => !isMaster();
   const registry = new StateRegistry(peerClock, [
     // A slave gets the epochs with the log.
@@ -75,6 +76,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     new JavaTierKind(fs, root),
     backupOnly('accountFiles', () => accountFiles(fs, root)),
     ...(accounts === undefined ? [] : [new AccountKind({ ...deps, accounts, note, versions })]),
+    ...(fileUsers instanceof EntryTable ? [fileUserKind(peerClock, fileUsers)] : []),
     settings,
     ...definitionKinds({ ...deps, copyAgain: () => state.copyAgain() }),
     tableKind(peerClock, 'queueLocks', 'queue locks', deps.savedClients.locks),
@@ -101,6 +103,11 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
   });
   deps.topics.whenCreatedImplicitly((topic) => state.journalTopic(topic));
   return state;
+}
+
+/** The table has hashes of passwords. A restored store does without it, as one of RocketMQ does. */
+function fileUserKind(clock: Clock, table: EntryTable): StateKind {
+  return { ...tableKind(clock, 'fileUsers', 'users of plain_acl.yml', table), isSecret: true, files: () => [] };
 }
 
 function subscriptionKind({ peerClock, subscriptions }: Dependencies): StateKind {
