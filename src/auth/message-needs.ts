@@ -1,13 +1,20 @@
 // Says which permissions protect a stored message, wherever a request has found it.
 
 import { PropertyName, type StoredMessage } from '../message/index.ts';
-import { holdsOtherTopics, isRetryTopic, isWaitingTopic, withoutRetryPrefix } from '../protocol/index.ts';
+import {
+  DLQ_GROUP_TOPIC_PREFIX,
+  holdsOtherTopics,
+  isDeadLetterTopic,
+  isRetryTopic,
+  isWaitingTopic,
+  withoutRetryPrefix,
+} from '../protocol/index.ts';
 import type { Action, Need } from './model.ts';
 import { topicNeed } from './request-needs.ts';
 
 /**
- * A message is protected by the topic to which it was sent, also while it waits in a topic of the broker, and as a retry.
- * A dead letter is protected by its dead-letter topic alone. `group` is the group that the request names, if any.
+ * A message is protected by the topic to which it was sent, also while it waits in a topic of the broker, as a retry,
+ * and as a dead letter. `group` is the group that the request names, if any.
  */
 export function messageNeeds(
   { properties, topic }: Pick<StoredMessage, 'properties' | 'topic'>,
@@ -16,6 +23,14 @@ export function messageNeeds(
 ): Need[] {
   // REAL_TOPIC is trusted only in the topics in which messages wait. In any other topic a producer may have set it.
   const home = (isWaitingTopic(topic) && properties.get(PropertyName.REAL_TOPIC)) || topic;
+  const sentTo = properties.get(PropertyName.RETRY_TOPIC);
+  // A right on a group or on its dead letters is enough to read its messages there, unless their topic is denied.
+  const isImplied = actions.every((action) => action === 'Sub' || action === 'Get');
+  if (isDeadLetterTopic(home)) {
+    const own: Need = { type: 'Topic', name: home, actions };
+    const owner = home.slice(DLQ_GROUP_TOPIC_PREFIX.length);
+    return sentTo ? [own, { ...topicNeed(sentTo, actions, owner), isImplied }] : [own];
+  }
   if (holdsOtherTopics(home)) return [{ type: 'Topic', name: home, actions, showsOtherTopics: true }];
   if (!isRetryTopic(home)) return [topicNeed(home, actions)];
   // The retry topic of a pop is named after its group and its topic, so the group must be known to find the topic.
@@ -24,9 +39,6 @@ export function messageNeeds(
   if (ofPop !== undefined) return [ofPop];
   // The retry topic of a pull belongs to its group, and each message there names its topic.
   const ofGroup = topicNeed(home, actions);
-  const sentTo = properties.get(PropertyName.RETRY_TOPIC);
   if (!sentTo) return [ofGroup];
-  // The right on the group is enough to pull such a message, so only a denied topic keeps a user from looking it up.
-  const isImplied = actions.every((action) => action === 'Sub' || action === 'Get');
   return [ofGroup, { ...topicNeed(sentTo, actions, ofGroup.name), isImplied }];
 }

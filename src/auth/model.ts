@@ -43,7 +43,7 @@ export interface Need {
   readonly actions: readonly Action[];
   /** True for very frequent requests. The audit log names them only if they are refused. */
   readonly isRoutine?: boolean;
-  /** True for a read of one of the broker's own topics, which holds messages or errors of all other topics. */
+  /** True for a read of a dead-letter topic or one of the broker's own, which holds messages or errors of other topics. */
   readonly showsOtherTopics?: boolean;
   /** True if it is granted unless an entry denies it. */
   readonly isImplied?: boolean;

@@ -128,7 +128,7 @@ export function isWaitingTopic(topic: string): boolean {
 
 /** Returns whether the broker keeps messages of other topics in a topic, or the errors with which they have failed. */
 export function holdsOtherTopics(topic: string): boolean {
-  return isWaitingTopic(topic) || isReviveTopic(topic);
+  return isDeadLetterTopic(topic) || isWaitingTopic(topic) || isReviveTopic(topic);
 }
 
 /** Returns whether a topic is read by the services of the broker, and not by consumers. */

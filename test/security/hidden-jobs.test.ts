@@ -164,28 +164,51 @@ test('a replay of a dead letter needs the right to read the dead letters', async
   await ok(replay());
 });
 
-test('dead letters are selected with the rights of jobs, and on the page with the right to their topic', async (t) => {
+test('the dead letters of a denied topic are hidden in commands, look-ups, pulls and the dashboard', async (t) => {
   const w = await deniedTopicBroker(t);
   await ok(w.admin('GANTRY_CHANGE_JOBS', { group: 'long', action: 'dead-letter' }));
+  const [hidden] = await (await w.clientOf(ADMIN)).queryMessage('%DLQ%long', `${MARK}-key`);
   const client = await w.clientOf(SUPPORT);
   const list = await client.listDeadJobs('long');
   assert.deepEqual([list.dead, JSON.stringify(list).includes(MARK), list.notes.length], [1, false, 1]);
   await assert.rejects(client.dropDeadJobs('long', { topic: DENIED }), /Topic:payroll/);
-  const asReader = { group: 'long', state: 'dead', asReader: true };
-  assert.equal(
-    (await w.support('GANTRY_CHANGE_JOBS', { ...asReader, action: 'drop' })).code,
-    ResponseCode.INVALID_PARAMETER,
-  );
-  assert.equal((await client.dropDeadJobs('long')).changed, 1);
+  assert.deepEqual(await client.queryMessage('%DLQ%long', `${MARK}-key`), []);
+  const replayed = await w.support('GANTRY_REPLAY_DEAD_LETTER', { group: 'long', offset: hidden!.physicalOffset });
+  assert.match(replayed.remark!, /Topic:payroll/);
+  const fields = { consumerGroup: 'reader', topic: '%DLQ%long', queueId: 0, queueOffset: 0, maxMsgNums: 2, sysFlag: 4 };
+  assert.match((await w.support('PULL_MESSAGE', { ...fields, subscription: '*' })).remark!, /allows it by name/);
 
-  await w.setRights([rule('Group:long', 'Allow', 'Get,Update')]);
-  await assert.rejects(client.listDeadJobs('long'), /Topic:mails/);
-  assert.match((await w.support('GANTRY_LIST_JOBS', asReader)).remark!, /Topic:%DLQ%long/);
-  await w.setRights([rule('Group:long', 'Allow', 'Sub'), rule('Topic:%DLQ%long', 'Allow', 'Get')]);
   const api = await serve(t, { broker: w.broker });
   await api.logIn(SUPPORT.secretKey, SUPPORT.accessKey);
-  const { brokers, total } = await api.get('deadLetters', { name: 'long' });
-  const chosen = { ...brokers[0], name: 'long' };
-  await assert.rejects(api.post('replay', { ...chosen, to: 'topic' }), /403 .*Topic:payroll/);
-  assert.deepEqual([total, await api.post('replay', chosen)], [1, { count: 1 }]);
+  const page = await api.get('deadLetters', { name: 'long' });
+  const newest = await api.get('messages', { by: 'newest', topic: '%DLQ%long' });
+  assert.deepEqual(
+    [page.rows.length, newest.rows.length, JSON.stringify([page, newest]).includes(MARK)],
+    [1, 1, false],
+  );
+  const chosen = { ...page.brokers[0], name: 'long' };
+  await assert.rejects(api.post('resend', { id: hidden!.offsetMsgId }), /403 .*Topic:payroll/);
+  assert.deepEqual(await api.post('replay', chosen), { count: 1 });
+  assert.equal((await (await w.clientOf(ADMIN)).listDeadJobs('long')).dead, 1);
+
+  await w.setRights([rule('Group:long', 'Allow', 'Get,Update'), rule('Topic:%DLQ%long', 'Allow', 'Get')]);
+  await assert.rejects(client.listDeadJobs('long'), /Topic:mails/);
+  await assert.rejects(api.get('deadLetters', { name: 'long' }), /403 .*Topic:mails/);
+});
+
+test("the dashboard's findings do not name a denied topic", async (t) => {
+  const w = await deniedTopicBroker(t);
+  const text = `The group long reads ${DENIED}, ${ALLOWED} and %RETRY%long_${DENIED}.`;
+  const finding = { id: 'subscriptions-differ', subject: `${DENIED}@long`, severity: 'warning', text } as const;
+  w.broker.internals.findings.raise({ ...finding, advice: `See "${DENIED}".` });
+  const api = await serve(t, { broker: w.broker });
+  await api.logIn(SUPPORT.secretKey, SUPPORT.accessKey);
+  for (const page of ['overview', 'cluster'] as const) {
+    const { problems } = await api.get(page);
+    assert.ok(
+      problems.some(({ text }) => text === `The group long reads (hidden), ${ALLOWED} and (hidden).`),
+      page,
+    );
+    assert.doesNotMatch(JSON.stringify(problems), new RegExp(DENIED));
+  }
 });

@@ -4,7 +4,6 @@
 import { decompressBody } from '../../../client/index.ts';
 import { attempt } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
-import { dlqTopic } from '../../../protocol/index.ts';
 import type { Request } from '../../../remoting/index.ts';
 import { JobSelector, type SelectorContext } from '../jobs/job-selector.ts';
 import { originOf } from '../one-message/replay-target.ts';
@@ -15,11 +14,6 @@ const MAX_UNPACKED_BYTES = 256 * 1024;
 
 export class LetterSelector {
   readonly jobs: JobSelector;
-  /**
-   * Whether the user acts as a reader of the dead-letter topic, as on the dashboard's page. The right to that topic then
-   * decides, instead of the rights to the topics to which the letters were sent.
-   */
-  readonly isByReader: boolean;
   /** The only letter that is selected, if the request names one by its place. It may be settled already. */
   readonly place: { readonly queueId: number; readonly queueOffset: number } | undefined;
   readonly #untilMs: number;
@@ -29,11 +23,8 @@ export class LetterSelector {
   #lastTopic: { readonly name: string; readonly isIncluded: boolean } | undefined;
 
   constructor(context: SelectorContext, request: Request, isChange: boolean) {
-    const { code, header } = request;
-    const { rights } = context;
+    const { header } = request;
     this.jobs = new JobSelector(context, request, isChange);
-    this.isByReader = header.bool('asReader', false);
-    if (this.isByReader) rights.expect(rights.callerOf(request), code, dlqTopic(this.jobs.group), ['Sub', 'Get']);
     const hasPlace = header.get('queueOffset') !== undefined;
     this.place = hasPlace ? { queueId: header.int('queueId'), queueOffset: header.long('queueOffset') } : undefined;
     this.#untilMs = header.longOr('untilMs', Number.MAX_SAFE_INTEGER);
@@ -55,8 +46,7 @@ export class LetterSelector {
   }
 
   #includes(topic: string): boolean {
-    const { group, topic: wanted = topic } = this.jobs;
-    if (this.isByReader) return topic === wanted;
+    const { group } = this.jobs;
     if (this.#lastTopic?.name !== topic) {
       this.#lastTopic = { name: topic, isIncluded: this.jobs.includesQueue({ group, topic, queueId: 0 }) };
     }

@@ -6,7 +6,7 @@ import type { BucketView, LogView, Sample, TopicDetail, TopicRow } from '../api.
 import type { Call } from './call.ts';
 import { PAGE_ROWS, Refusal } from './input.ts';
 import { topicRow } from './snapshots.ts';
-import { seesSubjects, visibleOf } from './visible.ts';
+import { visibleOf, visibleProblems } from './visible.ts';
 
 const MAX_BUSIEST = 50;
 const MAX_NAMES_LENGTH = 4096;
@@ -25,7 +25,7 @@ export async function log({ context, snapshots, user }: Call): Promise<LogView> 
     keptHours: broker.retention.hours,
     bucket: broker.bucket && bucketView(broker.bucket),
     diskUsed: broker.disk?.used,
-    problems: problems.map(withRunbook).filter((problem) => seesSubjects(user, problem)),
+    problems: visibleProblems(user, problems.map(withRunbook)),
   };
 }
 

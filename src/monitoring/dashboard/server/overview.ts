@@ -7,7 +7,7 @@ import type { SiteCall } from './call.ts';
 import type { ClusterState } from './cluster-view.ts';
 import { Input, Refusal } from './input.ts';
 import { groupRow, sumTopics, visibleGroups, worstGroupFirst } from './views.ts';
-import { seesSubjects } from './visible.ts';
+import { visibleProblems } from './visible.ts';
 
 const TOP_ROWS = 5;
 const RANK = { error: 0, warning: 1, note: 2 };
@@ -82,10 +82,11 @@ function visibleMap({ topology, user }: SiteCall): ClusterMap {
  * Returns what the last survey has found. Problems that the broker at `except` has reported about itself are left out.
  */
 function problemsOf({ user }: SiteCall, { problems }: ClusterState, except?: string): Problem[] {
-  const wanted = problems.filter(
-    ({ foundBy, problem }) => (except === undefined || foundBy !== except) && seesSubjects(user, problem),
+  const wanted = problems.filter(({ foundBy }) => except === undefined || foundBy !== except);
+  return visibleProblems(
+    user,
+    wanted.map(({ problem }) => problem),
   );
-  return wanted.map(({ problem }) => problem);
 }
 
 function worstFirst(problems: Problem[]): Problem[] {

@@ -10,7 +10,7 @@ import { answering, named, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import type { ClusterState } from './cluster-view.ts';
 import { type Input, Refusal } from './input.ts';
-import { seesSubjects, visibleOf } from './visible.ts';
+import { visibleOf, visibleProblems } from './visible.ts';
 
 export async function topics(call: SiteCall): Promise<Listing<TopicRow>> {
   const { input, user } = call;
@@ -82,7 +82,7 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
     topic === retryTopic(name) ? inFlight : Math.max(0, inFlight - retrying);
   const subjects = [name, ...topics.map((topic) => `${topic}@${name}`)];
   const isAboutIt = (problem: Problem): boolean =>
-    subjects.includes(`${problem.figures['group'] ?? problem.figures['subject']}`) && seesSubjects(user, problem);
+    subjects.includes(`${problem.figures['group'] ?? problem.figures['subject']}`);
   return {
     ...input.pageOf(topics.flatMap((topic) => brokers.flatMap((broker) => queueRows(call, broker, topic)))),
     now: deployment.now(),
@@ -96,7 +96,10 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
       (part) => (part.isRetry ? running(part) : sumBy(part.queues, (queue) => queue.runningRetries ?? 0)),
     ),
     retrying: snapshot.retrying ?? 0,
-    problems: (await call.cluster.get()).problems.map(({ problem }) => problem).filter(isAboutIt),
+    problems: visibleProblems(
+      user,
+      (await call.cluster.get()).problems.map(({ problem }) => problem).filter(isAboutIt),
+    ),
     clients: snapshot.clients.map(({ clientId: id, address, language, library }) => ({
       id,
       address,

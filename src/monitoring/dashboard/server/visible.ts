@@ -7,7 +7,35 @@ import { holdsOtherTopics, isRetryTopic, retryTopic } from '../../../protocol/in
 import type { Problem } from '../api.ts';
 import type { User } from './user.ts';
 
-export function seesSubjects(user: User, { figures: { topic, group } }: Problem): boolean {
+const NAME = /[%|\w-]+/g;
+
+/** Leaves out the findings about what the user may not see. Others may mention a denied topic, such as a full disk's. */
+export function visibleProblems(user: User, problems: readonly Problem[]): Problem[] {
+  if (!user.isUnderAcl) return [...problems];
+  const masked = (text: string): string => text.replace(NAME, (name) => (isDenied(user, name) ? '(hidden)' : name));
+  return problems
+    .filter((problem) => seesSubjects(user, problem))
+    .map((problem) => {
+      const figures = Object.entries(problem.figures).map(([key, value]) => [
+        key,
+        typeof value === 'string' ? masked(value) : value,
+      ]);
+      return {
+        ...problem,
+        text: masked(problem.text),
+        advice: masked(problem.advice),
+        figures: Object.fromEntries(figures),
+      };
+    });
+}
+
+/** The retry topic of a pop ends with the name of its topic. */
+function isDenied(user: User, name: string): boolean {
+  const ends = isRetryTopic(name) ? Array.from(name.matchAll(/_/g), ({ index }) => name.slice(index + 1)) : [];
+  return [name, ...ends].some((topic) => user.isDeniedByName(topic));
+}
+
+function seesSubjects(user: User, { figures: { topic, group } }: Problem): boolean {
   if (group === undefined) return topic === undefined || user.sees('Topic', `${topic}`);
   if (!user.sees('Group', `${group}`)) return false;
   if (topic === undefined) return true;
