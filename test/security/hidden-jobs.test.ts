@@ -174,7 +174,7 @@ test('the dead letters of a denied topic are hidden in commands, look-ups, pulls
   await assert.rejects(client.dropDeadJobs('long', { topic: DENIED }), /Topic:payroll/);
   assert.deepEqual(await client.queryMessage('%DLQ%long', `${MARK}-key`), []);
   const replayed = await w.support('GANTRY_REPLAY_DEAD_LETTER', { group: 'long', offset: hidden!.physicalOffset });
-  assert.match(replayed.remark!, /Topic:payroll/);
+  assert.match(replayed.remark!, /allows it by name/);
   const fields = { consumerGroup: 'reader', topic: '%DLQ%long', queueId: 0, queueOffset: 0, maxMsgNums: 2, sysFlag: 4 };
   assert.match((await w.support('PULL_MESSAGE', { ...fields, subscription: '*' })).remark!, /allows it by name/);
 
@@ -187,7 +187,10 @@ test('the dead letters of a denied topic are hidden in commands, look-ups, pulls
     [1, 1, false],
   );
   const chosen = { ...page.brokers[0], name: 'long' };
-  await assert.rejects(api.post('resend', { id: hidden!.offsetMsgId }), /403 .*Topic:payroll/);
+  await assert.rejects(
+    api.post('resend', { ...chosen, topic: '%DLQ%long', queue: 0, offset: hidden!.queueOffset }),
+    /403 .*Topic:payroll/,
+  );
   assert.deepEqual(await api.post('replay', chosen), { count: 1 });
   assert.equal((await (await w.clientOf(ADMIN)).listDeadJobs('long')).dead, 1);
 
