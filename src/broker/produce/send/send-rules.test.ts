@@ -46,6 +46,8 @@ test('a topic whose write queues shrink takes sends to the old ones while they c
   // As in RocketMQ, a producer with the route of a moment ago is not refused.
   assert.equal((await setup.send('T', { e: 3 })).code, 0);
   for (let i = 0; i < 20; i++) assert.ok(Number((await setup.send('T', { e: -1 })).ext['queueId']) < 2);
+  setup.broker.context.groups.findOrCreate('G');
+  setup.broker.context.offsets.commit('test', 'G', 'T', 3, 2);
   await updateTopic(setup, 'T', { writeQueueNums: 2, readQueueNums: 2 });
   const late = await setup.send('T', { e: 3 });
   assert.equal(late.code, 29);

@@ -49,7 +49,7 @@ export class User {
     return this.#access.enabled;
   }
 
-  /** Only on the dashboard's own machine does a visitor read without a login. */
+  /** Only on the dashboard's own machine does a user read without a login. */
   get mayRead(): boolean {
     return this.name !== undefined || (!this.isUnderAcl && this.#isLocal);
   }
