@@ -9,11 +9,7 @@ import { ResponseCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { follow, type Runbook } from './runbook.ts';
 
-for (const command of [
-  'gantry reset billing orders --to end --yes',
-  'gantry groups delete billing',
-  'gantry topics set orders --keep 24h',
-]) {
+function followDiskFull(command: string): void {
   follow('Disk full', `a disk that fills up with unread messages: ${command}`, async (book, t) => {
     const server = await startBroker({ topics: ['orders'], storeConfig: { mappedFileSizeCommitLog: 65_536 } });
     t.after(() => server.stop());
@@ -31,6 +27,8 @@ for (const command of [
     assert.match(await book.gantry('produce orders refused', 1), /disk is full.*the group billing/s);
     assert.match((await book.sees('log-held')).text, /60 messages of orders that the group billing/);
     await book.sees('disk-nearly-full');
+    assert.match(await book.run('gantry doctor', { exitCode: 1 }), /gantry groups delete billing/);
+    await book.run('gantry maintain expire-log');
     assert.match(await book.run('gantry capacity'), /growth .* a day/);
     assert.equal(store.watermarks.minimum, 0);
 
@@ -42,6 +40,14 @@ for (const command of [
     await server.advance('1m');
     assert.ok((await book.findings()).every(({ id }) => id !== 'log-held' && id !== 'disk-nearly-full'));
   });
+}
+
+for (const command of [
+  'gantry reset billing orders --to end --yes',
+  'gantry groups delete billing',
+  'gantry topics set orders --keep 24h',
+]) {
+  followDiskFull(command);
 }
 
 /** Stores 600 messages in two files of the log, and returns a function that corrupts the body of one in the first. */
