@@ -47,6 +47,8 @@ const QUIET = { transactionMetricFlushInterval: 300, timerFlushIntervalMs: 20_00
  * Both happen on a busy test machine, and an asynchronous producer does not try again.
  */
 const PATIENT = { brokerFastFailureEnable: false, osPageCacheBusyTimeOutMills: 60_000 };
+/** With its defaults a broker deletes log files after 72 hours, or on a disk that is 75 % full, even if they are unread. */
+const KEEPING = { fileReservedTime: 87_600, diskMaxUsedSpaceRatio: 95 };
 
 const START_LIMIT_MS = 180_000;
 const UPDATE_BROKER_CONFIG = 25;
@@ -101,7 +103,7 @@ export class JavaSystem implements System {
       brokerName,
       port,
       namesrvAddr,
-      conf: { haListenPort: port + 1, ...(options.plain ? {} : { ...QUIET, ...PATIENT }), ...options.conf },
+      conf: { haListenPort: port + 1, ...(options.plain ? {} : { ...QUIET, ...PATIENT, ...KEEPING }), ...options.conf },
     });
     const brokerAddr = `127.0.0.1:${port}`;
     const grpcPort = options.grpcPort === 0 ? await this.#ports.take() : options.grpcPort;

@@ -121,8 +121,6 @@ const convenient = {
   // Retries wait for level 3 and up: short, so that a scenario does not take minutes.
   messageDelayLevel: '1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s',
   reviveQueueNum: 1,
-  diskMaxUsedSpaceRatio: 95,
-  fileReservedTime: 87_600,
 };
 
 const smallFiles = {

@@ -312,13 +312,14 @@ async function repairConsumer(visit: Visit): Promise<void> {
 }
 
 async function stalledDisk(visit: Visit): Promise<void> {
-  const { mq, api } = await world(visit, { storeConfig: { flushDiskType: 'SYNC_FLUSH' } });
+  const { mq, api } = await world(visit);
   await mq.publish(topic, 'first');
   const page = await visit.open(api.url);
   await see(page, 'up to date');
   const hold = mq.disk!.hold('sync', /commitlog/);
   visit.after(() => hold.end());
-  await mq.publish(topic, { body: 'x'.repeat(1000), waitStoreMsgOK: false });
+  // This send waits for the held sync, and fails when its time is over.
+  mq.publish(topic, 'x'.repeat(1000)).catch(() => {});
   const lane = page.locator('.warn[data-mark=flushed]');
   await lane.getByText(/has not finished a write or sync/).waitFor();
   await page.locator('.warn[data-mark=confirmed]').getByText('Waits for "flushed"').waitFor();

@@ -21,6 +21,7 @@ const SEND_MESSAGE = 10;
 const QUERY_CONSUMER_OFFSET = 14;
 const UPDATE_CONSUMER_OFFSET = 15;
 const UPDATE_AND_CREATE_TOPIC = 17;
+const UPDATE_BROKER_CONFIG = 25;
 const GET_ROUTEINFO_BY_TOPIC = 105;
 const UPDATE_AND_CREATE_SUBSCRIPTIONGROUP = 200;
 const POP_MESSAGE = 200_050;
@@ -111,7 +112,9 @@ function pair(masterKind: SystemKind, slaveKind: SystemKind, withTables = true):
       await untilCaughtUp(master);
       await traffic.send();
       await slave.kill();
-      await sendOne(master, TOPIC, { WAIT: 'false' });
+      await ask(master, UPDATE_BROKER_CONFIG, {}, 'inSyncReplicas=1');
+      await sendOne(master, TOPIC);
+      await ask(master, UPDATE_BROKER_CONFIG, {}, 'inSyncReplicas=2');
       await slave.start();
       await untilCaughtUp(master);
       await master.kill();
@@ -199,8 +202,8 @@ function acting(slaveKind: SystemKind, othersKind: SystemKind): Scenario {
       await untilCaughtUp(master);
       // These two are delivered after the earlier ones, if those come again at all.
       await createTopic(master, 'Later');
-      await sendOne(master, 'Later', { DELAY: 2, WAIT: 'false' });
-      await sendOne(master, 'Later', { TIMER_DELAY_SEC: 1, WAIT: 'false' });
+      await sendOne(master, 'Later', { DELAY: 2 });
+      await sendOne(master, 'Later', { TIMER_DELAY_SEC: 1 });
       await until('the master delivers again', async () => (await storedMessages(master.addr, 'Later')) === 2);
       assert.equal(await storedMessages(master.addr, TOPIC), 2);
     },

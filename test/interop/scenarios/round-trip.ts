@@ -317,13 +317,13 @@ export const roundTrip: Suite = {
       run: async (env) => await killAndOpen(env, env.sutKind, 'java', {}),
     },
     {
-      name: 'Gantry is killed under load with sync flush, Java opens',
-      run: async (env) => await killAndOpen(env, env.sutKind, 'java', { flushDiskType: 'SYNC_FLUSH' }),
+      name: 'Gantry is killed under load with async flush, Java opens',
+      run: async (env) => await killAndOpen(env, env.sutKind, 'java', { flushDiskType: 'ASYNC_FLUSH' }),
     },
     // The settings of the log's files. Java has the same ones; those that are ours it does not know.
     ...[
       { gantrySegments: 'mapped' },
-      { gantrySegments: 'mapped', flushDiskType: 'SYNC_FLUSH' },
+      { gantrySegments: 'mapped', flushDiskType: 'ASYNC_FLUSH' },
       { gantrySegments: 'mapped', warmMapedFileEnable: 'true' },
       { writeWithoutMmap: 'true' },
       // Without a flush the pool answers what a kill takes.
