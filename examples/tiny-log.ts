@@ -64,7 +64,7 @@ export class TinyLog {
     record.writeUInt32BE(payload.length, 0);
     record.writeUInt32BE(crc32(payload), 4);
     record.set(payload, HEAD_BYTES);
-    for (let done = 0; done < record.length; ) {
+    for (let done = 0; done < record.length;) {
       done += fs.writeSync(this.#fd, record, done, record.length - done, this.#end + done);
     }
     return this.#add(record.length);

@@ -169,7 +169,7 @@ export function encoded(type: string, message: object): Text {
 function messagesIn(data: readonly Text[]): WireReader[] {
   const { bytes, end, start } = data.length === 1 ? data[0]! : whole(Buffer.concat(data.map(bytesOf)));
   const messages: WireReader[] = [];
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const next = at + MESSAGE_HEAD + bytes.readUInt32BE(at + 1);
     messages.push(new WireReader(bytes, at + MESSAGE_HEAD, next));
     at = next;

@@ -106,7 +106,7 @@ async function lateness(
   let from = Number.POSITIVE_INFINITY;
   let to = 0;
   for (let queueId = 0; queueId < queues; queueId++) {
-    for (let offset = first[queueId]!; offset < last[queueId]!; ) {
+    for (let offset = first[queueId]!; offset < last[queueId]!;) {
       const place = { consumerGroup: 'GID_bench', topic, queueId: String(queueId), queueOffset: String(offset) };
       const how = { maxMsgNums: '1000', sysFlag: '4', commitOffset: '0', suspendTimeoutMillis: '0' };
       const what = { subscription: '*', subVersion: '0', expressionType: 'TAG' };

@@ -79,7 +79,7 @@ function filtering(perQueue: number, expressionType: string, subscription: strin
   const pull = { consumerGroup: 'GID_picked', topic: TOPIC, maxMsgNums: 32, sysFlag: 4, expressionType, subscription };
   return async (connection, queueId) => {
     let found = 0;
-    for (let queueOffset = 0; queueOffset < perQueue; ) {
+    for (let queueOffset = 0; queueOffset < perQueue;) {
       const header = { ...pull, queueId, queueOffset, commitOffset: 0, suspendTimeoutMillis: 0, subVersion: 1 };
       const { body, fields } = await ask(connection, RequestCode.PULL_MESSAGE, header);
       for (let at = 0; at < body.length; at += body.readInt32BE(at)) found++;

@@ -137,7 +137,7 @@ async function sendAndFind(client: RemotingClient, { master, slave }: Pair): Pro
   const header = { a: 'PID_bench', b: LAG_TOPIC, c: 'TBW102', d: 8, e: 0, f: 0, g: Date.now(), h: 0, i: '' };
   const sent = await client.invoke(master.brokerAddr, RequestCode.SEND_MESSAGE_V2, header, Buffer.alloc(128), LIMIT_MS);
   if (sent.code !== 0) throw new Error(`a send was answered with code ${sent.code}`);
-  for (const deadline = performance.now() + LIMIT_MS; performance.now() < deadline; ) {
+  for (const deadline = performance.now() + LIMIT_MS; performance.now() < deadline;) {
     const queue = { topic: LAG_TOPIC, queueId: 0 };
     const found = await client.invoke(slave.brokerAddr, RequestCode.GET_MAX_OFFSET, queue, null, LIMIT_MS);
     if (Number(found.ext['offset']) > Number(sent.ext['queueOffset'])) return;

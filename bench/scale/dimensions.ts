@@ -60,7 +60,7 @@ const PULL_CODES: readonly number[] = [SUCCESS, PULL_NOT_FOUND, PULL_RETRY_IMMED
 /** Resolves when the client has got the message at this offset. After a failover, it may be moved back first. */
 async function pull(peer: Peer, consumerGroup: string, queueId: number, wanted: number): Promise<void> {
   const fields = { consumerGroup, topic: TOPIC, queueId, maxMsgNums: 32, subscription: '*', sysFlag: 6 };
-  for (let queueOffset = wanted; queueOffset <= wanted; ) {
+  for (let queueOffset = wanted; queueOffset <= wanted;) {
     const answer = await peer.ask('PULL_MESSAGE', { ...fields, queueOffset, suspendTimeoutMillis: 60_000 });
     const next = Number(answer.extFields?.['nextBeginOffset']);
     assert.ok(PULL_CODES.includes(answer.code) && (answer.code === SUCCESS || next <= wanted), answer.remark);

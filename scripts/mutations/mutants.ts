@@ -66,7 +66,7 @@ export function mutantsOf(path: string, source: string): Mutant[] {
 /** Draws up to `count` changes that don't overlap. */
 export function draw(all: readonly Mutant[], count: number, random: Random): Mutant[] {
   const drawn: Mutant[] = [];
-  for (let left = all; left.length > 0 && drawn.length < count; ) {
+  for (let left = all; left.length > 0 && drawn.length < count;) {
     const one = left[random.int(left.length)]!;
     drawn.push(one);
     left = left.filter(({ path, start, end }) => path !== one.path || end <= one.start || start >= one.end);

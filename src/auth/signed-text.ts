@@ -51,7 +51,7 @@ export class SignedText {
     this.signatureIndex = header.indexOf('Signature');
     for (const index of order) {
       const end = header.valueEnd(index);
-      for (let at = header.valueStart(index); at < end; ) {
+      for (let at = header.valueStart(index); at < end;) {
         const plainStart = at;
         while (at < end && buffer[at] !== BACKSLASH) at++;
         for (let i = 0; i < at - plainStart; i += 4) this.#words.push(plainStart - base + i, this.headerBytes + i);

@@ -90,7 +90,7 @@ export class FakeChannel implements Channel {
 
   send(bytes: Uint8Array): void {
     const frames = Buffer.from(bytes);
-    for (let at = 0; at < frames.length; ) {
+    for (let at = 0; at < frames.length;) {
       const end = at + 4 + frames.readInt32BE(at);
       const header = new HeaderView();
       const bodyStart = decodeFrame(frames, at + 4, end, header);

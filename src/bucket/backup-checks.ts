@@ -84,7 +84,7 @@ export class RemovalCheck implements RetentionFloor {
       logger.debug(`the bucket's copy of the file at ${file.start} is not checked yet: ${errorText(error)}`);
     };
     void this.#checking.run(() => this.#check(file).catch(failed));
-    for (let to = Number.NaN; this.#checking.current !== undefined && to !== this.#checked.to; ) {
+    for (let to = Number.NaN; this.#checking.current !== undefined && to !== this.#checked.to;) {
       to = this.#checked.to;
       await within(clock, PROGRESS_MS, this.#checking.current, undefined);
     }

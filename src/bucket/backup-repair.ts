@@ -186,7 +186,7 @@ async function isIntact(read: Promise<unknown>): Promise<boolean> {
 /** Returns the log object or page of this name, unless the log no longer has it. */
 async function entryOf({ bucket, manifest }: BucketLog, key: string): Promise<Entry | undefined> {
   const [end = 0, index] = [endOfKey(key), new LogIndex(bucket)];
-  for (let entries = manifest.log; end > manifest.start; ) {
+  for (let entries = manifest.log; end > manifest.start;) {
     const entry = entries.find((each) => each.end >= end);
     if (entry === undefined) break;
     if (isLogObject(entry)) return logObjectKey(entry, manifest.fileSize) === key ? entry : undefined;

@@ -245,7 +245,7 @@ export class Cluster extends AdminRequests implements MoveAccess {
   /** Works like `read`, but holds only the messages of one pull at a time. */
   async *messagesOf(queue: QueueRange, from: number, to: number): AsyncGenerator<ReceivedMessage, undefined> {
     const { address, topic, queueId } = queue;
-    for (let queueOffset = from; queueOffset < to; ) {
+    for (let queueOffset = from; queueOffset < to;) {
       const maxMsgNums = Math.min(PULL_MESSAGES, to - queueOffset);
       const fields = { consumerGroup: TOOLS_GROUP, topic, queueId, queueOffset, maxMsgNums };
       const { records, next } = await this.pull(address, fields);

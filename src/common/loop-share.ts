@@ -36,7 +36,7 @@ export function spareTime(clock: Clock, isUrgent: () => boolean): () => Promise<
   const share = loopShare(clock);
   const idleTurn = async (): Promise<void> => {
     const endMs = clock.monotonic() + MAX_WAIT_MS;
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       const pausedMs = clock.monotonic();
       await nextTurn(clock);
       const nowMs = clock.monotonic();

@@ -41,7 +41,7 @@ export async function until<T>(
 ): Promise<T> {
   const { what = String(condition), limitMs = 90_000, step, everyMs = step && 0 } = options;
   const start = waiting.now();
-  for (let turns = 0; ; ) {
+  for (let turns = 0; ;) {
     const answer = condition();
     const value = answer instanceof Promise ? await answer : answer;
     if (value !== undefined && value !== null && value !== false) return value as T;

@@ -24,7 +24,7 @@ function write(job: number): number {
 
 // The first message says that the thread is ready.
 parentPort!.postMessage(null);
-for (let done = 0; ; ) {
+for (let done = 0; ;) {
   Atomics.wait(words, RingWord.ASKED, done);
   const asked = Atomics.load(words, RingWord.ASKED);
   if (asked < 0) break;

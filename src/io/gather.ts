@@ -20,7 +20,7 @@ const MIN_BATCH = 4;
  */
 export function gatherCached(file: FileHandle, ranges: readonly number[], target: Uint8Array, at: number): number {
   let total = 0;
-  for (let i = 0; i < ranges.length; ) {
+  for (let i = 0; i < ranges.length;) {
     const length = ranges[i + 1]!;
     const got = file.readCached(target, at + total, length, ranges[i]!);
     total += got;

@@ -296,7 +296,7 @@ function tear(target: SparseBytes, change: Change, random: Random, unit?: number
   const hole = unit !== undefined && random.int(2) === 0 ? random.int(Math.ceil(bytes.length / step) + 1) : -1;
   const end = change.position + bytes.length;
   const first = change.position - (change.position % step);
-  for (let at = change.position; at < end; ) {
+  for (let at = change.position; at < end;) {
     const next = Math.min(end, at - (at % step) + step);
     const kept = hole < 0 ? random.int(2) === 0 : (at - (at % step) - first) / step !== hole;
     if (kept) {

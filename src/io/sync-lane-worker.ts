@@ -11,7 +11,7 @@ const bytes = new Uint8Array(words.buffer, BYTES_AT);
 
 function work(fd: number, length: number): void {
   if (length === 0) fs.fdatasyncSync(fd);
-  for (let at = 0; at < length; ) at += fs.writeSync(fd, bytes, at, length - at, position[0]! + at);
+  for (let at = 0; at < length;) at += fs.writeSync(fd, bytes, at, length - at, position[0]! + at);
 }
 
 let seen = 0;

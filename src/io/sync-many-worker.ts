@@ -31,7 +31,7 @@ const paths = bufferOf(workerData as Uint8Array);
 const tell = (progress: SyncProgress): void => parentPort!.postMessage(progress);
 const syncedDevice = attempt(() => syncFileSystem(paths.subarray(0, paths.indexOf(0))));
 
-for (let at = 0, count = 0; at < paths.length; ) {
+for (let at = 0, count = 0; at < paths.length;) {
   const batch: number[] = [];
   try {
     while (at < paths.length && batch.length < BATCH_FILES) {

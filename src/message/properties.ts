@@ -374,7 +374,7 @@ export class PropertyTable {
  */
 export function parseProperties(text: string): Map<string, string> {
   const map = new Map<string, string>();
-  for (let start = 0, at = -1; start < text.length; ) {
+  for (let start = 0, at = -1; start < text.length;) {
     if (at < start) at = text.indexOf('\u0001', start);
     if (at < 0) break;
     const next = text.indexOf('\u0002', start);

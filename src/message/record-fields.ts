@@ -77,7 +77,7 @@ class FieldReader {
   }
 
   properties(length: number): void {
-    for (const end = this.#at + length; this.#at < end && !this.#stopped; ) {
+    for (const end = this.#at + length; this.#at < end && !this.#stopped;) {
       const pairEnd = Math.min(end, this.#bytes.indexOf(2, this.#at) + 1 || end);
       this.take('PROPERTY', pairEnd - this.#at, (pair) => String(pair).replace('\x01', '=').replace('\x02', ''));
     }

@@ -87,7 +87,7 @@ export class SearchPlan {
       const n = queue.find((unit) => unit.physicalOffset >= from && unit.queueOffset + unit.count > offset);
       return { queue, n, place: placeOf(queue, n) };
     });
-    for (let last = from; heads.length > 0; ) {
+    for (let last = from; heads.length > 0;) {
       const head = heads.reduce((a, b) => (b.place < a.place ? b : a));
       if (head.place < last) return yield [last, Number.POSITIVE_INFINITY];
       if (head.place >= this.#covered) break;

@@ -193,7 +193,7 @@ export class StoreDirectory {
   logEnd(): { end: number; time: number | undefined } {
     const cursor = new LogCursor(this.log);
     let time: number | undefined;
-    for (cursor.seek(() => false); cursor.next(); ) time = cursor.record.storeTimestamp;
+    for (cursor.seek(() => false); cursor.next();) time = cursor.record.storeTimestamp;
     return { end: cursor.position, time };
   }
 
@@ -209,7 +209,7 @@ export class StoreDirectory {
    */
   offsetAt(time: number): number {
     const cursor = new LogCursor(this.log);
-    for (cursor.seek((record) => record.storeTimestamp >= time); cursor.next(); ) {
+    for (cursor.seek((record) => record.storeTimestamp >= time); cursor.next();) {
       if (cursor.record.storeTimestamp >= time) return cursor.record.physicalOffset;
     }
     return cursor.position;

@@ -84,7 +84,7 @@ const TWO_31 = 2 ** 31;
 /** This is Guava's jump hash, as in Java. So a message group or a lite topic gets the same queue with either system. */
 export function consistentHash(key: number | bigint, buckets: number): number {
   let state = BigInt.asIntN(64, BigInt(key));
-  for (let candidate = 0; ; ) {
+  for (let candidate = 0; ;) {
     state = BigInt.asIntN(64, MULTIPLIER * state + 1n);
     const fraction = (Number(BigInt.asUintN(64, state) >> 33n) + 1) / TWO_31;
     const next = Math.trunc((candidate + 1) / fraction);

@@ -233,7 +233,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
   }
 
   #read(frames: Buffer, copyBodies: boolean): void {
-    for (let at = 0; at < frames.length; ) {
+    for (let at = 0; at < frames.length;) {
       const end = at + 4 + frames.readInt32BE(at);
       const bodyStart = at + 8 + frames.readInt32BE(at + 4);
       // FrameWriter wrote this header, so it is valid JSON.

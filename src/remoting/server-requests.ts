@@ -72,7 +72,7 @@ export class ServerRequests {
   async table(address: string, table: PagedTable): Promise<JsonObject> {
     const maps = Object.fromEntries(table.maps.map((name) => [name, Object.create(null) as JsonObject]));
     let dataVersion = '';
-    for (let count = 0; ; ) {
+    for (let count = 0; ;) {
       const fields = { [table.sequence]: count, [table.maxCount]: PAGE_ENTRIES, dataVersion };
       const { body, ext } = await this.ask(address, table.request, fields);
       const page = parseJson(body) as JsonObject;

@@ -39,7 +39,7 @@ export class TextMask {
       at >= 0 && !free.subarray(at, at + RUN_BYTES).includes(0xff) && runAt(at).every(Boolean);
     const runStarts: number[] = [];
     const words: number[] = [];
-    for (let at = 0; at < text.length; ) {
+    for (let at = 0; at < text.length;) {
       const nextFree = free.indexOf(0xff, at);
       // If fewer than 16 fixed bytes are left before a free byte, the run begins earlier and overlaps its predecessor.
       const run = Math.min(at, (nextFree < 0 ? text.length : nextFree) - RUN_BYTES);

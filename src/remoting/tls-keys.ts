@@ -50,7 +50,7 @@ export function readableKey(pem: string, password: string | undefined): string {
  */
 function itemsOf(bytes: Buffer = Buffer.alloc(0)): Buffer[] {
   const items: Buffer[] = [];
-  for (let at = 0; at + 2 <= bytes.length; ) {
+  for (let at = 0; at + 2 <= bytes.length;) {
     // A first length byte above 127 says how many bytes the real length has.
     const first = bytes[at + 1]!;
     const start = at + 2 + (first < 0x80 ? 0 : first - 0x80);

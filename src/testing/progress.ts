@@ -38,7 +38,7 @@ async function read(broker: Broker, topic: string, queueId: number, from: number
   const { config, store } = broker.internals;
   const queue = { topic, brokerName: config.brokerName, queueId };
   const messages: ReceivedMessage[] = [];
-  for (let offset = from; offset < store.maxOffsetInQueue(topic, queueId); ) {
+  for (let offset = from; offset < store.maxOffsetInQueue(topic, queueId);) {
     const result = await selectLater(store, topic, queueId, offset, MESSAGES, BYTES);
     for (const stored of await messagesOf(store, result)) messages.push(new ReceivedMessage(stored, { queue }));
     if (result.nextBeginOffset <= offset) break;

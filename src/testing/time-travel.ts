@@ -42,7 +42,7 @@ export async function travel(clock: MovableClock, ms: number, brokers: readonly 
   const handlers = new RunningHandlers(brokers);
   let steps = 0;
   let before = '';
-  for (let left = ms; left > 0; ) {
+  for (let left = ms; left > 0;) {
     await handlers.ended(clock.now() + left);
     const next = steps < QUIET_STEPS ? clock.nextMs() : Math.min(MAX_STEP_MS, clock.nextMs(POLL_INTERVAL_MS));
     const maxLeapMs = steps < IDLE_STEPS ? 0 : Math.min(MAX_LEAP_MS, left - MAX_STEP_MS);

@@ -142,7 +142,7 @@ export class Past {
   /** Reads a queue from its beginning, and follows the broker's corrections of the offset. */
   async #bodies(addr: string, topic: string): Promise<string[]> {
     const bodies: string[] = [];
-    for (let queueOffset = 0; ; ) {
+    for (let queueOffset = 0; ;) {
       const fields = { consumerGroup: 'TOOLS_CONSUMER', topic, queueId: 0, queueOffset, maxMsgNums: 32 };
       const { next, records } = await this.#requests.pull(addr, fields);
       for (const { body } of decodeMessages(records)) bodies.push(Buffer.from(body).toString());

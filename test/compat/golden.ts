@@ -196,7 +196,7 @@ const BLOCK = 512;
 export function readTar(tar: Uint8Array): Map<string, Uint8Array> {
   const files = new Map<string, Uint8Array>();
   let longName: string | undefined;
-  for (let at = 0; at + BLOCK <= tar.length && tar[at] !== 0; ) {
+  for (let at = 0; at + BLOCK <= tar.length && tar[at] !== 0;) {
     const text = (start: number, length: number): string => {
       const field = Buffer.from(tar.subarray(at + start, at + start + length)).toString('utf8');
       const end = field.indexOf('\0');

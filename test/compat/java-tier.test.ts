@@ -98,7 +98,7 @@ async function takeOver(
   };
   const drain = async (queueId: number) => {
     const found = [];
-    for (let offset = 0; offset < inQueue(queueId).length; ) {
+    for (let offset = 0; offset < inQueue(queueId).length;) {
       const { body, ext } = await pull(queueId, offset);
       found.push(...decodeMessages(body));
       assert.ok(Number(ext['nextBeginOffset']) > offset, `the queue ends at ${offset}`);

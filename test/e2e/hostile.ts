@@ -152,7 +152,7 @@ class Attacker {
   /** In pieces of any size, or at once. */
   #write(peer: WirePeer, bytes: Buffer): void {
     if (this.#random.int(3) > 0) return peer.write(bytes);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = Math.min(bytes.length, at + 1 + this.#random.int(1 + this.#random.int(bytes.length)));
       peer.write(bytes.subarray(at, end));
       at = end;

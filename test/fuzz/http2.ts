@@ -72,7 +72,7 @@ function conversationOf(dice: Dice): Conversation {
   const frames: Buffer[] = [];
   const echoes = new Map<number, Buffer>();
   const open: Buffer[][] = [];
-  for (let id = 1, calls = 1 + dice.int(4); calls > 0 || open.length > 0; ) {
+  for (let id = 1, calls = 1 + dice.int(4); calls > 0 || open.length > 0;) {
     if (dice.oneIn(10)) {
       frames.push(dice.oneIn(2) ? frame(PING, 0, 0, dice.bytes(8)) : frame(0x77, 0xff, id, dice.bytes(9)));
     }

@@ -319,7 +319,7 @@ export async function readFacts(deployment: Deployment, storeFormat: number): Pr
       suspendTimeoutMillis: 0,
     };
     const bodies = [];
-    for (let queueOffset = first!; queueOffset < end!; ) {
+    for (let queueOffset = first!; queueOffset < end!;) {
       const { body, ext } = await deployment.until(`a pull of ${topic}`, () =>
         deployment.ask(master, 'PULL_MESSAGE', { ...pull, queueOffset }),
       );

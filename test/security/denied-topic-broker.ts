@@ -125,7 +125,7 @@ export async function deniedTopicBroker(t: TestContext): Promise<DeniedTopicBrok
 async function markedRecords({ internals: { store } }: Broker): Promise<StoredMessage[]> {
   await store.whenDispatched(store.watermarks.wrote);
   const records: StoredMessage[] = [];
-  for (let offset = 0; offset < store.watermarks.wrote; ) {
+  for (let offset = 0; offset < store.watermarks.wrote;) {
     const record = (await store.recordAt(offset))!;
     if (Buffer.from(record).includes(MARK)) records.push(decodeMessages(record)[0]!);
     offset += record.length;

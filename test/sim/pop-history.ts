@@ -453,7 +453,7 @@ class History {
   async #drain(): Promise<void> {
     const world = this.#world;
     this.#trace('drain');
-    for (let quietSince = world.clock.now(); world.clock.now() - quietSince < 3 * MAX_MS; ) {
+    for (let quietSince = world.clock.now(); world.clock.now() - quietSince < 3 * MAX_MS;) {
       for (const group of GROUPS) {
         for (const [topic] of TOPICS) {
           for (const handle of await this.#pop(group, topic, MAX_MS, 32)) {

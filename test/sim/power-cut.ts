@@ -576,7 +576,7 @@ class History {
     const since = clock.now();
     await this.#world.until(() => store.unwritableReason === undefined, 'a disk that has space takes sends again');
     this.#noteGivenUp();
-    for (let answer = -1; answer !== PutMessageStatus.PUT_OK; ) {
+    for (let answer = -1; answer !== PutMessageStatus.PUT_OK;) {
       let outcome: number | undefined;
       await this.#put((status) => {
         outcome = status;

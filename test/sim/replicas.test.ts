@@ -36,7 +36,7 @@ function logBytes(small: SmallStore): Buffer {
 /** Brings a slave up to its master, in pieces of random length. Stops after `most` bytes. */
 async function follow(slave: SmallStore, master: SmallStore, random: SeededRandom, most = Infinity): Promise<void> {
   const stop = Math.min(master.store.watermarks.wrote, slave.store.watermarks.wrote + most);
-  for (let at = slave.store.watermarks.wrote; at < stop; ) {
+  for (let at = slave.store.watermarks.wrote; at < stop;) {
     const piece = await readRaw(master, at, Math.min(stop - at, 1 + random.int(2500)));
     assert.equal(slave.store.appendRaw(at, piece), undefined);
     at += piece.length;
@@ -140,7 +140,7 @@ describe('a raw read of the log', () => {
     await small.sendMany(20, (n) => ({ body: Buffer.alloc(1000, n + 100) }));
     const { wrote } = small.store.watermarks;
     const pieces: Buffer[] = [];
-    for (let at = 0; at < wrote; ) {
+    for (let at = 0; at < wrote;) {
       const piece = await readRaw(small, at, 3001);
       assert.ok(piece.length > 0, `nothing at ${at}`);
       pieces.push(Buffer.from(piece));

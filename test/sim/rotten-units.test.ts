@@ -15,7 +15,7 @@ const LOOKS = { ...ALL, record: { mayMatch: () => true, matches: () => true } };
 /** Returns the queue offsets of the records that pulls hand out. */
 async function queueOffsets(small: SmallStore, filter: typeof ALL): Promise<number[]> {
   const got: number[] = [];
-  for (let offset = 0; offset < COUNT; ) {
+  for (let offset = 0; offset < COUNT;) {
     const answer = await pull(small.world, small.store, 'T', 0, offset, { filter });
     assert.ok(answer.nextBeginOffset > offset, `a pull at ${offset} leads on`);
     got.push(...answer.records.map((record) => record.queueOffset));

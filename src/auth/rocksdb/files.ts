@@ -41,7 +41,7 @@ export function readManifest(file: Buffer): Manifest {
   const manifest: Manifest = { logNumber: -1, lastSequence: 0, tables: new Set(), isOurs: false };
   const records = readRecords(file);
   for (const record of records) {
-    for (const edit = new Cursor(record); edit.hasMore; ) {
+    for (const edit = new Cursor(record); edit.hasMore;) {
       const tag = edit.varint();
       if (tag === Tag.LOG) manifest.logNumber = edit.varint();
       else if (tag === Tag.LAST_SEQUENCE) manifest.lastSequence = edit.varint();
@@ -118,7 +118,7 @@ export function readTable(file: Buffer): Change[] {
     if (name.toString() === 'rocksdb.range_del') throw new Error('it deletes ranges of keys');
   }
   const changes: Change[] = [];
-  for (const index = blockAt(file, footer); index.hasMore; ) {
+  for (const index = blockAt(file, footer); index.hasMore;) {
     if (index.varint() !== 0) throw new Error('its index has shortened keys');
     index.sized();
     for (const [key, value] of entriesOf(blockAt(file, index))) {
@@ -147,7 +147,7 @@ function blockAt(file: Buffer, handle: Cursor): Cursor {
 }
 
 function* entriesOf(block: Cursor): Generator<[key: Buffer, value: Buffer]> {
-  for (let key = Buffer.alloc(0); block.hasMore; ) {
+  for (let key = Buffer.alloc(0); block.hasMore;) {
     const shared = block.varint();
     const rest = block.varint();
     const valueLength = block.varint();

@@ -21,7 +21,7 @@ export async function* batchesFrom(
   filter?: TagFilter,
 ): AsyncGenerator<StoredMessage[]> {
   if (to > Math.max(from, store.maxOffsetInQueue(topic, queueId))) await store.whenDispatched(store.watermarks.wrote);
-  for (let at = Math.max(from, store.minOffsetInQueue(topic, queueId)); at < to; ) {
+  for (let at = Math.max(from, store.minOffsetInQueue(topic, queueId)); at < to;) {
     const maxMessages = Math.min(READ_MESSAGES, to - at);
     const result = await selectLater(store, topic, queueId, at, maxMessages, READ_BYTES, filter);
     if (result.nextBeginOffset <= at) throw new GantryError('IO', `${topic} queue ${queueId} cannot be read at ${at}`);

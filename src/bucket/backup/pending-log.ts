@@ -197,7 +197,7 @@ export class PendingLog {
     // With self-repair, the store checks what it reads from the disk.
     const isChecked = store.config.gantrySelfRepair || store.watermarks.wrote - start <= FRESH_BYTES;
     const verify = isChecked ? Verify.STRUCTURE : Verify.BODY_CRC;
-    for (let length = Math.min(limit - start, logObjectBytes); ; ) {
+    for (let length = Math.min(limit - start, logObjectBytes); ;) {
       const buffer = this.#bufferFor(length);
       const bytes = buffer.subarray(0, length);
       this.#check();

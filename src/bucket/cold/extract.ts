@@ -60,7 +60,7 @@ export class Extract {
       // Adding `shift` turns a position in the pages into one in the part.
       const shift = units.at(i) - base - starts[i]!;
       const end = Math.min(starts[i + 1]!, part.length - shift);
-      for (let at = Math.max(starts[i]!, -shift); at < end; ) {
+      for (let at = Math.max(starts[i]!, -shift); at < end;) {
         const inPage = at % PAGE_BYTES;
         const page = (at - inPage) / PAGE_BYTES;
         while (this.#pages.length <= page) this.#addPage(pool);
@@ -95,7 +95,7 @@ export class Extract {
     const from = this.#starts[first]!;
     const to = this.#starts[end]!;
     const bytes = Buffer.allocUnsafe(to - from);
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const inPage = at % PAGE_BYTES;
       const length = Math.min(to - at, PAGE_BYTES - inPage);
       setBytes(bytes, this.#pages[(at - inPage) / PAGE_BYTES]!.subarray(inPage, inPage + length), at - from);

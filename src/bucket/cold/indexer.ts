@@ -181,7 +181,7 @@ class FileIndexer {
       const bytes = await this.#fetch(from, to, end);
       if (bytes === undefined) return;
       reader.setWindow(bytes, from, bytes.length, this.#fileEnd);
-      for (let goesOn = true; goesOn && reader.bytesLeft > 0; ) {
+      for (let goesOn = true; goesOn && reader.bytesLeft > 0;) {
         await this.#deps.pause();
         if (this.#builder.isFull) await this.#endSection(reader.position);
         goesOn = this.#scanSome(bytes, from, to === end);

@@ -90,7 +90,7 @@ export class BucketLog {
       next = at + bytes.length;
       take(bytes, at);
     };
-    for (let missed = ''; ; ) {
+    for (let missed = ''; ;) {
       const manifest = this.#manifest;
       this.#require(from, to);
       try {

@@ -58,7 +58,7 @@ export function openSealed(
 
 export function* decodeRows(table: Uint8Array): Generator<[key: Uint8Array, value: Uint8Array]> {
   const view = viewOf(table);
-  for (let at = 0; at + 8 <= table.length; ) {
+  for (let at = 0; at + 8 <= table.length;) {
     const valueAt = at + 8 + view.getUint32(at);
     const end = valueAt + view.getUint32(at + 4);
     yield [table.subarray(at + 8, valueAt), table.subarray(valueAt, end)];

@@ -38,7 +38,7 @@ async function removeStrays(
   used: ReadonlySet<string>,
   pause: () => Promise<void>,
 ): Promise<void> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const { objects, next } = await bucket.list(prefix, { after });
     const strays = objects.filter(({ key }) => !used.has(folderOf(key)) && /\/\d+-\d+$/.test(key));
     if (strays.length > 0 && !(await catalog.isNewest(bucket))) return;

@@ -100,7 +100,7 @@ const MACHINE_FILES: DirectoryFiles = {
       let position = 0;
       for (const part of parts) {
         // What can't be written directly goes through the page cache. That includes all parts after the first.
-        for (let at = position === 0 ? await writeDirectly(path, part) : 0; at < part.length; ) {
+        for (let at = position === 0 ? await writeDirectly(path, part) : 0; at < part.length;) {
           at += (await file.write(part, at, Math.min(part.length - at, PART_BYTES), position + at)).bytesWritten;
         }
         position += part.length;

@@ -90,7 +90,7 @@ export class RetryPlanner {
 export function describeError(error: unknown): string {
   const texts: string[] = [];
   try {
-    for (let one = error; one !== undefined && texts.length <= MAX_CAUSES; ) {
+    for (let one = error; one !== undefined && texts.length <= MAX_CAUSES;) {
       // An error from another realm, as under Jest, is not an instance of Error.
       const { name, message, cause, errors } = (one ?? {}) as Record<string, unknown>;
       texts.push(typeof message === 'string' ? [name, message].filter(Boolean).join(': ') : errorText(one));

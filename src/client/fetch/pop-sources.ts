@@ -178,7 +178,7 @@ export class PopSources {
     } else if (this.#options.state !== undefined && sources.length > 0) {
       this.#noticeTimer ??= this.#client.clock.after(FIRST_NOTICE_MS, () => this.#sendNotices());
     }
-    for (let skipped = 0; skipped < sources.length; ) {
+    for (let skipped = 0; skipped < sources.length;) {
       const free = room() - this.#reserved;
       if (free <= 0) return;
       this.#turn = (this.#turn + 1) % sources.length;

@@ -15,7 +15,7 @@ export interface WorkerSlot {
 /** @throws GantryError IO, DISK_FULL */
 export function takeWorkerSlot(fs: FileSystem, folder: string, token: string): WorkerSlot {
   fs.makeDirectory(folder);
-  for (let number = 1; ; ) {
+  for (let number = 1; ;) {
     const own = `worker.${number}.${process.pid}.${startMark(process.pid) ?? ''}.${token}`;
     const release = (): void => fs.remove(`${folder}/${own}`);
     if (isHeld(fs, folder, number, own)) {

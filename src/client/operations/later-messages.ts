@@ -74,7 +74,7 @@ export async function delayedAt(
   let count = 0;
   for (const { maxOffset, minOffset, queueId } of queues) {
     const fields = { consumerGroup: TOOLS_GROUP, topic: SCHEDULE_TOPIC, queueId, maxMsgNums: DELAYED_AT_ONCE };
-    for (let queueOffset = minOffset; queueOffset < maxOffset; ) {
+    for (let queueOffset = minOffset; queueOffset < maxOffset;) {
       const { next, records } = await cluster.pull(address, { ...fields, queueOffset });
       count += countFor(topic, decodeMessages(records), queueIds);
       if (next <= queueOffset) throw refusal(`level ${queueId + 1} cannot be read beyond the offset ${queueOffset}`);

@@ -155,7 +155,7 @@ export class BrokerTransactions {
 
   /** Yields the messages of queue 0 from an offset on. */
   async *#each(topic: string, from: number): AsyncGenerator<StoredMessage> {
-    for (let queueOffset = from; ; ) {
+    for (let queueOffset = from; ;) {
       const fields = { consumerGroup: TRANS_GROUP, topic, queueId: 0, queueOffset, maxMsgNums: PULL_MESSAGES };
       const { records, next } = await this.#requests.pull(this.#broker, fields, NO_TOPIC);
       yield* decodeMessages(records);

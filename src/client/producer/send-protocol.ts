@@ -203,7 +203,7 @@ export class SendProtocol {
   /** A missing topic fails at once, unless the whole cluster is down or starting. */
   async #firstQueues(topic: string, deadline: number): Promise<readonly MessageQueue[]> {
     const { clock } = this.#client;
-    for (let isUp = false; ; ) {
+    for (let isUp = false; ;) {
       await this.#pauses.get(UNKNOWN_BROKER);
       try {
         return await this.queues(topic);

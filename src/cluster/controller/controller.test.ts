@@ -212,7 +212,7 @@ test('a controller whose disk was full decides again when there is room, and its
   world.fs.fillAfter(0);
   // The last block of the log still has room for a few decisions.
   const idRequest = (id: number) => ({ appliedBrokerId: id, registerCheckCode: `host${id};1` });
-  for (let id = 4; (await world.ask(controller, 'CONTROLLER_APPLY_BROKER_ID', idRequest(id))).code === 0; ) id++;
+  for (let id = 4; (await world.ask(controller, 'CONTROLLER_APPLY_BROKER_ID', idRequest(id))).code === 0;) id++;
   assert.match(world.logger.texts().join(), /decides nothing until there is room/);
   await first.exit();
   world.clock.advance(5000);

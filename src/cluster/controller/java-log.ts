@@ -70,7 +70,7 @@ function* entriesIn(fs: FileSystem, folder: string): Generator<EntryHead & { bod
   for (const name of fs.list(folder).sort()) {
     const file = fs.open(`${folder}/${name}`, 'read');
     try {
-      for (let at = 0; file.readSync(bytes, 0, bytes.length, at) === bytes.length; ) {
+      for (let at = 0; file.readSync(bytes, 0, bytes.length, at) === bytes.length;) {
         // Zeros or a filler end the entries of a file.
         if (view.getInt32(0) === 0 || view.getInt32(0) === -1) break;
         const head = readEntryHead(view, 0);

@@ -69,7 +69,7 @@ const Fragment = { WHOLE: 1, FIRST: 2, MIDDLE: 3, LAST: 4 } as const;
 export function readRecords(file: Buffer): Buffer[] {
   const records: Buffer[] = [];
   const parts: Buffer[] = [];
-  for (let at = 0; at < file.length; ) {
+  for (let at = 0; at < file.length;) {
     const end = at + HEAD > file.length ? Number.POSITIVE_INFINITY : at + HEAD + file.readUInt16LE(at + 4);
     if (end > file.length) throw new Error(`the record at byte ${at} is truncated`);
     const type = file[at + 6];

@@ -109,7 +109,7 @@ const FAMILY_TAGS: readonly number[] = [BatchTag.FAMILY_DELETE, BatchTag.FAMILY_
 
 export function* changesOf(batch: Buffer): Generator<BatchChange> {
   const cursor = new Cursor(batch);
-  for (cursor.take(HEADER_BYTES); cursor.hasMore; ) {
+  for (cursor.take(HEADER_BYTES); cursor.hasMore;) {
     const tag = cursor.varint();
     if (!TAGS.includes(tag)) throw new Error(`it has an entry of the unknown type ${tag}`);
     yield {

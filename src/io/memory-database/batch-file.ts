@@ -15,7 +15,7 @@ export function framed(batch: Buffer, sequence: number): Buffer {
 
 /** Yields the batches before the first torn one. */
 export function* wholeBatches(content: Uint8Array | undefined): Generator<{ batch: Buffer; sequence: number }> {
-  for (let rest = Buffer.from(content ?? []); rest.length > HEAD; ) {
+  for (let rest = Buffer.from(content ?? []); rest.length > HEAD;) {
     const end = HEAD + rest.readUInt32LE(4);
     if (end > rest.length || checksum(rest.subarray(4, end)) !== rest.readUInt32LE()) return;
     yield { batch: rest.subarray(HEAD, end), sequence: rest.readUInt32LE(HEAD) };

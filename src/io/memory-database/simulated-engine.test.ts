@@ -26,7 +26,7 @@ test('a power cut at any point keeps the durable batches, and whole later ones w
     let durable = 0;
     fs.powerOffAfter(random.int(90));
     assert.throws(() => {
-      for (let db = open(fs); written < 250; ) {
+      for (let db = open(fs); written < 250;) {
         db.writeSync(batchOf(db, written++), usesWal ? 'wal' : 'no-wal');
         if (random.int(3) > 0) continue;
         if (usesWal) db.writeSync(new WriteBatch(), 'synced');

@@ -89,7 +89,7 @@ export function keyCandidates(
   const hash = queryHash(topic, key, 'K');
   const slot = hash % layout.slots;
   const offsets = new Set<number>();
-  for (let above = file.header.indexCount, n = read(layout.slotPosition(slot)).getInt32(0); n !== 0; ) {
+  for (let above = file.header.indexCount, n = read(layout.slotPosition(slot)).getInt32(0); n !== 0;) {
     if (n < 0 || n >= above) return undefined;
     const unit = read(layout.unitPosition(n));
     if (unit.getInt32(0) % layout.slots !== slot) return undefined;

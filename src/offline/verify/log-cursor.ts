@@ -95,7 +95,7 @@ export class LogCursor {
    */
   seek(isReached: (record: RecordView) => boolean): number {
     let low = this.#log.start;
-    for (let high = this.#log.limit; high - low > STEP_BYTES; ) {
+    for (let high = this.#log.limit; high - low > STEP_BYTES;) {
       const middle = Math.floor((low + high) / 2);
       const { found } = this.#search(middle, high, this.#log.limit - this.#log.fileBytes, STEP_BYTES);
       if (found >= 0 && !isReached(this.record)) low = found;

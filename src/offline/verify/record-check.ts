@@ -281,7 +281,7 @@ export class RecordCheck {
     const hashes = this.#hashes;
     let count = 0;
     if (p.uniqKeyEnd > p.uniqKeyStart) hashes[count++] = keyHash(seeds.key, bytes, p.uniqKeyStart, p.uniqKeyEnd);
-    for (let start = p.keysStart; start < p.keysEnd; ) {
+    for (let start = p.keysStart; start < p.keysEnd;) {
       const end = indexOfByte(bytes, 0x20, start, p.keysEnd);
       if (end > start) hashes[count++] = keyHash(seeds.key, bytes, start, end);
       start = end + 1;

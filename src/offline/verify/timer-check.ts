@@ -201,7 +201,7 @@ export class TimerCheck {
       if (bad >= 0) this.#stray(bad, raw);
       bad = -1;
     };
-    for (let from = log.first; from < log.end; ) {
+    for (let from = log.first; from < log.end;) {
       const stop = log.scan(
         from,
         (position) => {

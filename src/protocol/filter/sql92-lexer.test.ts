@@ -9,7 +9,7 @@ const LETTERS = '........NAOBITFUSCWEdf.si=!>g<l(,)+-';
 function tokensOf(text: string): { letters: string; images: string[] } {
   const images: string[] = [];
   let letters = '';
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const token = tokenAt(text, at);
     if (token.kind === Kind.EOF) return { letters, images };
     if (token.kind === Kind.NOTHING) return { letters: `${letters}?`, images };

@@ -93,7 +93,7 @@ export function tokenAt(text: string, from: number): Token {
 
 /** Returns the position after blanks and comments. A line comment must end with a line break. */
 function skip(text: string, from: number): number {
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const code = text.charCodeAt(at);
     if (code < 128 && CLASSES[code] === BLANK) {
       at++;
@@ -141,7 +141,7 @@ function isWord(code: number): boolean {
 /** Two quotes are an escaped quote. If no closing quote follows, the first quote of the last pair ends the string. */
 function endOfString(text: string, at: number): number {
   let shortest = at;
-  for (let from = at + 1; ; ) {
+  for (let from = at + 1; ;) {
     const quote = text.indexOf("'", from);
     if (quote < 0) return shortest;
     if (text[quote + 1] !== "'") return quote + 1;

@@ -110,7 +110,7 @@ function writePair(out: WireWriter, field: number, first: Text | undefined, seco
 
 function writeKeys(out: WireWriter, field: number, keys: Text | undefined): void {
   if (keys === undefined) return;
-  for (let at = keys.start; at < keys.end; ) {
+  for (let at = keys.start; at < keys.end;) {
     const end = indexOfByte(keys.bytes, SPACE, at, keys.end);
     if (end > at) out.text(field, new Text(keys.bytes, at, end));
     at = end + 1;

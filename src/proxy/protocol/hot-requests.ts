@@ -135,7 +135,7 @@ function checkUnused(reader: WireReader): void {
   else if (field === 10 || field === 12) reader.text();
   // A DeadLetterQueue has two texts, as a Resource has.
   else if (field === 20) readResource(reader.message(), null);
-  else if (field === 4) for (const digest = reader.message(); digest.next(); ) if (digest.field === 2) digest.text();
+  else if (field === 4) for (const digest = reader.message(); digest.next();) if (digest.field === 2) digest.text();
 }
 
 export function readAckRequest(reader: WireReader): AckRequest {

@@ -406,7 +406,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   /** Sends as much of `bytes[0, length)` as there is room for, and returns how much that was. */
   #sendData(call: GrpcCall, bytes: Uint8Array, length: number): number {
     this.#output.expect(Math.min(length, this.#window, call.window));
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const count = Math.min(length - at, this.#window, call.window, this.#output.maxFrameBytes);
       if (count <= 0) return at;
       this.#output.frame(FrameType.DATA, 0, call.id, bytes, at, at + count);

@@ -27,7 +27,7 @@ export class MessageReader {
 
   /** Takes bytes, and hands over each message that is whole. @throws StreamFault */
   read(chunk: Buffer, take: (message: Buffer) => void): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       while (this.carried < HEAD_BYTES && at < chunk.length) this.#head[this.carried++] = chunk[at++]!;
       if (this.carried < HEAD_BYTES) return;
       this.expected ||= HEAD_BYTES + this.#length();

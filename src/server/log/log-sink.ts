@@ -45,7 +45,7 @@ export class LogSink {
   /** Writes the buffered lines before the process exits. */
   flush(): void {
     let { bytes } = this.#take();
-    for (let tries = 0; bytes.length > 0 && tries < LAST_TRIES; ) {
+    for (let tries = 0; bytes.length > 0 && tries < LAST_TRIES;) {
       try {
         bytes = bytes.subarray(this.#target.writeSync(bytes));
       } catch (error) {

@@ -149,7 +149,7 @@ export class CompactionBench {
   /** Pulls repeatedly until nothing is left from `offset` on. */
   async drain(offset = 0): Promise<Pulled[]> {
     const all: Pulled[] = [];
-    for (let next = offset; ; ) {
+    for (let next = offset; ;) {
       const pulled = await this.pull(next);
       if (pulled.status !== 'FOUND' && pulled.status !== 'MESSAGE_WAS_REMOVING') return all;
       assert.ok(pulled.next > next);

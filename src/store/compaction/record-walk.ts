@@ -34,11 +34,11 @@ export async function walkRecords(
   let bytes = new Uint8Array(CHUNK_BYTES);
   const end = segment.unitsWritten;
   const logEnd = segment.logWritten;
-  for (let index = 0; index < end; ) {
+  for (let index = 0; index < end;) {
     const wanted = Math.min(CHUNK_UNITS, end - index);
     const got = Math.floor((await read(segment.queue, units, wanted * UNIT_BYTES, index * UNIT_BYTES)) / UNIT_BYTES);
     if (got === 0) return;
-    for (let i = 0; i < got; ) {
+    for (let i = 0; i < got;) {
       if (!unit.read(unitView, i * UNIT_BYTES)) {
         await visitor.damaged(unit, `unit ${index + i} is invalid`);
         i++;

@@ -99,7 +99,7 @@ export function repairUnits(log: CompactionLog, segment: CompactionSegment): num
   let repaired = 0;
   // Records follow each other without gaps. `before` is the position of the last valid unit's record, -1 if there is
   // none.
-  for (let next = 0, at = 0, before = -1; ; ) {
+  for (let next = 0, at = 0, before = -1; ;) {
     scanUnits(segment.queue, next, (unit, index) => {
       if (unit.position !== segment.base + at || index >= segment.unitsWritten) return false;
       before = at;

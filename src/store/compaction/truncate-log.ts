@@ -115,7 +115,7 @@ export function scanUnits(
   const unit = new CompactionUnit();
   const bytes = new Uint8Array(STEP_UNITS * UNIT_BYTES);
   const view = viewOf(bytes);
-  for (let index = first; index * UNIT_BYTES < file.size; ) {
+  for (let index = first; index * UNIT_BYTES < file.size;) {
     const wanted = Math.min(bytes.length, file.size - index * UNIT_BYTES);
     const got = Math.floor(file.handle().readSync(bytes, 0, wanted, index * UNIT_BYTES) / UNIT_BYTES);
     if (got === 0) return;

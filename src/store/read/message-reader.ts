@@ -352,7 +352,7 @@ export class MessageReader {
     // RocketMQ goes by the index's rounded times. Messages that only those admit get the room that the others leave.
     const rounded: Uint8Array[] = [];
     try {
-      for (let bytes = 0; records.length < maxCount && bytes <= MAX_QUERY_BYTES; ) {
+      for (let bytes = 0; records.length < maxCount && bytes <= MAX_QUERY_BYTES;) {
         const unit = yield* search.next();
         if (unit === undefined) break;
         const record = yield* this.#recordAt(unit.physicalOffset);

@@ -51,7 +51,7 @@ export class RecordCopy {
       throw error;
     }
     const view = this.#viewOf(target);
-    for (let i = 0, to = at; i < result.count; ) {
+    for (let i = 0, to = at; i < result.count;) {
       const position = positions[i]!;
       const size = sizes[i]!;
       const isHot = position >= hotFrom;

@@ -72,7 +72,7 @@ async function messageFrom(
   end: number,
 ): Promise<QueueStart> {
   let units = new Uint8Array(CQ_UNIT_BYTES);
-  for (let at = queueOffset; at < end; ) {
+  for (let at = queueOffset; at < end;) {
     const got = await store.readUnitsOnce(queue, at, Math.min(units.length / CQ_UNIT_BYTES, end - at), units);
     // Missing bytes count as expired, since only a file that is about to go can lack them.
     if (got === 0) break;

@@ -48,7 +48,7 @@ export class LogFollower {
     const end = dispatched();
     const deadline = clock.monotonic() + maxMs;
     await this.#step.current;
-    for (let written = this.#batch.count > 0 ? -1 : this.position; written < Math.min(end, dispatched()); ) {
+    for (let written = this.#batch.count > 0 ? -1 : this.position; written < Math.min(end, dispatched());) {
       if (this.#isPaused || clock.monotonic() > deadline) return false;
       await this.#step.run(() => this.#advance());
       written = this.position;

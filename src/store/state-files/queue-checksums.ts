@@ -83,7 +83,7 @@ export function unitsChecksum<Queue extends AnyQueue>(
   const unitBytes = queue.isBatch ? BATCH_UNIT_BYTES : CQ_UNIT_BYTES;
   const step = Buffer.allocUnsafe(Math.max(0, Math.min(STEP_UNITS, end - from)) * unitBytes);
   let crc = 0;
-  for (let at = from; at < end; ) {
+  for (let at = from; at < end;) {
     const got = store.readUnitsSync(queue, at, Math.min(STEP_UNITS, end - at), step);
     if (got === 0) return { crc, isWhole: false };
     crc = crc32(step.subarray(0, got * unitBytes), crc);

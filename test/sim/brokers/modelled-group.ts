@@ -81,7 +81,7 @@ export class ModelledGroup {
   async popAll(topic: string): Promise<Job[]> {
     const jobs: Job[] = [];
     let left = this.model.deliverable(topic);
-    for (let idle = 0; left.length > 0; ) {
+    for (let idle = 0; left.length > 0;) {
       assert.ok(idle < 20, `${this.name} does not get ${left.map(({ message }) => message.body)}`);
       jobs.push(...(await this.popOnce(topic)));
       const before = left;
@@ -237,7 +237,7 @@ export class ModelledGroup {
   /** The model does not know the order among the replayed letters of an ordered group, so they run and end at once. */
   async finishReplays(): Promise<void> {
     const open = (): Job[] => this.model.jobs.filter(({ isReplay }) => isReplay && this.model.order !== 'none');
-    for (let idle = 0; open().length > 0; ) {
+    for (let idle = 0; open().length > 0;) {
       assert.ok(idle < 20, `${this.name} does not get the replay of ${open().map(({ message }) => message.body)}`);
       const replays = (await this.popOnce(open()[0]!.message.topic)).filter(({ isReplay }) => isReplay);
       for (const job of replays) await this.acknowledge(job);

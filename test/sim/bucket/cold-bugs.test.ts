@@ -193,7 +193,7 @@ for (const hasOwnLog of [false, true]) {
     next.disk.minimum = 5 * COLD_FILE_BYTES;
     await group.index(next, 5);
     const reader = new Reader(group.model, next, 'A');
-    for (let offset = 0; offset < reader.old.length; ) {
+    for (let offset = 0; offset < reader.old.length;) {
       offset = await group.run(reader.pull(reader.old[offset]!, 32, 1 << 20));
     }
   });
@@ -293,7 +293,7 @@ for (const isRepacked of [false, true]) {
     next.becomeMaster(2);
     await group.index(next, 2);
     group.model.lose(reader.old.slice(5));
-    for (let offset = 0; offset < reader.old.length; ) {
+    for (let offset = 0; offset < reader.old.length;) {
       offset = await group.run(reader.pull(reader.old[offset]!, 32, 1 << 20));
     }
     await group.run(reader.byId(reader.old[4]!));

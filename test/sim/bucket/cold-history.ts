@@ -373,7 +373,7 @@ class ColdHistory {
       const reader = new Reader(this.#model, broker, topic);
       for (let queueId = 0; queueId < QUEUES; queueId++) {
         const queue = reader.old.filter((message) => message.queueId === queueId);
-        for (let offset = 0; offset < queue.length; ) offset = await reader.pull(queue[offset]!, 32, 1 << 20);
+        for (let offset = 0; offset < queue.length;) offset = await reader.pull(queue[offset]!, 32, 1 << 20);
       }
       for (let key = 0; key < KEYS; key++) await reader.byKey(`k${key}`, 0, Infinity, 1000);
       for (const message of reader.old.filter((each) => this.#model.isOwed(each))) {

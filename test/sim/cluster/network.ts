@@ -33,7 +33,7 @@ class End implements HASocket {
   write(bytes: Uint8Array, done?: () => void): void {
     if (!this.life?.isAlive) return;
     const { random } = this.#network.time;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const length = random.int(4) === 0 ? 1 + random.int(bytes.length) : bytes.length;
       const piece = Buffer.from(bytes.subarray(at, at + length));
       at += length;

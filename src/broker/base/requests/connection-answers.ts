@@ -94,7 +94,7 @@ export class ConnectionAnswers implements AckTarget {
     const old = this.writer.take().bytes;
     const header = new HeaderView();
     const view = viewOf(old);
-    for (let at = 0; at < old.length; ) {
+    for (let at = 0; at < old.length;) {
       const end = at + 4 + view.getInt32(at);
       decodeFrame(old, at + 4, end, header);
       this.#pool.rewrite(this.writer, header, status, reason);

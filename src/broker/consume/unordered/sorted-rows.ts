@@ -128,7 +128,7 @@ export class SortedRows<V> {
    * between two steps, and a row that has just been removed may then still be yielded. The keys must be integers.
    */
   *map<Result>(from: number, read: RowReader<V, Result | undefined>): Generator<Result> {
-    for (let next = from, rows = MAX_CHUNK_ROWS; rows === MAX_CHUNK_ROWS; ) {
+    for (let next = from, rows = MAX_CHUNK_ROWS; rows === MAX_CHUNK_ROWS;) {
       const results: Result[] = [];
       rows = 0;
       this.scan(next, (numbers, at, value) => {

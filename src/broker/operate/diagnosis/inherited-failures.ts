@@ -128,7 +128,7 @@ async function lastGiven({ pop, store, unconsumed }: Dependencies, queue: GroupQ
   const end = Math.min(readTo, store.maxOffsetInQueue(topic, queueId));
   const span = unconsumed.isFiltered(queue) ? MAX_FILTERED_OFFSETS : SAMPLE_MESSAGES;
   const given: Sampled[] = [];
-  for (let offset = Math.max(end - span, store.minOffsetInQueue(topic, queueId)); offset < end; ) {
+  for (let offset = Math.max(end - span, store.minOffsetInQueue(topic, queueId)); offset < end;) {
     const maxMessages = Math.min(SAMPLE_MESSAGES, end - offset);
     const result = await selectLater(
       store,

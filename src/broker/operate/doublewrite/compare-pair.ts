@@ -103,7 +103,7 @@ async function read(
 ): Promise<DataView | string> {
   const units = Buffer.allocUnsafe((to - from) * CQ_UNIT_BYTES);
   try {
-    for (let offset = from; offset < to; ) {
+    for (let offset = from; offset < to;) {
       const rest = units.subarray((offset - from) * CQ_UNIT_BYTES);
       const count = await store.doubleWrite!.backends[side].readUnitsOnce(pair[side], offset, to - offset, rest);
       if (count <= 0) return `offset ${offset} is missing in ${BACKEND_NAMES[side]}`;

@@ -112,7 +112,7 @@ async function findFromHead(
       const filter = unconsumed.filterOf({ group, topic, queueId });
       const end = Math.max(head + 1, flows?.get(queueId)?.deliveredTo ?? 0);
       const held: StoredMessage[] = [];
-      for (let offset = head, bytes = 0; offset < end && held.length < depth && bytes < MAX_BATCH_BYTES; ) {
+      for (let offset = head, bytes = 0; offset < end && held.length < depth && bytes < MAX_BATCH_BYTES;) {
         const maxMessages = depth - held.length;
         const selected = await selectLater(store, topic, queueId, offset, maxMessages, MAX_BATCH_BYTES, filter);
         for (const message of await splitMessagesOf(store, selected, { offset, maxMessages })) {

@@ -23,7 +23,7 @@ export async function planCopies(
   fileBytes: number,
 ): Promise<CopyPlan> {
   const budget = (limit - start) / FREED_PER_WRITTEN;
-  for (let end = Math.min(limit, start + fileBytes); ; ) {
+  for (let end = Math.min(limit, start + fileBytes); ;) {
     const inside = holders.filter(({ position }) => position < end);
     let written = 0;
     let largest = { holder: inside[0]!, bytes: 0 };

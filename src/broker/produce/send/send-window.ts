@@ -129,7 +129,7 @@ export class SendWindow {
     this.#bornMs = bornMs;
     const since = nowMs - this.#windowMs;
     const hash = this.#hash;
-    for (let at = this.#numberOf(this.#heads[hash & (this.#heads.length - 1)]!); at >= this.#oldest; ) {
+    for (let at = this.#numberOf(this.#heads[hash & (this.#heads.length - 1)]!); at >= this.#oldest;) {
       const chunk = this.#chunkOf(at);
       const i = at - chunk.first;
       if (chunk.hashes[i] === hash && this.#isKey(chunk, i)) {

@@ -86,7 +86,7 @@ export class Cancellations {
     let unreadAt = -1;
     let hasUnreadRoll = false;
     const message = new TimerRecord();
-    for (let from = 0, i = -1; from < only.count; ) {
+    for (let from = 0, i = -1; from < only.count;) {
       const batch = await this.#fetch.read(only, from);
       for (let k = 0; k < batch.length; k++) {
         const missing = batch.open(k, message);

@@ -109,7 +109,7 @@ export class RollCheck {
     for (; slotMs !== undefined && this.#isFollowing; slotMs = this.#unchecked(slotMs, this.#master.readMs)) {
       const { lastPos } = this.#slot;
       const rolls = (await dueUnits(state, slice, slotMs, () => {})).having(TimerMagic.ROLL);
-      for (let i = 0; i < rolls.count; ) {
+      for (let i = 0; i < rolls.count;) {
         this.#fetch ??= new RecordFetch(state.store, state.clock);
         const batch = await this.#fetch.read(rolls, i);
         for (let k = 0; k < batch.length; k++, i++) {
@@ -137,7 +137,7 @@ export class RollCheck {
     const usualMs = rollSlot(dueMs, state.tick(message.storeTimestamp), state.slots.windowMs, state.precisionMs);
     const usual = await state.store.offsetInQueueByTime(TIMER_TOPIC, 0, usualMs - nearMs, 'LOWER');
     this.#rolled.cover(Math.max(usual, message.queueOffset));
-    for (let isWide = false; !isDone(); ) {
+    for (let isWide = false; !isDone();) {
       // The search for the message's newer record stops at the master's position in the timer's queue, because a record
       // beyond it may not be durable on this slave.
       if (this.#isFollowing && (await this.#rolled.readOn(this.#master.queueOffset, MAX_ROLLED))) continue;

@@ -79,7 +79,7 @@ export async function* messagesOfRows(
   const fetch = new RecordFetch(state.store, state.clock);
   const message = new TimerRecord();
   for await (const page of pagesOfRows(state, timeline, fromMs, offset)) {
-    for (let i = 0; i < page.count && state.running; ) {
+    for (let i = 0; i < page.count && state.running;) {
       const batch = await fetch.read(page, i);
       for (let k = 0; k < batch.length; k++, i++) if (batch.open(k, message) === undefined) yield message;
     }
@@ -97,7 +97,7 @@ export async function* pagesOfRows(
   offset: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<DueUnits> {
   await rows.timer.write();
-  for (let next: number | Buffer | undefined = fromMs; next !== undefined && state.running; ) {
+  for (let next: number | Buffer | undefined = fromMs; next !== undefined && state.running;) {
     const page = new DueUnits();
     const { below } = state.copyMark;
     const from = next;

@@ -93,10 +93,10 @@ export class SlotDelivery {
     const cancelled = cancellations.cancelledIn(slotMs);
     const lateFrom = slotMs + state.precisionMs;
     let stopAt = Number.POSITIVE_INFINITY;
-    for (let from = 0; from < due.count; ) {
+    for (let from = 0; from < due.count;) {
       const batch = await fetch.read(due, from, from < due.rows ? this.#pace.burst : undefined);
       const ends: number[] = new Array(batch.length).fill(0);
-      for (let k = 0; k < batch.length; ) {
+      for (let k = 0; k < batch.length;) {
         if (!state.running) {
           if (stopAt === Number.POSITIVE_INFINITY) stopAt = clock.now() + STOP_MS;
           if (deletes === undefined || clock.now() >= stopAt)

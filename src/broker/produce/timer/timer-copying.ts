@@ -120,7 +120,7 @@ export class TimerCopying {
     const places = batch.filter(({ timeMs, isRow }) => timeMs >= (isRow ? rowsMs : state.readMs));
     const units = new DueUnits();
     for (const { offset, size } of places) units.pushRow(offset, size);
-    for (let from = 0; from < places.length; ) {
+    for (let from = 0; from < places.length;) {
       const fetched = await fetch.read(units, from);
       if (!this.#isMaster) return;
       const ends: number[] = [];

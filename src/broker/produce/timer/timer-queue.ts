@@ -336,7 +336,7 @@ export class TimerQueue {
    * has failed. The timer's queue is read further only afterwards. Returns false if the timer has stopped meanwhile.
    */
   async #settleLate(): Promise<boolean> {
-    for (const again: Uint8Array[] = []; ; ) {
+    for (const again: Uint8Array[] = []; ;) {
       const lost = await this.#delivery.firstLost(this.#lateEnds);
       if (lost >= 0) again.unshift(...this.#late.slice(lost));
       this.#late = [];

@@ -130,7 +130,7 @@ async function* messagesAt(state: TimerState, places: AsyncIterable<DueUnits>, t
   const slice = new TimeSlice(state.clock);
   const message = new TimerRecord();
   for await (const units of places) {
-    for (let from = 0; from < units.count; ) {
+    for (let from = 0; from < units.count;) {
       const batch = await fetch.read(units, from);
       const found: StoredMessage[] = [];
       const toMessage = batchDecoder();

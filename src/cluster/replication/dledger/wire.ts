@@ -60,7 +60,7 @@ export function decodePacket(body: Uint8Array, gantryPacket?: string): Packet {
 function entriesToJson(bytes: Buffer): JsonEntry[] {
   const view = viewOf(bytes);
   const list: JsonEntry[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const { index, term, pos, size } = readEntryHead(view, at);
     const body = bytes.toString('base64', at + ENTRY_HEAD_BYTES, at + size);
     list.push({ body, index, magic: ENTRY_MAGIC, pos, size, term });

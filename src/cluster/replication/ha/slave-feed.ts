@@ -114,7 +114,7 @@ export class SlaveFeed implements HAReceiver {
 
   received(bytes: Uint8Array): void {
     try {
-      for (let at = 0; at < bytes.length && !this.#isClosed; ) {
+      for (let at = 0; at < bytes.length && !this.#isClosed;) {
         at += this.#input.take(bytes.subarray(at));
         if (!this.#input.isWhole) return;
         this.#readAt = this.#options.clock.monotonic();

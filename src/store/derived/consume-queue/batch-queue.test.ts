@@ -95,7 +95,7 @@ for (let seed = 1; seed <= 8; seed++) {
     else b.fs.powerCut(random);
     await b.open();
     let records = 0;
-    for (let at = 0; at < b.store.maxOffsetInQueue('B', 0); ) {
+    for (let at = 0; at < b.store.maxOffsetInQueue('B', 0);) {
       const found = await b.read('B', 0, at);
       assert.equal(found.status, 'FOUND');
       records += found.sizes.length;
@@ -124,7 +124,7 @@ for (let seed = 1; seed <= 6; seed++) {
     b.fs.powerCut(new SeededRandom(seed));
     await b.open();
     const offsets: number[] = [];
-    for (let at = 0; at < b.store.maxOffsetInQueue('B', 0); ) {
+    for (let at = 0; at < b.store.maxOffsetInQueue('B', 0);) {
       const found = await b.read('B', 0, at, 1);
       assert.equal(found.status, 'FOUND', `at ${at}`);
       assert.equal(found.next - at, 1 + (offsets.length % 3));

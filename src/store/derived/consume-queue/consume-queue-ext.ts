@@ -272,7 +272,7 @@ export class ConsumeQueueExt {
     // Without ext files, only the newest units are checked to see whether there should be any.
     const lowest = queue.ext === undefined ? Math.max(first, queue.maxOffset - STEP_UNITS) : first;
     let furthest = -1;
-    for (let end = queue.maxOffset; end > lowest && (furthest < 0 || queue.maxOffset - end < NEWEST_UNITS); ) {
+    for (let end = queue.maxOffset; end > lowest && (furthest < 0 || queue.maxOffset - end < NEWEST_UNITS);) {
       const units = step.length / CQ_UNIT_BYTES;
       const from = Math.max(lowest, end - units, Math.floor((end - 1) / queue.unitsPerFile) * queue.unitsPerFile);
       const got = queues.readUnitsSync(queue, from, end - from, step);
@@ -346,7 +346,7 @@ export class ConsumeQueueExt {
     const step = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
     const view = viewOf(step);
     const start = stream?.start ?? 0;
-    for (let at = queue.firstKept; at < queue.maxOffset; ) {
+    for (let at = queue.firstKept; at < queue.maxOffset;) {
       const got = queues.readUnitsSync(queue, at, STEP_UNITS, step);
       if (got === 0) break;
       for (let i = 0; i < got; i++) {

@@ -18,7 +18,7 @@ export function indexChecksum(fs: FileSystem, path: string, layout: IndexLayout,
     const step = new Uint8Array(Math.min(STEP_BYTES, layout.fileBytes));
     let checksum = 0;
     const add = (from: number, to: number): void => {
-      for (let at = from; at < to; ) {
+      for (let at = from; at < to;) {
         const got = file.readSync(step, 0, Math.min(step.length, to - at), at);
         if (got === 0) return;
         checksum = crc32(step.subarray(0, got), checksum);

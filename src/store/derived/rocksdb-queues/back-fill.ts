@@ -227,7 +227,7 @@ export class BackFill {
     const count = Math.min(queue.maxOffset - from, MAX_READ_UNITS, Math.ceil(ALL_READ_UNITS / this.#behind.size));
     const bytes = new Uint8Array(count * CQ_UNIT_BYTES);
     // This takes two reads if the units are partly on disk and partly in the tail.
-    for (let got = 0; got < count; ) {
+    for (let got = 0; got < count;) {
       got += Math.max(
         1,
         this.#leading.readUnitsSync(queue, from + got, count - got, bytes.subarray(got * CQ_UNIT_BYTES)),

@@ -122,7 +122,7 @@ export class TimeSurvey {
     older.beginAt(base);
     // Retention may remove the file meanwhile, and a truncation may change it.
     const isCurrent = (): boolean => this.#hasWork && this.#order.from === end && base >= log.minimum;
-    for (let position = base; end - position >= MIN_RECORD_BYTES; ) {
+    for (let position = base; end - position >= MIN_RECORD_BYTES;) {
       const bytes = window.subarray(0, Math.min(window.length, end - position));
       await promised((done) => log.reads.readStored(position, bytes, true, done));
       if (!isCurrent()) return;

@@ -40,7 +40,7 @@ export async function readLog(
   { takesDamage, isPaced = true, pause }: ReadOptions = {},
 ): Promise<number> {
   let at = 0;
-  for (let copied = -1; at < target.length; ) {
+  for (let copied = -1; at < target.length;) {
     if (copied > 0) await pause?.();
     const end = at + READ_BYTES - ((offset + at) % READ_BYTES);
     const count = await new Promise<number>((resolve, reject) => {

@@ -29,7 +29,7 @@ export async function findSharedEnd(
   let high = to;
   let sharedEnd: number | undefined;
   // The search begins at the end of the shorter log, because the logs are usually equal up to there.
-  for (let at = high - 1; low < high; ) {
+  for (let at = high - 1; low < high;) {
     const { isShared, start, end, extent: [theirFrom, theirTo] = [from, to] } = await probe(at, high);
     if (isShared) sharedEnd = end;
     else high = Math.min(at, start);

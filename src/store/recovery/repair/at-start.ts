@@ -65,7 +65,7 @@ export async function repairBlocks(
 ): Promise<void> {
   const { checksums } = repairer;
   const limit = Math.min(to, durableTo, checksums.savedEnd(), repairer.trustedEnd);
-  for (let start = checksums.blockOf(from); start < limit; ) {
+  for (let start = checksums.blockOf(from); start < limit;) {
     const file = segmentAt(files, start);
     if (file === undefined) return;
     const end = Math.min(file.end, start + STEP_BYTES, checksums.blockEnd(limit - 1));

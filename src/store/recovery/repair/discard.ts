@@ -161,7 +161,7 @@ export class DamageDiscard {
     for (let back = LOOK_BACK_BYTES; ; back *= 4) {
       const from = Math.max(file.base, at - back);
       let time = 0;
-      for (let next = await check.nextFrame(file, from, at); next < at; ) {
+      for (let next = await check.nextFrame(file, from, at); next < at;) {
         const frame = frameAt(file, next, Verify.BODY_CRC);
         time = frame?.record.storeTimestamp ?? time;
         next = frame === undefined ? await check.nextFrame(file, next + 1, at) : next + frame.bytes.length;

@@ -95,7 +95,7 @@ export class QueueCheck {
     const count = units.length / 3;
     const bytes = new Uint8Array(count * CQ_UNIT_BYTES);
     const view = viewOf(bytes);
-    for (let read = 0; read < count; ) {
+    for (let read = 0; read < count;) {
       if (!isCurrent(first + read)) return;
       const target = bytes.subarray(read * CQ_UNIT_BYTES);
       const got = Math.floor(await queueStores.queues.readUnitsOnce(queue, first + read, count - read, target));

@@ -116,7 +116,7 @@ export class RepairingGuard implements ReadGuard {
     };
     const end = offset + target.length;
     const bad: Place[] = [];
-    for (let at = offset; at < end; ) {
+    for (let at = offset; at < end;) {
       const block = checksums.blockOf(at);
       const wholeEnd = checksums.blockEnd(end - 1) === end ? end : checksums.blockOf(end - 1);
       // Whole blocks are read straight into the target. A block that is wanted only in part needs a buffer.

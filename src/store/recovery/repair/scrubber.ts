@@ -193,7 +193,7 @@ export class Scrubber {
     this.#revisits.delete(start);
     const holds = (at: number): boolean => log.cuts === cuts && at >= log.minimum && at < Math.min(end, limit);
     if (!holds(start)) return;
-    for (let at = await this.#frameFrom(start, limit); holds(at); ) {
+    for (let at = await this.#frameFrom(start, limit); holds(at);) {
       const next = await check.step(at, limit, end - at);
       if (next === at) return;
       at = next;

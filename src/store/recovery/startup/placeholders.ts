@@ -200,7 +200,7 @@ function layOut(
     const mayGrow = last !== undefined && last.start + last.size === at && at > start;
     if (mayGrow && last.size + rest <= MAX_HOLE_BYTES) last.size += rest;
     else if (rest >= smallest) {
-      for (let left = rest; left > 0; ) {
+      for (let left = rest; left > 0;) {
         const size = left <= MAX_HOLE_BYTES ? left : Math.min(MAX_HOLE_BYTES, left - smallest);
         add(hole, end - left, size);
         left -= size;

@@ -244,7 +244,7 @@ export function recoverQueueStart(
   let view = new DataView(units.buffer);
   /** Returns the first offset from `queueOffset` on that is no filler, or -1 if its record has left the log. */
   const readableFrom = (queueOffset: number): number => {
-    for (let at = queueOffset; at < queue.maxOffset; ) {
+    for (let at = queueOffset; at < queue.maxOffset;) {
       const got = store.readUnitsSync(queue, at, units.length / CQ_UNIT_BYTES, units);
       if (got === 0) return -1;
       for (let i = 0; i < got; i++) {

@@ -74,7 +74,7 @@ export async function copyAside(
   makeDirectoryDurably(fs, folder);
   const out = fs.open(path, 'create');
   try {
-    for (let at = offset; at < log.committed; ) {
+    for (let at = offset; at < log.committed;) {
       if (at < log.minimum) throw new GantryError('REMOVED', `the log at ${at} has expired while it was copied`);
       const length = Math.min(step.length, log.committed - at, log.fileSize - (at % log.fileSize));
       await promised((done) => log.reads.readUnpaced(at, length, step, done));

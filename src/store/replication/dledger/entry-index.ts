@@ -118,7 +118,7 @@ export class EntryIndex {
   }
 
   #write(): void {
-    for (let done = 0; done < this.#buffered; ) {
+    for (let done = 0; done < this.#buffered;) {
       const index = this.end + 1 - this.#buffered + done;
       const place = index % UNITS_PER_FILE;
       const count = Math.min(this.#buffered - done, UNITS_PER_FILE - place);

@@ -99,7 +99,7 @@ export class BatchEncoder {
     const { enabledAppendPropCRC } = this.#config;
     const member = this.#member;
     const source = this.#source;
-    for (let left = budget; left > 0 && this.#at < this.#bodyEnd; ) {
+    for (let left = budget; left > 0 && this.#at < this.#bodyEnd;) {
       const fault = readBatchMember(this.#body, this.#at, this.#bodyEnd, member) ?? delayFault(source.body, member);
       if (fault !== undefined) return this.#refuse(`batch member ${this.count}: ${fault}`);
       this.#take(member);

@@ -45,7 +45,7 @@ export class RawAppender {
     }
     this.#fault = undefined;
     const view = viewOf(bytes);
-    for (let at = 0; at < bytes.length && this.#fault === undefined; ) at = this.#step(bytes, view, at);
+    for (let at = 0; at < bytes.length && this.#fault === undefined;) at = this.#step(bytes, view, at);
     if (this.#fault !== undefined) this.#partBytes = 0;
     return this.#fault;
   }

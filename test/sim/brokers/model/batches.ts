@@ -78,7 +78,7 @@ export class Batches implements Feature {
     const queue = { topic: TOPIC, queueId: 0 };
     const end = Number((await requests.ask(master, 'GET_MAX_OFFSET', queue)).ext['offset']);
     const names = new Map<number, string>();
-    for (let queueOffset = 0, idle = 0; queueOffset < end && idle < 3; ) {
+    for (let queueOffset = 0, idle = 0; queueOffset < end && idle < 3;) {
       const fields = { ...queue, consumerGroup: TOOLS_GROUP, queueOffset, maxMsgNums: 32 };
       const { records, next } = await requests.pull(master, fields);
       for (const record of decodeMessages(records)) {

@@ -171,7 +171,7 @@ export function readQueue(
     // Unlike a master, a slave does not correct an offset that has expired.
     const first = slave && (await operator.requests.ask(slave, 'GET_MIN_OFFSET', { topic, queueId })).ext['offset'];
     const content = { names: new Map<number, string>(), end: Number(ext['offset']) };
-    for (let queueOffset = Number(first ?? 0), idle = 0; queueOffset < content.end && idle < maxIdle; ) {
+    for (let queueOffset = Number(first ?? 0), idle = 0; queueOffset < content.end && idle < maxIdle;) {
       const fields = { consumerGroup: TOOLS_GROUP, topic, queueId, queueOffset, maxMsgNums: 32 };
       const { records, next } = await operator.requests.pull(address, fields);
       const messages = decodeMessages(records);

@@ -170,7 +170,7 @@ export class BucketBrokers {
   /** Pulls as a client does, from offset 0 to the end of a queue. */
   async drain(topic: string, fields: ExtFields = {}, broker?: Broker): Promise<StoredMessage[]> {
     const all: StoredMessage[] = [];
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const { code, ext, body, remark } = await this.pull(topic, offset, fields, broker);
       if (Number(ext['maxOffset']) === offset) return all;
       assert.ok(ext['nextBeginOffset'] !== undefined, `${code}: ${remark}`);

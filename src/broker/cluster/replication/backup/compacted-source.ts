@@ -17,7 +17,7 @@ export function compactedSource(store: MessageStore, topics: TopicConfigManager)
       const end = store.maxOffsetInQueue(topic, queueId);
       let chunk: Uint8Array[] = [];
       let length = 0;
-      for (let offset = 0; offset < end; ) {
+      for (let offset = 0; offset < end;) {
         const { bytes, next } = await readCompacted(store, { topic, queueId, end }, offset, chunkBytes);
         chunk.push(bytes);
         length += bytes.length;

@@ -87,7 +87,7 @@ async function rot(group: Group, start: Start): Promise<void> {
 
   for (const broker of [first, second]) {
     const texts = new Set<string | undefined>();
-    for (let offset = 0; offset < stored(broker); ) {
+    for (let offset = 0; offset < stored(broker);) {
       const { body, ext } = await group.pull(broker, offset);
       for (const { properties } of decodeMessages(body)) texts.add(properties.get('text'));
       offset = Number(ext['nextBeginOffset']);

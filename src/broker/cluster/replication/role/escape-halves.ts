@@ -60,7 +60,7 @@ export function escapeHalves(deps: Dependencies, sender: EscapeSender): Rounds {
 }
 
 async function* unread({ offsets, peerClock, store }: Dependencies, topic: string): AsyncGenerator<StoredMessage> {
-  for (let offset = Math.max(0, offsets.query(TRANS_GROUP, topic, QUEUE_ID)); ; ) {
+  for (let offset = Math.max(0, offsets.query(TRANS_GROUP, topic, QUEUE_ID)); ;) {
     const result = await selectLater(store, topic, QUEUE_ID, offset, RUN_MESSAGES, RUN_BYTES);
     yield* await messagesOf(store, result);
     if (result.nextBeginOffset <= offset) return;

@@ -98,7 +98,7 @@ export class PeerBroker {
 
   /** Yields the records of a Gantry broker's compaction log whose queue offsets are below `end`. */
   async *compacted(topic: string, queueId: number, end: number): AsyncGenerator<Uint8Array> {
-    for (let offset = 0; offset < end; ) {
+    for (let offset = 0; offset < end;) {
       const { body, ext } = await this.ask('GANTRY_GET_COMPACTED', { topic, queueId, offset, end }, TABLE_TIMEOUT_MS);
       const next = readInteger(ext, 'next') ?? 0;
       if (next <= offset) {

@@ -251,7 +251,7 @@ export class Journal {
     if (from >= end) return undefined;
     const unlisted = end > listed ? await store.replication.undispatched(JOURNAL_TOPIC) : [];
     let first: number | undefined;
-    for (let next = from; next < end; ) {
+    for (let next = from; next < end;) {
       const { messages, after } =
         next < listed ? await this.#read(next, listed) : await this.#readAt(next, unlisted[next - listed]);
       if (messages[0]?.queueOffset !== next) this.#setAside(next, 'it has expired or cannot be read');

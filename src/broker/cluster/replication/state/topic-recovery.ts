@@ -144,7 +144,7 @@ export class TopicRecovery {
     for (let count = 1; end > min; count = Math.min(2 * count, READ_MESSAGES)) {
       const start = Math.max(min, end - count);
       let isDone = false;
-      for (let at = start; at < end; ) {
+      for (let at = start; at < end;) {
         const result = await selectLater(store, topic, queueId, at, end - at, READ_BYTES);
         const messages = await messagesOf(store, result);
         const newer = messages.filter(({ physicalOffset }) => physicalOffset >= from);

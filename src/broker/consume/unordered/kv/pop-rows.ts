@@ -110,7 +110,7 @@ export class PopRows {
 
   /** Yields the keys of all rows that have been written to RocksDB. The caller may change rows during the iteration. */
   *keys(): Generator<Buffer> {
-    for (let range: KeyRange = {}; ; ) {
+    for (let range: KeyRange = {}; ;) {
       const keys: Buffer[] = [];
       this.#database.scanSync(this.#family, range, (key) => keys.push(Buffer.from(key)) < SCAN_KEYS);
       yield* keys;
@@ -153,7 +153,7 @@ export class PopRows {
    */
   async findDue(fromMs: number, toMs: number, maxRows: number): Promise<FoundRow[]> {
     const found: FoundRow[] = [];
-    for (let atMs = fromMs; atMs < toMs; ) {
+    for (let atMs = fromMs; atMs < toMs;) {
       try {
         return await this.find({ from: timeKey(atMs), to: timeKey(toMs) }, maxRows, found);
       } catch (error) {

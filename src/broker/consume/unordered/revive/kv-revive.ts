@@ -77,7 +77,7 @@ export class KvRevive {
     const { clock, logger } = this.#state.deps;
     const to = Buffer.concat([timeKey(put.rows.latestMs), Buffer.of(0xff)]);
     let count = 0;
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       await this.#work.run(async () => {
         // From here on, any pop in RocksDB may get a check point in the log, so acknowledgements must go to the log
         // too. That includes those of pops that are made before the rows are read.
