@@ -19,13 +19,18 @@ import {
 import type { JavaTools } from './toolchain.ts';
 import { InteropError, until } from './wait.ts';
 
-/** Packages that RocketMQ opens by reflection, as its own start scripts do. */
+/**
+ * Packages that RocketMQ opens by reflection, as its own start scripts do. Without the last two options, the JVM prints
+ * warnings about RocketMQ's libraries into the output of mqadmin.
+ */
 export const JAVA_OPENS: readonly string[] = [
   '--add-opens=java.base/java.nio=ALL-UNNAMED',
   '--add-opens=java.base/sun.nio.ch=ALL-UNNAMED',
   '--add-opens=java.base/java.lang=ALL-UNNAMED',
   '--add-exports=java.base/jdk.internal.ref=ALL-UNNAMED',
   '--add-exports=java.base/sun.nio.ch=ALL-UNNAMED',
+  '--enable-native-access=ALL-UNNAMED',
+  '--sun-misc-unsafe-memory-access=allow',
 ];
 
 const SMALL_BROKER_HEAP = [

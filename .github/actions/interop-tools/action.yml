@@ -5,16 +5,19 @@ runs:
   steps:
     - uses: actions/setup-node@v5
       with:
-        node-version: 22
+        node-version: 26
         cache: npm
     - uses: actions/setup-java@v5
       with:
         distribution: temurin
-        java-version: 17
+        java-version: 25
     - uses: actions/setup-go@v6
       with:
-        go-version: '1.25'
+        go-version: '1.27'
         cache-dependency-path: test/interop/**/go.sum
+    - uses: actions/setup-python@v6
+      with:
+        python-version: '3.15'
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -1,3 +1,3 @@
 module gantry/peers/echo
 
-go 1.21
+go 1.27

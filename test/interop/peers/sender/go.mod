@@ -1,3 +1,3 @@
 module gantry/peers/sender
 
-go 1.21
+go 1.27
