@@ -6,7 +6,7 @@ import { Extractor, ExtractorConfig, ExtractorLogLevel, type IConfigFile } from 
 
 export const ENTRIES: readonly string[] = readdirSync('src/entry').map((name) => name.replace(/\.ts$/, ''));
 
-const COMPILER_OPTIONS = { strict: true, module: 'nodenext', lib: ['es2023'], types: ['node'], skipLibCheck: true };
+const COMPILER_OPTIONS = { strict: true, module: 'nodenext', lib: ['es2025'], types: ['node'], skipLibCheck: true };
 /** The package uses no release tags, and a type of options need not be exported to be used. */
 const IGNORED = ['ae-forgotten-export', 'ae-missing-release-tag', 'ae-undocumented', 'ae-unresolved-link'];
 

@@ -43,7 +43,7 @@ const manifest = JSON.parse(readFileSync('package.json', 'utf8'));
 const shared = {
   bundle: true,
   platform: 'node',
-  target: 'node20.19',
+  target: 'node26',
   external: Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies, ...manifest.peerDependencies }),
   // Only the unused parts of a module can be left out, not those of a CommonJS file.
   mainFields: ['module', 'main'],

@@ -15,7 +15,7 @@ jobs:
       fail-fast: false
       matrix:
         # GitHub ends a job after six hours. Together these words choose every part of `.ci/nightly --list`.
-        parts: [promises oldest-node tool-chains alerts image host-, interop, crash power-cuts chaos bench fuzz, scale, mutations, sim-, kubernetes]
+        parts: [promises tool-chains alerts image host-, interop, crash power-cuts chaos bench fuzz, scale, mutations, sim-, kubernetes]
         # That part needs a cluster: the variable GANTRY_KUBERNETES_OPTIONS, and the secret KUBECONFIG.
         exclude:
           - parts: ${{ vars.GANTRY_KUBERNETES_OPTIONS == '' && 'kubernetes' || '' }}

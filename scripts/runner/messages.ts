@@ -10,9 +10,7 @@ export interface Job {
 }
 
 export type Order =
-  | { kind: 'replace'; sources: Readonly<Record<string, string>> }
-  | { kind: 'run'; job: Job }
-  | { kind: 'explain' };
+  { kind: 'replace'; sources: Readonly<Record<string, string>> } | { kind: 'run'; job: Job } | { kind: 'explain' };
 
 export type Verdict = 'passed' | 'failed' | 'skipped';
 

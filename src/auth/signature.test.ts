@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { silentLogger } from '../common/index.ts';
 import { decodeFrame } from '../remoting/frame.ts';
 import { type ExtFields, HeaderLayouts, HeaderView, type Request, signedFields } from '../remoting/index.ts';

@@ -10,10 +10,8 @@ if (process.pid === 1) {
 }
 
 // Node 12 must be able to parse this file, in order to be told that it is too old. So there is no top-level await.
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-if (major < 20 || (major === 20 && minor < 19) || typeof process.getBuiltinModule !== 'function') {
-  const needed = major > 20 ? '22.3' : '20.19';
-  process.stderr.write(`gantry: Node ${process.versions.node} is too old; install Node ${needed} or later\n`);
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  process.stderr.write(`gantry: Node ${process.versions.node} is too old; install Node 26 or later\n`);
   process.exit(1);
 }
 

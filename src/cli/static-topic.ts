@@ -11,7 +11,7 @@
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
 import { keyRisks, laterMessagesText, saveStaticTopic, type TopicShape, withoutMaster } from '../client/index.ts';
-import { errorText, groupBy, shellWord } from '../common/index.ts';
+import { errorText, shellWord } from '../common/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { CommandFailure } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
@@ -91,7 +91,7 @@ export async function setStaticTopic(cluster: Cluster, topic: string, spec: Stat
   };
   const leftBehind = async (parts: readonly Part[]): Promise<string | undefined> => {
     const texts: string[] = [];
-    for (const [name, own] of groupBy(parts, ({ bname }) => bname)) {
+    for (const [name, own] of Map.groupBy(parts, ({ bname }) => bname)) {
       const queueIds = own.map(({ queueId }) => queueId);
       const text = await laterMessagesText(cluster, holder(name).address, topic, queueIds).catch(
         (error: unknown) => `an unknown number of messages (${errorText(error)})`,

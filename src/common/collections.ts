@@ -33,13 +33,6 @@ export function innerSet<K, V>(map: Map<K, Set<V>>, key: K): Set<V> {
   return map.get(key) ?? map.set(key, new Set()).get(key)!;
 }
 
-/** Like `Map.groupBy`, which Node 20 lacks. */
-export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K, T[]> {
-  const groups = new Map<K, T[]>();
-  for (const item of items) innerList(groups, keyOf(item)).push(item);
-  return groups;
-}
-
 export function sumBy<T>(items: Iterable<T>, value: (item: T) => number): number {
   let sum = 0;
   for (const item of items) sum += value(item);

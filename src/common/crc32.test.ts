@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 as nativeCrc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LongCrc32, loadVectorCrc32 } from './crc32.ts';
 import { copyWithCrc32, crc32, viewOf } from './index.ts';
 

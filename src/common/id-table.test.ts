@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IdTable } from './id-table.ts';
 
 test('it holds what a Map holds, also when ids share a slot', () => {

@@ -31,7 +31,6 @@ export {
 } from './clock.ts';
 export {
   getOrCreate,
-  groupBy,
   innerList,
   innerMap,
   innerSet,
@@ -43,7 +42,6 @@ export {
   shorten,
   sumBy,
 } from './collections.ts';
-export { coreLimit } from './core-limit.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
 export { attempt, ErrorCode, type ErrorDetail, errorText, GantryError, unlessFailing, withDetail } from './errors.ts';

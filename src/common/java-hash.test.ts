@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { javaHashUtf8, javaStringHash } from './java-hash.ts';
 
 test('the hash of UTF-8 bytes is that of their text, and goes on from a seed', () => {

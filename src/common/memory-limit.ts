@@ -3,9 +3,12 @@
 // `process.constrainedMemory` won't do. It takes Docker's --memory-reservation under cgroup v1 for the limit, and misses
 // that of a parent, such as a systemd slice or a pod.
 
+import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
-import { controlGroupFolders, readOrEmpty } from './control-group.ts';
+import { attempt } from './errors.ts';
+
+const CONTROL_GROUPS = '/sys/fs/cgroup';
 
 /** Returns the machine's memory, or the limit of this process's control group if that is lower. */
 export function memoryLimit(): number {
@@ -39,7 +42,7 @@ export function oldSpaceLimit(heapBytes: number, options: string): number {
 
 /** Returns the lowest limit of the group and its ancestors, or Infinity. `read` returns '' for a missing file. */
 export function controlGroupLimit(read: (path: string) => string): number {
-  const { folders, isV1 } = controlGroupFolders('memory', read);
+  const { folders, isV1 } = controlGroupFolders(read);
   const limits: Array<string | undefined> = [];
   for (const folder of folders) {
     limits.push(read(`${folder}/${isV1 ? 'memory.limit_in_bytes' : 'memory.max'}`));
@@ -48,4 +51,19 @@ export function controlGroupLimit(read: (path: string) => string): number {
     else limits.push(read(`${folder}/memory.high`));
   }
   return Math.min(...limits.map(Number).filter((bytes) => bytes > 0));
+}
+
+/** Returns the folders of this process's group and of its ancestors. */
+function controlGroupFolders(read: (path: string) => string): { folders: string[]; isV1: boolean } {
+  const groups = read('/proc/self/cgroup');
+  const v1 = /^\d+:(?:\w+,)*memory(?:,\w+)*:(.*)$/m.exec(groups)?.[1];
+  const names = (v1 ?? /^0::(.*)$/m.exec(groups)?.[1] ?? '').split('/').filter((name) => name !== '');
+  // A container may have its own group mounted as the root, whatever its path is.
+  const folders = [v1 === undefined ? CONTROL_GROUPS : `${CONTROL_GROUPS}/memory`];
+  for (const name of names) folders.push(`${folders.at(-1)}/${name}`);
+  return { folders, isV1: v1 !== undefined };
+}
+
+function readOrEmpty(path: string): string {
+  return attempt(() => readFileSync(path, 'utf8')) ?? '';
 }

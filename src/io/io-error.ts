@@ -4,7 +4,7 @@ import { constants } from 'node:os';
 import { GantryError } from '../common/index.ts';
 
 /** What a thread passes on of a system error. An Error that is posted to another thread loses these fields. */
-export type SystemFailure = Pick<NodeJS.ErrnoException, 'code' | 'errno'>;
+export type SystemFailure = { code?: string | undefined; errno?: number | undefined };
 
 /** Tells whether a system error means that the disk is full, or that a quota is used up. */
 export function isNoSpace(error: unknown): boolean {

@@ -2,8 +2,8 @@
 // start; everything that can wait for a disk has a callback form that runs in libuv's pool.
 
 import * as fs from 'node:fs';
-import { attempt, coreLimit, openFileLimit } from '../common/index.ts';
-import { blockBytes } from './block-size.ts';
+import { availableParallelism } from 'node:os';
+import { attempt, openFileLimit } from '../common/index.ts';
 import { readCached, refusesCachedReads } from './cached-read.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
@@ -283,7 +283,7 @@ export const nodeFileSystem: FileSystem = {
   syncMany,
 
   openCopyLane(logger) {
-    return process.platform === 'linux' && coreLimit() >= 2 ? new NodeCopyLane(logger) : undefined;
+    return process.platform === 'linux' && availableParallelism() >= 2 ? new NodeCopyLane(logger) : undefined;
   },
 
   refusesCachedReads(path) {
@@ -307,7 +307,8 @@ export const nodeFileSystem: FileSystem = {
 
   partitionBytes(path) {
     const s = attempt(() => fs.statfsSync(path));
-    return s === undefined ? -1 : s.blocks * blockBytes(path, s);
+    // Blocks count in frsize. bsize is usually the same, but 1 MiB on a folder that Docker Desktop shares.
+    return s === undefined ? -1 : s.blocks * s.frsize;
   },
 
   nameRules: probeNameRules,

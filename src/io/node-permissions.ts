@@ -44,7 +44,7 @@ export function openOrCreate(path: string, flags: number): number {
 
 /** After an interrupted save, only the backup copy may exist. */
 function originalOf(path: string): Permissions | undefined {
-  const options = { throwIfNoEntry: false };
+  const options = { throwIfNoEntry: false } as const;
   const stat = fs.statSync(path, options) ?? fs.statSync(`${path}.bak`, options);
   return stat?.isFile() ? permissionsOf(stat) : undefined;
 }

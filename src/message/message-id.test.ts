@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createOffsetMessageId, decodeOffsetMessageId, hostField, OffsetMessageIds } from './index.ts';
 
 test('the ids of many records are those of each, with commas between', () => {

@@ -37,7 +37,7 @@ async function telemetryOf(client: RawClient, clientType: number) {
   const commands = on(stream, 'command');
   stream.on('data', (chunk: Buffer) => reader.read(chunk, (bytes) => void stream.emit('command', codec.decode(bytes))));
   const say = (command: object): void => void stream.write(framed(codec.encode(command)));
-  const next = async (): Promise<TelemetryCommand> => (await commands.next()).value[0];
+  const next = async (): Promise<TelemetryCommand> => (await commands.next()).value![0];
   const subscriptions = [{ topic: { name: topic }, expression: { type: 1, expression: '*' } }];
   say({ settings: { clientType, subscription: { group: { name: consumerGroup }, subscriptions } } });
   assert.equal((await next()).status?.code, Code.OK);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GantryError } from '../common/index.ts';
 import { encodeBinaryHeader } from './binary-header.ts';
 import { FLAG_RESPONSE, FRAME_LIMIT, MQ_VERSION, SerializeType } from './codes.ts';

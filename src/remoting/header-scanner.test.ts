@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GantryError } from '../common/index.ts';
 import { decodeJsonHeader, parseJsonHeader, scanJsonHeader } from './header-scanner.ts';
 import { HeaderView, MAX_RANGES } from './header-view.ts';
@@ -280,7 +280,7 @@ const text = fc.oneof(
 );
 
 /** A JSON string with some characters escaped that need not be. */
-const jsonString = fc.tuple(text, fc.infiniteStream(fc.boolean())).map(([value, escapes]) => {
+const jsonString = fc.tuple(text, fc.iterator(fc.boolean())).map(([value, escapes]) => {
   let out = '';
   for (let i = 0; i < value.length; i++) {
     const plain = JSON.stringify(value[i]).slice(1, -1);
@@ -300,7 +300,7 @@ const extValue = fc.oneof(
 );
 
 function object(members: fc.Arbitrary<[string, string][]>): fc.Arbitrary<string> {
-  return fc.tuple(members, fc.infiniteStream(space)).map(([list, spaces]) => {
+  return fc.tuple(members, fc.iterator(space)).map(([list, spaces]) => {
     const blank = (): string => spaces.next().value as string;
     const body = list.map(([key, value]) => `${blank()}${key}${blank()}:${blank()}${value}${blank()}`);
     return `${blank()}{${body.length === 0 ? blank() : body.join(',')}}${blank()}`;

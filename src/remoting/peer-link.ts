@@ -101,11 +101,7 @@ export class PeerLink {
   /** Opens a connection, or joins the attempt that is under way. @throws GantryError REMOTING_CONNECT or ADDRESS. */
   connect(): Promise<SocketChannel> {
     if (this.#opening !== undefined) return this.#opening.promise;
-    let resolve!: Opening['resolve'];
-    let reject!: (error: unknown) => void;
-    const promise = new Promise<SocketChannel>((...settle) => {
-      [resolve, reject] = settle;
-    });
+    const { promise, resolve, reject } = Promise.withResolvers<SocketChannel>();
     const opening: Opening = { promise, resolve, fail: undefined };
     const opened = (channel: SocketChannel): void => {
       opening.fail = undefined;

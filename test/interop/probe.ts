@@ -28,7 +28,7 @@ export class RawConnection {
     this.#socket.once('error', (error) => this.#fail(error));
     this.#socket.once('close', () => this.#fail(new Error(`${addr} closed the connection`)));
     this.#socket.on('timeout', () => this.#fail(new Error(`${addr} stays silent`)));
-    this.#socket.on('data', (chunk) => this.#data(chunk));
+    this.#socket.on('data', (chunk: Buffer) => this.#data(chunk));
   }
 
   /** Sends a request; its answer. Rejects when the connection fails, ends, or stays silent for `limitMs`. */

@@ -64,7 +64,7 @@ export interface Tools {
   missing: Partial<Record<Need, string>>;
 }
 
-const MAVEN_GOAL = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies';
+const MAVEN_GOAL = 'org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies';
 const PACKAGES: Record<string, string> = {
   java: 'default-jdk-headless',
   javac: 'default-jdk-headless',
@@ -120,7 +120,7 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     else tools.missing['grpc-java'] = lacking;
   }
   if (needs.has('grpc-go')) {
-    const lacking = lackingCommands(['go'], log) ?? tooOldGo();
+    const lacking = lackingCommands(['go'], log);
     if (lacking === undefined) tools.grpcGo = prepareGo(log, 'grpc/go');
     else tools.missing['grpc-go'] = lacking;
   }
@@ -148,7 +148,7 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     if (lacking !== undefined) tools.missing.exfat = lacking;
   }
   if (needs.has('conda') && !hasCommand('micromamba')) {
-    tools.missing.conda = 'micromamba, which fetches other versions of Node, was not found';
+    tools.missing.conda = 'micromamba, which fetches Node for Windows, was not found';
     if (process.env['CI'] === 'true') throw new InteropError(tools.missing.conda);
   }
   if (needs.has('rocksdb') && !hasRocksDbLibrary()) {
@@ -175,14 +175,14 @@ export function prepareProgram(name: Program): string {
   return join(folder, 'env/bin', name);
 }
 
-/** The program of another version of Node from conda-forge, for this system or for Windows. */
-export function prepareNode(version: number, platform?: 'win-64'): string {
-  const folder = join(cacheDir(), `node-${version}-${platform ?? 'here'}`);
-  const other = platform === undefined ? [] : ['--platform', platform, '--no-deps'];
+/** The program of Node for Windows, from conda-forge. */
+export function prepareWindowsNode(): string {
+  const folder = join(cacheDir(), 'node-26-win-64');
+  const windows = ['--platform', 'win-64', '--no-deps'];
   once(folder, (part) =>
-    run('micromamba', ['create', '-qy', ...other, '-p', `${part}/env`, '-c', 'conda-forge', `nodejs=${version}`], part),
+    run('micromamba', ['create', '-qy', ...windows, '-p', `${part}/env`, '-c', 'conda-forge', 'nodejs=26'], part),
   );
-  return join(folder, 'env', platform === undefined ? 'bin/node' : 'node.exe');
+  return join(folder, 'env/node.exe');
 }
 
 /** BullMQ from npm, and Redis from conda-forge. */
@@ -230,7 +230,7 @@ function compileJava(log: (line: string) => void, folder: string, sources: reado
   const classes = join(cacheDir(), `${folder.replace('/', '-')}-classes-${hash}`);
   once(classes, (part) => {
     log('compiling the Java program');
-    run('javac', ['-nowarn', '-encoding', 'UTF-8', '-cp', `${lib}/*`, '-d', part, ...sources], source);
+    run('javac', ['-nowarn', '--release', '25', '-cp', `${lib}/*`, '-d', part, ...sources], source);
   });
   return { java: 'java', classPath: `${lib}/*:${classes}` };
 }
@@ -290,11 +290,6 @@ function prepareJars(log: (line: string) => void, folder: string): string {
     run('mvn', ['-q', '-B', '-f', pom, MAVEN_GOAL, `-DoutputDirectory=${part}`, '-DincludeScope=runtime'], source);
   });
   return lib;
-}
-
-function tooOldGo(): string | undefined {
-  const minor = /go1\.(\d+)/.exec(spawnSync('go', ['version'], { encoding: 'utf8' }).stdout)?.[1];
-  return Number(minor) < 25 ? 'the gRPC client for Go needs Go 1.25 or later' : undefined;
 }
 
 /** The Go program of a folder, built unless the cache has it. */

@@ -7,7 +7,7 @@ import { clientPage } from './client-page.test.support.ts';
 
 test('the code of docs/develop/client.md prints what the page says, and no warning', async () => {
   const { program, printed } = clientPage('.');
-  const { code } = await transform(program, { loader: 'ts', target: 'node20' });
+  const { code } = await transform(program, { loader: 'ts', target: 'node26' });
   // Within the package's folder, its own name leads to the bundle.
   const { stdout, stderr } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', code]);
   assert.ok(printed.split('\n').length > 8);
@@ -16,7 +16,7 @@ test('the code of docs/develop/client.md prints what the page says, and no warni
 
 test('the code of docs/develop/service.md prints what the page says', async () => {
   const { program, printed } = clientPage('.', 'service');
-  const { code } = await transform(program, { loader: 'ts', target: 'node20' });
+  const { code } = await transform(program, { loader: 'ts', target: 'node26' });
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', code]);
   assert.ok(printed.split('\n').length > 6);
   assert.equal(stdout, printed);

@@ -41,7 +41,7 @@ test('the incident of docs/develop/failed-jobs.md goes as the page says, and no 
   );
   assert.ok(others.length > 4);
   const program = `${BEGINNING}${first}await untilFailed();\n${others.join('')}${END}`;
-  const { code } = await transform(program, { loader: 'ts', target: 'node20' });
+  const { code } = await transform(program, { loader: 'ts', target: 'node26' });
   // Within the package's folder, its own name leads to the bundle.
   const args = ['--input-type=module', '-e', code];
   const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 120_000 });

@@ -56,7 +56,7 @@ test('the examples of docs/develop/recipes.md print what the page says', async (
   assert.ok(!ready.done, 'gantry start has ended before it was ready');
 
   const source = program();
-  const { code } = await transform(source, { loader: 'ts', target: 'node20' });
+  const { code } = await transform(source, { loader: 'ts', target: 'node26' });
   const env = { ...process.env, NAMESRV_ADDR: JSON.parse(ready.value).namesrvAddr };
   // Within the package's folder, its own name leads to the bundle.
   const args = ['--input-type=module', '-e', code];

@@ -102,7 +102,7 @@ test("the README's programs print the message that they send, and the number of 
     ];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], timeout: 60_000 });
     // The consumer runs until it is stopped.
-    printed.push((await createInterface(child.stdout)[Symbol.asyncIterator]().next()).value);
+    printed.push((await createInterface(child.stdout)[Symbol.asyncIterator]().next()).value!);
     child.kill();
   }
   assert.deepEqual(printed, ['hello', '1', 'durable']);

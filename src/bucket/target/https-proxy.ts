@@ -17,6 +17,7 @@ export function httpsAgentFor(server: URL, env: Environment, given: AgentOptions
   const options = { lookup, ...given };
   const proxy = proxyFor(server, env);
   if (proxy === undefined) return new Agent(options);
+  // Node's own agent can use a proxy too, but takes no `lookup` for the proxy's name.
   return new HttpsProxyAgent({
     ...options,
     proxy,

@@ -22,7 +22,7 @@ async function loadFor(t: TestContext, send: Partial<SendShape>, handle: (reques
   const server = createServer((socket) => {
     let input = Buffer.alloc(0);
     socket.on('error', () => {});
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       input = Buffer.concat([input, chunk]);
       while (input.length >= 8 && input.length >= 4 + input.readInt32BE(0)) {
         const end = 4 + input.readInt32BE(0);

@@ -1,6 +1,6 @@
 // Runs `gantry store inspect`.
 
-import { bytesText, countOf, countText, groupBy, percentText, sumBy, timeText } from '../../common/index.ts';
+import { bytesText, countOf, countText, percentText, sumBy, timeText } from '../../common/index.ts';
 import { type Inspection, inspectStore, KIND_NAMES } from '../../offline/index.ts';
 import { folderFacts } from '../../server/log-folders.ts';
 import { type Column, CommandFailure, facts, print, printJson, table } from '../../server/terminal/index.ts';
@@ -108,7 +108,7 @@ function files({ parts }: Inspection): string {
 }
 
 function topics(found: Inspection): string {
-  const byTopic = groupBy(found.queues, ({ topic }) => topic);
+  const byTopic = Map.groupBy(found.queues, ({ topic }) => topic);
   const rows = Array.from(byTopic, ([topic, queues]) => ({
     topic,
     count: queues.length,

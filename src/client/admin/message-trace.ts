@@ -1,7 +1,7 @@
 // Asks all brokers what has happened to a message, and joins their answers (docs/design/delivery.md). The copies of one
 // message can be on several brokers, because a client may send a retry or a dead letter to any of them.
 
-import { countOf, errorText, groupBy, timeText } from '../../common/index.ts';
+import { countOf, errorText, timeText } from '../../common/index.ts';
 import { decodeMessages, PropertyName } from '../../message/index.ts';
 import {
   type BrokerTrace,
@@ -55,7 +55,7 @@ export async function traceWith(key: string, ask: (key: string) => Promise<Broke
   const again = isSingle && named.msgId !== named.offsetMsgId ? await ask(named.msgId) : [];
   if (again.some(({ messages }) => messages.length > 0)) answers = again;
   const findings = answers.flatMap(({ messages }) => messages);
-  const byId = groupBy(findings, ({ topic, msgId }) => `${topic} ${msgId}`);
+  const byId = Map.groupBy(findings, ({ topic, msgId }) => `${topic} ${msgId}`);
   return {
     messages: Array.from(byId.values(), joined).sort((a, b) => (a.events[0]?.atMs ?? 0) - (b.events[0]?.atMs ?? 0)),
     notes: answers.flatMap(({ brokerName, notes }) => notes.map((text) => ({ brokerName, text }))),

@@ -8,9 +8,9 @@
 //   at async handler                  the program's code, which awaits `close`
 //   at async gantryListener7F00…      the function that awaits the handler
 //
-// This costs nothing until `close` is called. An AsyncLocalStorage would slow down every promise of the program on
-// Node 20, and could not tell a listener that awaits `close` from one that only starts it. If the name is cut off by
-// `Error.stackTraceLimit`, `close` waits as it does for any other slow listener.
+// This costs nothing until `close` is called. An AsyncLocalStorage could not tell a listener that awaits `close` from
+// one that only starts it. If the name is cut off by `Error.stackTraceLimit`, `close` waits as it does for any other
+// slow listener.
 
 /**
  * Gives a unique name to the async function that calls a listener. Returns a function that looks for that name in the

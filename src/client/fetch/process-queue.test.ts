@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { FakeClock, NO_FAIL_STOP } from '../../common/index.ts';
 import { storedMessage } from '../client.test.support.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
@@ -70,7 +70,7 @@ test('in any order of consumption the answer never passes a message in hand', ()
   fc.assert(
     fc.property(
       fc.uniqueArray(fc.nat(1000), { minLength: 1, maxLength: 40 }),
-      fc.infiniteStream(fc.nat()),
+      fc.iterator(fc.nat()),
       (numbers, choices) => {
         const offsets = [...numbers].sort((a, b) => a - b);
         const { taken, messages } = filled(...offsets);

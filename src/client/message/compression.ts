@@ -6,7 +6,6 @@ import * as zlib from 'node:zlib';
 import { checkArgument, errorText, GantryError, is } from '../../common/index.ts';
 import { SysFlag } from '../../message/index.ts';
 import { decodeLz4Frame } from './lz4-frame.ts';
-import { decodeZstd } from './zstd.ts';
 
 const deflate = promisify(zlib.deflate);
 
@@ -25,10 +24,6 @@ export async function compressBody(body: Uint8Array): Promise<Uint8Array> {
   return await deflate(body, { level: LEVEL });
 }
 
-/** node:zlib has zstd since Node 22.15. */
-type ZstdDecompress = (body: Uint8Array, options: { maxOutputLength: number }) => Uint8Array;
-const zstdDecompress = (zlib as unknown as { zstdDecompressSync?: ZstdDecompress }).zstdDecompressSync;
-
 /**
  * Decompresses a stored body. Bodies that are not compressed come back as they are.
  * @throws GantryError MESSAGE for unknown kinds and for damaged bytes.
@@ -45,7 +40,7 @@ export function decompressBody(body: Uint8Array, sysFlag: number, maxBytes: numb
       case SysFlag.COMPRESSION_ZLIB:
         return zlib.inflateSync(body, { maxOutputLength: maxBytes });
       case SysFlag.COMPRESSION_ZSTD:
-        return zstdDecompress?.(body, { maxOutputLength: maxBytes }) ?? decodeZstd(body, maxBytes);
+        return zlib.zstdDecompressSync(body, { maxOutputLength: maxBytes });
       case SysFlag.COMPRESSION_LZ4:
         return decodeLz4Frame(body, maxBytes);
       default:

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeLz4Frame } from './lz4-frame.ts';
 
 /** "line 0 the quick brown fox;" to line 324, as a Java 5.5.0 producer compressed it (9000 bytes). */

@@ -12,8 +12,7 @@ type SchemaIssue = {
 };
 
 type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 /** A validator that implements Standard Schema, version 1. It takes an `Input`, and gives an `Output`. */
 export interface StandardSchema<Input = unknown, Output = Input> {

@@ -1,6 +1,5 @@
 // Asks a name server which brokers it knows, and chooses the masters on which an operation works.
 
-import { groupBy } from '../../common/index.ts';
 import { compareText } from '../../protocol/index.ts';
 import { type BrokerData, type ClusterInfo, MASTER_ID, parseClusterInfo } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
@@ -63,7 +62,7 @@ export function brokersIn(info: { brokers: ClusterInfo['brokers'] | BrokerData[]
 
 export function clusterInfoOf(routed: readonly RoutedBroker[]): ClusterInfo {
   const groups = Array.from(
-    groupBy(routed, (one) => one.brokerName),
+    Map.groupBy(routed, (one) => one.brokerName),
     ([brokerName, members]): BrokerData => ({
       cluster: members[0]!.cluster,
       brokerName,
@@ -71,7 +70,7 @@ export function clusterInfoOf(routed: readonly RoutedBroker[]): ClusterInfo {
     }),
   );
   const clusters = Array.from(
-    groupBy(groups, (one) => one.cluster),
+    Map.groupBy(groups, (one) => one.cluster),
     ([name, members]) => [name, members.map(({ brokerName }) => brokerName).sort()],
   );
   return {

@@ -1,7 +1,7 @@
 // Merges the answers of several name servers. What only one of them knows counts. Where they contradict each other about
 // a broker, that broker is asked.
 
-import { type Clock, GantryError, groupBy, isSlaveRole, within } from '../../common/index.ts';
+import { type Clock, GantryError, isSlaveRole, within } from '../../common/index.ts';
 import { MASTER_ID, type TopicRoute } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 import { type BrokerPlace, brokersIn, clusterInfoOf, type RoutedBroker, type Routes } from './masters.ts';
@@ -94,9 +94,9 @@ function placeKey({ address, brokerName }: BrokerPlace): string {
 
 /** Returns one item for each key, the most frequent first. */
 function byFrequency<T>(items: readonly T[], keyOf: (item: T) => string): T[] {
-  return [...groupBy(items, keyOf).values()].sort((a, b) => b.length - a.length).map(([first]) => first!);
+  return [...Map.groupBy(items, keyOf).values()].sort((a, b) => b.length - a.length).map(([first]) => first!);
 }
 
 function firstOfEach<T>(items: readonly T[], keyOf: (item: T) => string): T[] {
-  return Array.from(groupBy(items, keyOf).values(), ([first]) => first!);
+  return Array.from(Map.groupBy(items, keyOf).values(), ([first]) => first!);
 }

@@ -7,7 +7,7 @@
 //   SubAfter       requestId msgId costMs success keys resultCode time group
 //   EndTransaction time region group topic msgId tags keys broker messageType transactionId state fromCheck
 
-import { errorText, groupBy, is, type Rules, type Timer } from '../../common/index.ts';
+import { errorText, is, type Rules, type Timer } from '../../common/index.ts';
 import { PropertyName, parseProperties } from '../../message/index.ts';
 import { TRACE_TOPIC } from '../../protocol/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
@@ -196,7 +196,7 @@ export class MessageTrace {
   #flush(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    const byTopic = groupBy(this.#notes, ({ topic }) => topic);
+    const byTopic = Map.groupBy(this.#notes, ({ topic }) => topic);
     this.#notes = [];
     for (const notes of byTopic.values()) {
       let body = '';

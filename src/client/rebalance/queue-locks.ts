@@ -1,7 +1,7 @@
 // Locks queues at their brokers for an ordered consumer. A lock expires after 60 s.
 // RocketMQ does this in RebalanceImpl.
 
-import { errorText, groupBy } from '../../common/index.ts';
+import { errorText } from '../../common/index.ts';
 import { parseJson, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -20,7 +20,7 @@ export class QueueLocks {
 
   /** Groups queues by broker, since each request goes to one. */
   byBroker(queues: Iterable<ProcessQueue>): ProcessQueue[][] {
-    return [...groupBy(queues, ({ queue }) => this.#client.routes.brokerOf(queue) ?? queue.brokerName).values()];
+    return [...Map.groupBy(queues, ({ queue }) => this.#client.routes.brokerOf(queue) ?? queue.brokerName).values()];
   }
 
   /**

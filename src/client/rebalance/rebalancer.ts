@@ -2,7 +2,7 @@
 // (allocate-averagely.ts), drops the queues that belong to others now and takes new ones. RocketMQ calls this
 // RebalanceImpl.
 
-import { errorText, groupBy, RETRY_MS } from '../../common/index.ts';
+import { errorText, RETRY_MS } from '../../common/index.ts';
 import { isRetryTopic, retryTopic } from '../../protocol/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
@@ -119,7 +119,7 @@ export class Rebalancer {
   }
 
   #report(topics: ReadonlySet<string>): void {
-    const byTopic = groupBy(this.#owner.assignment(), ({ topic }) => topic);
+    const byTopic = Map.groupBy(this.#owner.assignment(), ({ topic }) => topic);
     for (const [topic, before] of this.#reported) {
       const queues = byTopic.get(topic) ?? [];
       const added = without(queues, before ?? []);

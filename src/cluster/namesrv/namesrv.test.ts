@@ -48,7 +48,7 @@ class RawClient {
 
   private constructor(socket: Socket) {
     this.#socket = socket;
-    socket.on('data', (data) => {
+    socket.on('data', (data: Buffer) => {
       this.#received = Buffer.concat([this.#received, data]);
       this.#wake();
     });

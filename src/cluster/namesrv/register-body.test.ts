@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deflateSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GantryError } from '../../common/index.ts';
 import { RegisterBodies, readDataVersion, readQueueDatas, readRegisterBody } from './register-body.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GantryError } from '../errors.ts';
 import { parseJson } from './parse.ts';
 import { toJson, toJsonBytes } from './write.ts';

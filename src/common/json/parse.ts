@@ -16,14 +16,7 @@ export interface JsonObject {
  * bigint.
  */
 export type JsonValue =
-  | null
-  | boolean
-  | number
-  | bigint
-  | string
-  | JsonValue[]
-  | JsonObject
-  | Map<JsonValue, JsonValue>;
+  null | boolean | number | bigint | string | JsonValue[] | JsonObject | Map<JsonValue, JsonValue>;
 
 export interface ParseJsonOptions {
   /** Whole numbers beyond 2^53 - 1 become bigint instead of being rounded. The default is false. */

@@ -2,7 +2,7 @@
 // left out: descriptors and waits for the disk are known only on Linux.
 
 import { readdirSync, readFileSync } from 'node:fs';
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
+import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { attempt, BUILD, type Clock, getOrCreate, openFileLimit, type Timer } from '../../common/index.ts';
 import { Buckets, counter, type Family, gauge, histogram, type MetricSource, merged } from './family.ts';
 
@@ -34,7 +34,7 @@ export class ProcessMetrics {
     });
     this.#observer = new PerformanceObserver((list) => {
       for (const entry of list.getEntries()) {
-        const { kind } = (entry as unknown as { detail: NodeGCPerformanceDetail }).detail;
+        const { kind } = (entry as unknown as { detail: { kind: number } }).detail;
         getOrCreate(this.#collections, kind, () => new Buckets(GC_BOUNDS)).add(entry.duration / 1000);
       }
     });

@@ -6,7 +6,7 @@
 
 import type { BrokerReport, GroupSnapshot, QueueLag, TopicLag } from '../../broker/index.ts';
 import type { AdminRequests, QueueProgress, QueueRange } from '../../client/index.ts';
-import { groupBy, type Lag, NOT_READ_MS, sumBy, totalLag, worstState } from '../../common/index.ts';
+import { type Lag, NOT_READ_MS, sumBy, totalLag, worstState } from '../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
 import { PROMPT_MS, promptReport } from './reports.ts';
 
@@ -187,5 +187,5 @@ function topicLag(topic: string, queues: QueueLag[]): TopicLag {
 
 /** Groups the items by their keys, in the order in which the keys first appear. */
 export function byKey<T>(items: Iterable<T>, keyOf: (item: T) => string): T[][] {
-  return [...groupBy(items, keyOf).values()];
+  return [...Map.groupBy(items, keyOf).values()];
 }

@@ -1,6 +1,6 @@
 // Merges the quotas of several brokers into what they mean for the cluster.
 
-import { groupBy, sumBy } from '../../common/index.ts';
+import { sumBy } from '../../common/index.ts';
 import {
   type BrokerQuotas,
   type ClusterQuota,
@@ -22,7 +22,9 @@ export function mergeQuotas(answers: readonly BrokerQuotas[]): ClusterQuota[] {
     return { brokerName, table, limiting: limitingOf(table, uses) };
   });
   const rows = brokers.flatMap((broker) => Array.from(broker.table.values(), (quota) => ({ broker, quota })));
-  const same = groupBy(rows, ({ quota }) => JSON.stringify([quota.resource, ...QUOTA_LIMITS.map((one) => quota[one])]));
+  const same = Map.groupBy(rows, ({ quota }) =>
+    JSON.stringify([quota.resource, ...QUOTA_LIMITS.map((one) => quota[one])]),
+  );
   return [...same.keys()].sort().map((key) => {
     const parts = same.get(key)!;
     const { isAbsent: _, ...quota } = parts[0]!.quota;
@@ -59,5 +61,5 @@ function limitingOf(table: ReadonlyMap<string, Quota>, uses: readonly QuotaUse[]
       return typeof quota?.[limit] === 'number' ? { by: quota.resource, who } : [];
     }),
   );
-  return groupBy(pairs, ({ by }) => by);
+  return Map.groupBy(pairs, ({ by }) => by);
 }

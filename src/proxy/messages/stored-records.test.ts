@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isUtf8 } from 'node:buffer';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { viewOf } from '../../common/index.ts';
 import { parsePropertyBytes, RecordSource, recordBytes, writeRecord } from '../../message/index.ts';
 import { Inflation } from './inflation.ts';

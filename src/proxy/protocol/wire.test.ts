@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { codecOf } from './codec.ts';
 import { readAckRequest, readSendRequest, type SentMessage } from './hot-requests.ts';
 import { Text } from './text.ts';

@@ -53,7 +53,7 @@ async function served(t: TestContext, canServe = async () => true) {
       // biome-ignore lint/suspicious/noExplicitAny: The answers are of many types.
       next: (): Promise<any> =>
         answers.next().then(
-          ({ value }) => value[0],
+          ({ value }) => value![0],
           ({ code }) => ({ code }),
         ),
     };

@@ -1,10 +1,11 @@
 // Turns the settings of one broker into those of several, for `gantry start --brokers`.
 
 import * as fs from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
 import { authConfigOf, credentialsIn, innerCredentials } from '../../auth/index.ts';
 import type { Override, Settings } from '../../common/config/index.ts';
-import { coreLimit, GantryError, hardMemoryLimit } from '../../common/index.ts';
+import { GantryError, hardMemoryLimit } from '../../common/index.ts';
 import { makeDirectoryDurably, nodeFileSystem, removeTreeSync } from '../../io/index.ts';
 import { resolveFolders } from '../log-folders.ts';
 import { brokerNames, folderOf, type Layout, readLayout } from './layout.ts';
@@ -45,7 +46,7 @@ export function planLayout(
  */
 function automaticCount(stored: number, replicas: number): number {
   const fit = Math.floor(hardMemoryLimit() / MIN_PROCESS_BYTES) - 1;
-  const processes = Math.min(Math.ceil(coreLimit()), fit);
+  const processes = Math.min(availableParallelism(), fit);
   return Math.max(1, stored, Math.min(Math.floor(processes / replicas), MAX_BROKERS));
 }
 

@@ -56,7 +56,7 @@ import { sharedConsumers } from './shared-consumers.ts';
 import { spring, springGrpc } from './spring.ts';
 import { storeMigrate, storeMigrateLong } from './store-migrate.ts';
 import { storeDamage, storeTools } from './store-tools.ts';
-import { exfat, node24, windows } from './systems.ts';
+import { exfat, windows } from './systems.ts';
 import { tableRows } from './table-rows.ts';
 import { timers } from './timers.ts';
 import { topicKinds } from './topic-kinds.ts';
@@ -166,7 +166,6 @@ export const suites: readonly Suite[] = [
   compose,
   clusterInit,
   packedGit,
-  node24,
   bun,
   windows,
   exfat,

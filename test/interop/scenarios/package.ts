@@ -13,10 +13,10 @@ import { Subprocess } from '../../../src/common/subprocess.test.support.ts';
 import { clientPage } from '../../manual/client-page.test.support.ts';
 import { Child } from '../child.ts';
 import type { Env, Suite } from '../runner.ts';
-import { prepareNode, ROOT } from '../toolchain.ts';
+import { ROOT } from '../toolchain.ts';
 import { until } from '../wait.ts';
 
-const TOOLS = ['typescript@7', '@types/node@20', 'vitest', 'jest'];
+const TOOLS = ['typescript@7', '@types/node@26', 'vitest', 'jest'];
 const STRICT = [
   '--strict',
   '--exactOptionalPropertyTypes',
@@ -80,7 +80,7 @@ async function recipes(env: Env): Promise<void> {
   writeFileSync(join(folder, 'client-page.mts'), program);
   await tsc('--module', 'nodenext', '--outDir', 'page', 'client-page.mts');
   assert.equal(await run(folder, 'node', 'page/client-page.mjs'), printed);
-  assert.equal(await run(folder, prepareNode(24), '--no-warnings', 'client-page.mts'), printed);
+  assert.equal(await run(folder, 'node', 'client-page.mts'), printed);
   writeFileSync(join(folder, 'service-page.mts'), clientPage(ROOT, 'service').program);
   await tsc('--module', 'nodenext', '--noEmit', 'service-page.mts');
   // Every entry point, in a project that doesn't load Node's types.
@@ -146,7 +146,7 @@ async function plainInstall(env: Env): Promise<void> {
 async function junit(env: Env): Promise<void> {
   const folder = await project(env);
   const artifact = 'org.junit.platform:junit-platform-console-standalone:1.10.5';
-  const copy = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy';
+  const copy = 'org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy';
   await run(folder, 'mvn', '-q', '-B', copy, `-Dartifact=${artifact}`, `-DoutputDirectory=${folder}`);
   const console = readdirSync(folder).find((name) => name.endsWith('.jar'))!;
   const classPath = `java:${console}:${env.javaClassPath}`;
@@ -158,8 +158,7 @@ async function junit(env: Env): Promise<void> {
 
 export const packed: Suite = {
   name: 'package',
-  needs: ['conda'],
-  prepare: () => prepareNode(24),
+  needs: [],
   shared: 'none',
   scenarios: [
     { name: 'recipes for node:test, Vitest and Jest', run: recipes },
@@ -178,10 +177,9 @@ export const packedJava: Suite = {
 async function fromGit(env: Env): Promise<void> {
   const repository = process.env['GANTRY_INTEROP_GIT'] ?? `git+${pathToFileURL(ROOT)}`;
   writeFileSync(join(env.dir, 'package.json'), '{ "private": true }\n');
-  // npm 12 refuses a git URL without the manual's option, and needs a newer Node than Gantry does.
-  const tools = [`--package=node-${process.platform}-${process.arch}@26`, '--package=npm@12'];
-  const npm = (...words: string[]) => run(env.dir, 'npx', '--yes', ...tools, '--', 'npm', ...words);
-  assert.match(await npm('version'), /npm: '12\..*node: '26\./s);
+  // npm 12 refuses a git URL without the manual's option.
+  const npm = (...words: string[]) => run(env.dir, 'npx', '--yes', '--package=npm@12', '--', 'npm', ...words);
+  assert.match(await npm('version'), /npm: '12\./);
   await npm('install', '--allow-git=all', '--no-audit', '--no-fund', repository);
   assert.match(await run(env.dir, 'npx', '--no', '--', 'gantry', '--version'), /^\d+\.\d+\.\d+\ncommit [0-9a-f]{8},/m);
   const use = `startBroker().then(async (broker) => {

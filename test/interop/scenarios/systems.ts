@@ -1,5 +1,5 @@
-// The bundle that ships, on other systems than the one that runs the suite: a newer Node, Windows' Node under wine, and
-// a disk that doesn't tell capital from small letters. Each gets a first message, a kill and a recovery.
+// The bundle that ships, on other systems than the one that runs the suite: Windows' Node under wine, and a disk
+// that doesn't tell capital from small letters. Each gets a first message, a kill and a recovery.
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -9,7 +9,7 @@ import { Producer } from '../../../src/client/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
 import { Child } from '../child.ts';
 import type { Env, Suite } from '../runner.ts';
-import { prepareNode, ROOT } from '../toolchain.ts';
+import { prepareWindowsNode, ROOT } from '../toolchain.ts';
 import { until, within } from '../wait.ts';
 
 const PROGRAM = join(ROOT, 'dist/lib/gantry.js');
@@ -95,11 +95,6 @@ async function killAndRecover(machine: Machine, store: string, ignoresCase: bool
   await machine.run(['store', 'verify', store, '-c', 'broker.conf']);
 }
 
-async function onNode24(env: Env): Promise<void> {
-  const machine = new Machine(env.dir, [prepareNode(24), PROGRAM]);
-  await killAndRecover(machine, 'store', false).finally(() => machine.close());
-}
-
 async function killOnWindows(machine: Machine): Promise<void> {
   await killAndRecover(machine, 'store', true);
   const { namesrvAddr } = await machine.start('store');
@@ -133,7 +128,7 @@ async function underWine(env: Env, steps: typeof failOverOnWindows): Promise<voi
   // The commands run on drive C:, because on drive Z: they would find Linux's /proc.
   const drive = join(wine.WINEPREFIX, 'drive_c');
   mkdirSync(drive, { recursive: true });
-  const machine = new Machine(drive, ['wine', prepareNode(20, 'win-64'), `Z:${PROGRAM}`], wine);
+  const machine = new Machine(drive, ['wine', prepareWindowsNode(), `Z:${PROGRAM}`], wine);
   const options = { env: { ...process.env, ...wine }, stdio: 'ignore' } as const;
   try {
     await steps(machine, (pid) => execFileSync('wine', ['taskkill', '/F', '/PID', String(pid)], options));
@@ -163,18 +158,10 @@ async function onExfat(env: Env): Promise<void> {
 
 const name = 'first message, kill and recovery';
 
-export const node24: Suite = {
-  name: 'node-24',
-  needs: ['conda'],
-  prepare: () => prepareNode(24),
-  shared: 'none',
-  scenarios: [{ name, run: onNode24 }],
-};
-
 export const windows: Suite = {
   name: 'windows',
   needs: ['conda', 'wine'],
-  prepare: () => prepareNode(20, 'win-64'),
+  prepare: () => prepareWindowsNode(),
   shared: 'none',
   long: true,
   scenarios: [

@@ -29,7 +29,7 @@ class Connection {
 
   constructor({ network }: ProcessDependencies, host: string) {
     this.socket = network.dial({ host, port: PROXY_PORT }, undefined, () => {});
-    this.socket.on('data', (chunk) => this.#read(chunk));
+    this.socket.on('data', (chunk: Buffer) => this.#read(chunk));
     for (const event of ['error', 'end']) this.socket.on(event, () => this.socket.destroy());
     this.socket.on('close', () => {
       for (const call of this.#calls.values()) call.end();

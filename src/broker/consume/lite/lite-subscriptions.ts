@@ -6,7 +6,7 @@
 // A wildcard group consumes all lite topics of its parent. Its clients are listed under the made-up queue name
 // <topic>@<group>. RocketMQ calls this class LiteSubscriptionRegistryImpl.
 
-import { type BaseDependencies, groupBy, innerMap, innerSet, removeInner } from '../../../common/index.ts';
+import { type BaseDependencies, innerMap, innerSet, removeInner } from '../../../common/index.ts';
 import { type Channel, RequestCode } from '../../../remoting/index.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../../state/subscription/subscription-group-manager.ts';
@@ -230,7 +230,7 @@ export class LiteSubscriptions {
 
   /** Returns the clients that subscribe to a queue, by group. */
   allSubscribers(queue: string): Map<string, ClientGroup[]> {
-    const byGroup = groupBy(this.#queues.get(queue)?.values() ?? [], ({ group }) => group);
+    const byGroup = Map.groupBy(this.#queues.get(queue)?.values() ?? [], ({ group }) => group);
     if (this.#wildcards.size === 0) return byGroup;
     const parent = liteParts(queue)?.parent ?? '';
     for (const group of this.#wildcards.get(parent) ?? []) {

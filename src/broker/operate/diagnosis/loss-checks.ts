@@ -1,7 +1,7 @@
 // Reports the losses of the history that nobody has acknowledged. They are about the past, so they say nothing against
 // a restart or a handover now.
 
-import { eventText, eventTimeText, groupBy, isLoss, type LossKind, sumBy } from '../../../common/index.ts';
+import { eventText, eventTimeText, isLoss, type LossKind, sumBy } from '../../../common/index.ts';
 import type { EventHistory } from '../../state/history/event-history.ts';
 import type { BrokerSnapshot, Finding, LossState } from './types.ts';
 
@@ -23,7 +23,7 @@ const ADVICE: Readonly<Record<LossKind, string>> = {
 };
 
 export function lossStates(history: EventHistory): LossState[] {
-  const open = groupBy(history.open().filter(isLoss), ({ kind }) => kind as LossKind);
+  const open = Map.groupBy(history.open().filter(isLoss), ({ kind }) => kind as LossKind);
   return [...new Set([...open.keys(), ...history.lost.keys()])].map((kind) => {
     const events = (open.get(kind) ?? []).sort((a, b) => (b.count ?? 0) - (a.count ?? 0));
     return {

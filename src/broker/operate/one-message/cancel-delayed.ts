@@ -2,7 +2,7 @@
 // message gets the same cancellation as from a recall. A delay level has no such thing, so its message is noted in a
 // table (schedule/cancelled-messages.ts).
 
-import { crc32, groupBy, listText, timeText } from '../../../common/index.ts';
+import { crc32, listText, timeText } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { type CancelledMessage, isWaitingTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
@@ -81,7 +81,7 @@ export function cancelDelayed(
  * different messages the same id. Only an offset id tells those apart.
  */
 function copiesOf(context: CancelContext, named: Copy, id: string, withId: Copy[]): Copy[] {
-  const messages = groupBy(
+  const messages = Map.groupBy(
     withId.filter((copy) => isWaitingTopic(copy.topic) && !isRecall(copy)),
     contentOf,
   );

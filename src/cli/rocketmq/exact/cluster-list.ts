@@ -2,7 +2,6 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RoutedBroker } from '../../../client/index.ts';
-import { groupBy } from '../../../common/index.ts';
 import { failureLine, untilSignal } from '../../../server/terminal/index.ts';
 import { stdoutClosed, warn } from '../../client-side.ts';
 import type { Cluster } from '../../cluster.ts';
@@ -47,7 +46,7 @@ async function rowsOf(cluster: Cluster, only: string | undefined): Promise<Row[]
   const brokers = (await registeredBrokers(cluster)).filter((broker) => !only || broker.cluster === only);
   if (brokers.length === 0) warn(`the name server knows no broker${only ? ' in that cluster' : ''}`);
   const clusters = inHashOrder(
-    groupBy(brokers, (broker) => broker.cluster),
+    Map.groupBy(brokers, (broker) => broker.cluster),
     ([name]) => name,
   );
   const ordered = clusters.flatMap(([, members]) => members);

@@ -100,7 +100,7 @@ function report(
 ): void {
   let failure: Error | undefined;
   keepAlive(socket);
-  socket.on('data', (bytes) => receiver.received(bytes));
+  socket.on('data', (bytes: Buffer) => receiver.received(bytes));
   socket.on('error', (error) => {
     failure ??= error;
     socket.destroy();

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { javaStringHash } from '../../../common/index.ts';
 import { nodeFileSystem } from '../../../io/index.ts';
 import { MemoryFileSystem } from '../../../io/memory-file-system.ts';

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeZstd } from './zstd.ts';
+import { SysFlag } from '../../message/index.ts';
+import { decompressBody } from './compression.ts';
 
 const LINES = Buffer.from(Array.from({ length: 50_000 }, (_, i) => `line ${i % 7}\n`).join(''));
 /** LINES as the program zstd compresses a stream: three blocks, and no length, as with Java's ZstdOutputStream. */
@@ -13,6 +14,10 @@ const SIZED = Buffer.from('28b52ffd240529000068656c6c6fa36d9f88', 'hex');
 const SKIPPABLE = Buffer.from('502a4d1802000000abcd', 'hex');
 const MAX = 1 << 20;
 
+function decodeZstd(body: Uint8Array, maxBytes: number): Uint8Array {
+  return decompressBody(body, SysFlag.COMPRESSED | SysFlag.COMPRESSION_ZSTD, maxBytes);
+}
+
 test('ZSTD frames are decoded, with and without a length, and one after the other', () => {
   assert.deepEqual(decodeZstd(STREAMED, MAX), LINES);
   const all = Buffer.concat([SIZED, SKIPPABLE, STREAMED]);
@@ -22,11 +27,11 @@ test('ZSTD frames are decoded, with and without a length, and one after the othe
 test('a ZSTD frame that is cut off anywhere, or is too large, is refused', () => {
   for (const frame of [STREAMED, SIZED]) {
     for (let length = 1; length < frame.length; length++) {
-      assert.throws(() => decodeZstd(frame.subarray(0, length), MAX), /truncated/);
+      assert.throws(() => decodeZstd(frame.subarray(0, length), MAX), /unexpected end of file/);
     }
   }
-  assert.throws(() => decodeZstd(STREAMED, LINES.length - 1), /more than/);
+  assert.throws(() => decodeZstd(STREAMED, LINES.length - 1), /larger than/);
   // A window of 1 GiB, and a hundred empty blocks.
   const slow = Buffer.from(`28b52ffd00a0${'000000'.repeat(99)}010000`, 'hex');
-  assert.throws(() => decodeZstd(slow, MAX), /window is too large/);
+  assert.throws(() => decodeZstd(slow, MAX), /too much memory/);
 });
