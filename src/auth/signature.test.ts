@@ -55,11 +55,11 @@ for (const [name, check, skip] of [
       }
     });
 
-    test('values are signed as they are meant, whatever their escapes', () => {
+    test('values are signed as they are meant, whatever their escapes', async () => {
       const text = fc.string({ unit: fc.constantFrom('a', 'b', 'ö', '密', '😀', '"', '\\', '/', '\u0001', '\n') });
       const hex = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
       const escapeMore = (json: string) => json.replace(/[^ -~]|=/g, hex).replaceAll('/', '\\/');
-      fc.assert(
+      await fc.assert(
         fc.property(text, text, text, fc.boolean(), (a, z, body, escapesMore) => {
           const fields = signedFields(USER, { z, a }, Buffer.from(body));
           assert.ok(passes(check, frameOf(fields, Buffer.from(body), escapesMore ? escapeMore : undefined)));

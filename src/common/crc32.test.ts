@@ -5,8 +5,8 @@ import * as fc from 'fast-check';
 import { LongCrc32, loadVectorCrc32 } from './crc32.ts';
 import { copyWithCrc32, crc32, viewOf } from './index.ts';
 
-test('a sum is zlib’s, and a copy on the way is the bytes and nothing beside them', () => {
-  fc.assert(
+test('a sum is zlib’s, and a copy on the way is the bytes and nothing beside them', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 700 }), fc.nat(20), fc.nat(20), (bytes, before, at) => {
       const source = new Uint8Array(before + bytes.length + 3).fill(1);
       source.set(bytes, before);
@@ -34,11 +34,11 @@ function installed(): ReturnType<typeof loadVectorCrc32> | undefined {
 
 test('the optional package gives the sums of zlib, at any length and alignment', {
   skip: installed() === undefined && '@node-rs/crc32 is not installed',
-}, () => {
+}, async () => {
   const vectorCrc32 = loadVectorCrc32();
   const shared = new Uint8Array(new SharedArrayBuffer(MIB.length));
   shared.set(MIB);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom<Uint8Array>(MIB, shared), fc.nat(99), fc.nat(70_000), (bytes, start, length) => {
       const part = bytes.subarray(start, start + length);
       assert.equal(vectorCrc32(part), nativeCrc32(part));

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { IdTable } from './id-table.ts';
 
-test('it holds what a Map holds, also when ids share a slot', () => {
+test('it holds what a Map holds, also when ids share a slot', async () => {
   const ids = fc.integer({ min: -4, max: 12 }).map((n) => n * 256);
   const property = fc.property(fc.array(fc.tuple(ids, fc.boolean()), { size: 'medium' }), (steps) => {
     const table = new IdTable<{ id: number }>();
@@ -15,5 +15,5 @@ test('it holds what a Map holds, also when ids share a slot', () => {
       assert.deepEqual([table.size, table.values()], [map.size, [...map.values()].sort((a, b) => a.id - b.id)]);
     }
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

@@ -34,11 +34,11 @@ test('pairs without name or value are dropped, and the last duplicate wins', () 
   assert.equal(table.count, 2);
 });
 
-test('the table over bytes and the functions over maps agree', () => {
+test('the table over bytes and the functions over maps agree', async () => {
   const word = fc
     .string({ unit: 'grapheme', maxLength: 8 })
     .filter((s) => !s.includes('\u0001') && !s.includes('\u0002'));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(word, word), { maxLength: 120 }), word, (pairs, value) => {
       const text = pairs.map(([name, v]) => `${name}\u0001${v}\u0002`).join('');
       const bytes = Buffer.from(text, 'utf8');

@@ -99,8 +99,8 @@ test('a flipped bit in the body fails the body CRC only when it is asked for', (
   assert.equal(readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, view), RecordOutcome.RECORD);
 });
 
-test('any record comes back as it was written, V1 and V2, IPv4 and IPv6', () => {
-  fc.assert(
+test('any record comes back as it was written, V1 and V2, IPv4 and IPv6', async () => {
+  await fc.assert(
     fc.property(
       fc.string({ unit: fc.constantFrom('a', 'B', '_', '9', '-'), minLength: 1, maxLength: 250 }),
       fc.uint8Array({ maxLength: 300 }),
@@ -127,13 +127,13 @@ test('any record comes back as it was written, V1 and V2, IPv4 and IPv6', () => 
   );
 });
 
-test('every truncation and random bytes are judged without a throw', () => {
+test('every truncation and random bytes are judged without a throw', async () => {
   const view = new RecordView();
   const record = encode(example(), false);
   for (let end = 0; end < record.length; end++) {
     assert.equal(readRecord(record, viewOf(record), 0, end, Verify.BODY_CRC, view), RecordOutcome.SHORT);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(122), fc.integer(), (noise, at, value) => {
       const damaged = encode(example(), false);
       viewOf(damaged).setInt32(Math.min(at, damaged.length - 4), value);

@@ -30,13 +30,13 @@ describe('addresses', () => {
     assert.equal(addressText('fe80::1', 5), '[fe80::1]:5');
   });
 
-  it('any IPv6 address becomes its 16 bytes', () => {
-    fc.assert(
+  it('any IPv6 address becomes its 16 bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (bytes) => {
         const groups = Array.from({ length: 8 }, (_, i) => ((bytes[2 * i]! << 8) | bytes[2 * i + 1]!).toString(16));
         assert.deepEqual(ipBytes(groups.join(':')), Uint8Array.from(bytes));
       }),
     );
-    fc.assert(fc.property(fc.ipV6(), (ip) => ipBytes(ip).length === 16));
+    await fc.assert(fc.property(fc.ipV6(), (ip) => ipBytes(ip).length === 16));
   });
 });

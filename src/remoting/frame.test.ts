@@ -190,13 +190,13 @@ describe('FrameWriter', () => {
     assert.equal(body[99_999], 7);
   });
 
-  it('reads back as it was written, whatever the text', () => {
+  it('reads back as it was written, whatever the text', async () => {
     const text = fc.string({ unit: 'binary', maxLength: 300 });
     const ext = fc.dictionary(
       fc.stringMatching(/^[a-zA-Z_]{1,12}$/),
       fc.oneof(text, fc.maxSafeInteger(), fc.boolean()),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer(), fc.integer(), text, ext, fc.uint8Array(), (code, opaque, remark, fields, body) => {
         const writer = new FrameWriter();
         writer.response(code, opaque, remark, fields, body);
@@ -225,12 +225,12 @@ describe('binary header', () => {
     return view;
   }
 
-  it('every truncation and every changed byte raises nothing but our own error', () => {
+  it('every truncation and every changed byte raises nothing but our own error', async () => {
     const whole = encodeBinaryHeader(310, 5, 0, 'remark', ext);
     for (let end = 0; end < whole.length; end++) {
       assert.throws(() => decodeBinary(whole.subarray(0, end)), GantryError);
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(whole.length - 1), fc.nat(255), fc.nat(whole.length - 1), fc.nat(255), (i, a, k, b) => {
         const bytes = Buffer.from(whole);
         bytes[i] = a;
@@ -293,7 +293,7 @@ describe('FrameReader', () => {
     return found;
   }
 
-  it('finds the same frames wherever the bytes are cut', () => {
+  it('finds the same frames wherever the bytes are cut', async () => {
     const bytes = frames();
     const whole = readInPieces(bytes, []);
     assert.equal(whole.length, 4);
@@ -305,7 +305,7 @@ describe('FrameReader', () => {
       ),
       whole,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat(bytes.length), { maxLength: 12 }), (cuts) => {
         assert.deepEqual(
           readInPieces(
@@ -352,7 +352,7 @@ describe('FrameReader', () => {
     new FrameReader(FRAME_LIMIT).read(largest, 0, 4, () => true);
   });
 
-  it('random bytes raise nothing but our own error', () => {
+  it('random bytes raise nothing but our own error', async () => {
     const frame = fc
       .tuple(
         fc.constantFrom(0, 1, 2, 255),
@@ -370,7 +370,7 @@ describe('FrameReader', () => {
       fc.array(frame, { maxLength: 4 }).map((list) => Buffer.concat(list)),
     );
     const header = new HeaderView();
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (source) => {
         try {
           const buffer = Buffer.from(source);

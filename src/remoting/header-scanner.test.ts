@@ -280,7 +280,7 @@ const text = fc.oneof(
 );
 
 /** A JSON string with some characters escaped that need not be. */
-const jsonString = fc.tuple(text, fc.iterator(fc.boolean())).map(([value, escapes]) => {
+const jsonString = fc.tuple(text, fc.iterator(fc.boolean(), { minLength: Infinity })).map(([value, escapes]) => {
   let out = '';
   for (let i = 0; i < value.length; i++) {
     const plain = JSON.stringify(value[i]).slice(1, -1);
@@ -300,7 +300,7 @@ const extValue = fc.oneof(
 );
 
 function object(members: fc.Arbitrary<[string, string][]>): fc.Arbitrary<string> {
-  return fc.tuple(members, fc.iterator(space)).map(([list, spaces]) => {
+  return fc.tuple(members, fc.iterator(space, { minLength: Infinity })).map(([list, spaces]) => {
     const blank = (): string => spaces.next().value as string;
     const body = list.map(([key, value]) => `${blank()}${key}${blank()}:${blank()}${value}${blank()}`);
     return `${blank()}{${body.length === 0 ? blank() : body.join(',')}}${blank()}`;
@@ -324,9 +324,9 @@ const member = fc.oneof(
 const header = object(fc.array(member as fc.Arbitrary<[string, string]>, { maxLength: 8 }));
 
 describe('header properties', () => {
-  it('the scanner, the parser and JSON.parse agree', () => {
+  it('the scanner, the parser and JSON.parse agree', async () => {
     let scans = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(header, (source) => {
         const expected = oracle(source);
         const bytes = Buffer.from(source);
@@ -363,10 +363,10 @@ describe('header properties', () => {
     assert.equal(view.get('n'), 'broker-a');
   });
 
-  it('changed bytes raise nothing but our own error', () => {
+  it('changed bytes raise nothing but our own error', async () => {
     const changes = fc.array(fc.tuple(fc.nat(SEND.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 });
     const view = new HeaderView();
-    fc.assert(
+    await fc.assert(
       fc.property(changes, (list) => {
         const bytes = Buffer.from(SEND);
         for (const [at, value] of list) bytes[at] = value;

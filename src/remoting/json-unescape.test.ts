@@ -33,8 +33,8 @@ describe('unescapeInto', () => {
     assert.equal(unescaped('\\ud83d').toString(), '?');
   });
 
-  it('undoes JSON.stringify', () => {
-    fc.assert(
+  it('undoes JSON.stringify', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), fc.boolean(), (value, ascii) => {
         let content = JSON.stringify(value).slice(1, -1);
         if (ascii) {

@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { viewOf } from '../common/index.ts';
 import { TextMask } from './text-mask.ts';
 
-test('a text matches only if it differs in free bytes, and those are plain', () => {
+test('a text matches only if it differs in free bytes, and those are plain', async () => {
   // Long runs of 0x00 and 0xff read as the doubles 0 and NaN. A change to 0x80 makes -0.
   const byte = fc.constantFrom(0x00, 0x22, 0x41, 0x5c, 0x80, 0xff);
   const runs = fc.array(fc.tuple(byte, fc.integer({ min: 1, max: 40 }), fc.boolean()), { minLength: 4 });
@@ -18,5 +18,5 @@ test('a text matches only if it differs in free bytes, and those are plain', () 
       assert.equal(mask.matches(viewOf(changed), 3), other === text[at] || (free[at] !== 0 && isPlain), `byte ${at}`);
     }
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

@@ -66,11 +66,11 @@ test('count and bytes follow what is in hand', () => {
   assert.deepEqual([taken.count, taken.bytes, taken.firstOffset, taken.span], [0, 0, -1, 0]);
 });
 
-test('in any order of consumption the answer never passes a message in hand', () => {
-  fc.assert(
+test('in any order of consumption the answer never passes a message in hand', async () => {
+  await fc.assert(
     fc.property(
       fc.uniqueArray(fc.nat(1000), { minLength: 1, maxLength: 40 }),
-      fc.iterator(fc.nat()),
+      fc.iterator(fc.nat(), { minLength: Infinity }),
       (numbers, choices) => {
         const offsets = [...numbers].sort((a, b) => a - b);
         const { taken, messages } = filled(...offsets);

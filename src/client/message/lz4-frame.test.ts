@@ -62,8 +62,8 @@ test('every truncation is refused with our own error', () => {
   }
 });
 
-test('random changes end in bytes or in our own error', () => {
-  fc.assert(
+test('random changes end in bytes or in our own error', async () => {
+  await fc.assert(
     fc.property(fc.nat(JAVA_FRAME.length - 1), fc.nat(255), (at, value) => {
       const bytes = Buffer.from(JAVA_FRAME);
       bytes[at] = value;

@@ -48,8 +48,8 @@ test('queues are sorted by broker before their id, ids as numbers, clients by UT
   assert.equal(ids(allocateAveragely('a', all, ['a', 'B'])), 'b5 b6 b7 b8 b9 b10');
 });
 
-test('equals the ranges that the Java formula gives, and covers each queue exactly once', () => {
-  fc.assert(
+test('equals the ranges that the Java formula gives, and covers each queue exactly once', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 70 }), fc.integer({ min: 1, max: 20 }), (queueCount, clientCount) => {
       const clients = Array.from({ length: clientCount }, (_, i) => `client-${String(i).padStart(3, '0')}`);
       const all = queues(queueCount);

@@ -130,8 +130,8 @@ for (const [name, body] of [
   });
 }
 
-test('random bytes raise nothing but our own error', () => {
-  fc.assert(
+test('random bytes raise nothing but our own error', async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 200 }),
       fc.boolean(),

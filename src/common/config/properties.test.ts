@@ -87,8 +87,8 @@ const someText = fc.string({
   maxLength: 20,
 });
 
-test('any text is parsed, or refused with our own error', () => {
-  fc.assert(
+test('any text is parsed, or refused with our own error', async () => {
+  await fc.assert(
     fc.property(someText, (text) => {
       try {
         for (const { start, end } of parseProperties(text, 'x')) assert.ok(start < end && end <= text.length);
@@ -99,8 +99,8 @@ test('any text is parsed, or refused with our own error', () => {
   );
 });
 
-test('an escaped value comes back as it was', () => {
-  fc.assert(
+test('an escaped value comes back as it was', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (value) => {
       assert.equal(table(`key=${escapeValue(value)}`)['key'], value);
     }),
@@ -146,10 +146,10 @@ test('of a key that is there twice the line that counts is changed', () => {
   assert.equal(editProperties('a=1\na=2\n', 'a', '3'), 'a=1\na=3\n');
 });
 
-test('whatever stands in a file, an edit changes one key and no other', () => {
+test('whatever stands in a file, an edit changes one key and no other', async () => {
   const key = fc.constantFrom('a', 'b', 'key', 'new');
   const value = fc.string({ unit: fc.constantFrom(' ', '=', '\\', 'x', 'é', '\t', '#') });
-  fc.assert(
+  await fc.assert(
     fc.property(someText, key, value, (text, name, wanted) => {
       let before: Record<string, string>;
       try {

@@ -75,15 +75,15 @@ describe('parseJson', () => {
     assert.deepEqual(parseJson(`{'a':'it\\'s',b_c:"x\ty","n":NaN}`), { a: "it's", b_c: 'x\ty', n: null });
   });
 
-  it('agrees with JSON.parse on all that is plain JSON', () => {
-    fc.assert(
+  it('agrees with JSON.parse on all that is plain JSON', async () => {
+    await fc.assert(
       fc.property(fc.json(), (text) => {
         assert.deepEqual(parseJson(text, { lenientOnly: true }), JSON.parse(text));
       }),
     );
   });
 
-  it('refuses everything else with our own error', () => {
+  it('refuses everything else with our own error', async () => {
     for (const text of ['', ' ', '{', '[1,', '[1,,2]', '{"a"}', '{"a":}', 'nul', '"', '"\\x"', '1 2', '01', '{:1}']) {
       assert.throws(
         () => parseJson(text),
@@ -92,7 +92,7 @@ describe('parseJson', () => {
     }
     const deep = `${'[{a:'.repeat(50_000)}`;
     assert.throws(() => parseJson(deep), GantryError);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom(...'{}[]":,0-1e.atrue\\') }), (text) => {
         try {
           parseJson(text, { lenientOnly: true });
@@ -126,9 +126,9 @@ describe('toJson', () => {
     assert.equal(toJson({ t: map }), '{"t":{{"brokerName":"b","queueId":0,"topic":"T"}:5,"7":"x"}}');
   });
 
-  it('is read back as it was', () => {
+  it('is read back as it was', async () => {
     const value = fc.jsonValue({ maxDepth: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(value, (source) => {
         // Zero has no sign in JSON, and null fields are absent.
         const plain = JSON.parse(

@@ -16,12 +16,12 @@ function recordWith(properties: Buffer): Buffer {
   return record;
 }
 
-test('properties that are read in place are those that the parser finds, whatever their bytes', () => {
+test('properties that are read in place are those that the parser finds, whatever their bytes', async () => {
   const bytes = fc.array(fc.constantFrom(0, 1, 1, 2, 2, 3, 0x61, 0x62, 0x63, 0x64, 0xc3, 0xa9), {
     maxLength: 60,
     size: 'max',
   });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (tail) => {
       const properties = Buffer.concat([Buffer.from('UNIQ_KEY\u0001id\u0002'), Buffer.from(tail)]);
       const { user } = storedRecords(recordWith(properties), false, new Inflation(false))[0]!;

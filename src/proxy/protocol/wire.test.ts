@@ -55,21 +55,21 @@ function asSent({ topic, userProperties, body, hasSystemProperties, ...systemPro
   return { topic, userProperties: Object.fromEntries(pairs), systemProperties, body };
 }
 
-test('every field of a send is read, and unknown fields are skipped', () => {
+test('every field of a send is read, and unknown fields are skipped', async () => {
   const property = fc.property(fc.array(message, { maxLength: 3 }), (messages) => {
     const read = readSendRequest(readerOf(UNKNOWN, encoded('SendMessageRequest', { messages }), UNKNOWN));
     assert.deepEqual(plain(read.messages.map(asSent)), plain(messages));
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
-test('the fields of an acknowledgement may come in any order', () => {
+test('the fields of an acknowledgement may come in any order', async () => {
   const entry = fc.record({ messageId: text, receiptHandle: text, liteTopic: fc.option(text) });
   const property = fc.property(resource, resource, fc.array(entry), (group, topic, entries) => {
     const parts = [{ entries }, { topic }, { group }].map((part) => encoded('AckMessageRequest', part));
     assert.deepEqual(plain(readAckRequest(readerOf(...parts))), plain({ group, topic, entries }));
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
 test('a request that is cut off, or has a text that is not UTF-8, is refused', () => {
@@ -83,7 +83,7 @@ test('a request that is cut off, or has a text that is not UTF-8, is refused', (
   assert.throws(() => readSendRequest(readerOf(bytes)), /not valid UTF-8/);
 });
 
-test('the library reads what is written, whatever its length', () => {
+test('the library reads what is written, whatever its length', async () => {
   const long = fc.integer({ min: 16_370, max: 16_390 }).map((length) => 'x'.repeat(length));
   const property = fc.property(
     fc.oneof(text, long),
@@ -104,5 +104,5 @@ test('the library reads what is written, whatever its length', () => {
       );
     },
   );
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });

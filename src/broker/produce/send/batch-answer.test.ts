@@ -6,10 +6,10 @@ import { FrameWriter, ResponseCode } from '../../../remoting/index.ts';
 import { PutResult } from '../../../store/index.ts';
 import { BatchAnswer } from './batch-answer.ts';
 
-test("a batch's answer is what the general writer writes", () => {
+test("a batch's answer is what the general writer writes", async () => {
   const host = hostField('192.168.0.1', 10_911);
   const answer = new BatchAnswer('Region "1"', true, host);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: -0x80000000, max: 0x7fffffff }),
       fc.array(fc.maxSafeNat(), { minLength: 1, maxLength: 300 }),

@@ -5,10 +5,10 @@ import { createOffsetMessageId, hostField } from '../../../message/index.ts';
 import { FrameWriter, ResponseCode } from '../../../remoting/index.ts';
 import { SendAnswer } from './send-answer.ts';
 
-test('the short way writes what the general writer writes', () => {
+test('the short way writes what the general writer writes', async () => {
   const host = hostField('192.168.0.1', 10_911);
   const answer = new SendAnswer('Region "1"', true, host);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: -0x80000000, max: 0x7fffffff }),
       fc.maxSafeNat(),

@@ -72,7 +72,7 @@ test("a rolled file's first unit counts from the previous file's end, and a wind
   assert.deepEqual(b.sealed, [T0 + 5999]);
 });
 
-test('keys hash as Java strings: topic#key, topic#T#tags, surrogate pairs, the hash that has no absolute value', () => {
+test('keys hash as Java strings: topic#key, topic#T#tags, surrogate pairs, the hash that has no absolute value', async () => {
   const seeds = topicSeeds(T);
   const of = (seed: number, text: string): number => {
     const bytes = Buffer.from(`..${text}.`, 'utf8');
@@ -85,7 +85,7 @@ test('keys hash as Java strings: topic#key, topic#T#tags, surrogate pairs, the h
   assert.equal(queryHash(T, 'k1', 'U'), queryHash(T, 'k1', 'K'));
   assert.equal(javaStringHash('polygenelubricants'), -2147483648);
   assert.equal(storedHash(javaStringHash('polygenelubricants')), 0);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), fc.string({ unit: 'grapheme' }), (topic, key) => {
       assert.equal(of(topicSeeds(topic).key, key), storedHash(javaStringHash(`${topic}#${key}`)));
     }),
