@@ -14,6 +14,9 @@ import type { SystemKind } from '../system.ts';
 import { InteropError } from '../wait.ts';
 
 const CONF = {
+  // The defaults of these differ, and exportConfigs prints them.
+  flushDiskType: 'ASYNC_FLUSH',
+  fileReservedTime: 72,
   enableLmq: true,
   enableMultiDispatch: true,
   authenticationMetadataProvider:
