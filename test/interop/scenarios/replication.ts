@@ -21,7 +21,6 @@ const SEND_MESSAGE = 10;
 const QUERY_CONSUMER_OFFSET = 14;
 const UPDATE_CONSUMER_OFFSET = 15;
 const UPDATE_AND_CREATE_TOPIC = 17;
-const UPDATE_BROKER_CONFIG = 25;
 const GET_ROUTEINFO_BY_TOPIC = 105;
 const UPDATE_AND_CREATE_SUBSCRIPTIONGROUP = 200;
 const POP_MESSAGE = 200_050;
@@ -112,9 +111,10 @@ function pair(masterKind: SystemKind, slaveKind: SystemKind, withTables = true):
       await untilCaughtUp(master);
       await traffic.send();
       await slave.kill();
-      await ask(master, UPDATE_BROKER_CONFIG, {}, 'inSyncReplicas=1');
-      await sendOne(master, TOPIC);
-      await ask(master, UPDATE_BROKER_CONFIG, {}, 'inSyncReplicas=2');
+      // Without its slave, a master stores a message but does not acknowledge it. With WAIT=false, Java's does both.
+      if (masterKind === 'java') await sendOne(master, TOPIC, { WAIT: 'false' });
+      else await assert.rejects(sendOne(master, TOPIC), /replica/);
+      await until('the master is ahead', async () => (await storedMessages(master.addr, TOPIC)) > 60);
       await slave.start();
       await untilCaughtUp(master);
       await master.kill();
