@@ -8,7 +8,7 @@
 // install small: the libraries for metrics alone are 39 MB as packages.
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { type BuildOptions, build } from 'esbuild';
+import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { builtCommit } from './commit.ts';
 import { inConstantScope } from './constant-scope.ts';
 import { licencesOf } from './licences.ts';
@@ -38,6 +38,16 @@ const REQUIRE =
   "import { createRequire as $require } from 'node:module';" +
   'const require = (name) => process.getBuiltinModule(name) ?? $require(import.meta.url)(name);';
 
+/** OpenTelemetry's exporter loads gRPC with a `require` of its own making, which the bundler would not follow. */
+const plainRequire: Plugin = {
+  name: 'plain-require',
+  setup(bundler) {
+    bundler.onLoad({ filter: /otlp-grpc-exporter-base.*\.mjs$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll('(/* @__PURE__ */ __require())(', 'require('),
+    }));
+  },
+};
+
 const manifest = JSON.parse(readFileSync('package.json', 'utf8'));
 
 const shared = {
@@ -48,6 +58,7 @@ const shared = {
   // Only the unused parts of a module can be left out, not those of a CommonJS file.
   mainFields: ['module', 'main'],
   define: { GANTRY_COMMIT: JSON.stringify(builtCommit()) },
+  plugins: [plainRequire],
   metafile: true,
   // With `node --enable-source-maps`, a stack trace names the files and lines of src/.
   sourcemap: true,
