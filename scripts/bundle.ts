@@ -38,12 +38,18 @@ const REQUIRE =
   "import { createRequire as $require } from 'node:module';" +
   'const require = (name) => process.getBuiltinModule(name) ?? $require(import.meta.url)(name);';
 
-/** OpenTelemetry's exporter loads gRPC with a `require` of its own making, which the bundler would not follow. */
+/**
+ * OpenTelemetry's exporter loads gRPC with a `require` of its own making, which the bundler would not follow, and with
+ * `import()`, which finds no named exports in a bundled CommonJS module.
+ */
 const plainRequire: Plugin = {
   name: 'plain-require',
   setup(bundler) {
     bundler.onLoad({ filter: /otlp-grpc-exporter-base.*\.mjs$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replaceAll('(/* @__PURE__ */ __require())(', 'require('),
+      contents: readFileSync(path, 'utf8').replaceAll(
+        /(?:\(\/\* @__PURE__ \*\/ __require\(\)\)|await import)(?=\("@grpc\/grpc-js"\))/g,
+        'require',
+      ),
     }));
   },
 };
