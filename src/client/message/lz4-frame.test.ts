@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeLz4Frame } from './lz4-frame.ts';
 
 /** "line 0 the quick brown fox;" to line 324, as a Java 5.5.0 producer compressed it (9000 bytes). */
@@ -62,8 +62,8 @@ test('every truncation is refused with our own error', () => {
   }
 });
 
-test('random changes end in bytes or in our own error', () => {
-  fc.assert(
+test('random changes end in bytes or in our own error', async () => {
+  await fc.assert(
     fc.property(fc.nat(JAVA_FRAME.length - 1), fc.nat(255), (at, value) => {
       const bytes = Buffer.from(JAVA_FRAME);
       bytes[at] = value;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deflateSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GantryError } from '../../common/index.ts';
 import { RegisterBodies, readDataVersion, readQueueDatas, readRegisterBody } from './register-body.ts';
 
@@ -130,8 +130,8 @@ for (const [name, body] of [
   });
 }
 
-test('random bytes raise nothing but our own error', () => {
-  fc.assert(
+test('random bytes raise nothing but our own error', async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 200 }),
       fc.boolean(),

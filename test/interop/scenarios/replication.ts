@@ -111,7 +111,10 @@ function pair(masterKind: SystemKind, slaveKind: SystemKind, withTables = true):
       await untilCaughtUp(master);
       await traffic.send();
       await slave.kill();
-      await sendOne(master, TOPIC, { WAIT: 'false' });
+      // Without its slave, a master stores a message but does not acknowledge it. With WAIT=false, Java's does both.
+      if (masterKind === 'java') await sendOne(master, TOPIC, { WAIT: 'false' });
+      else await assert.rejects(sendOne(master, TOPIC), /replica/);
+      await until('the master is ahead', async () => (await storedMessages(master.addr, TOPIC)) > 60);
       await slave.start();
       await untilCaughtUp(master);
       await master.kill();
@@ -199,8 +202,8 @@ function acting(slaveKind: SystemKind, othersKind: SystemKind): Scenario {
       await untilCaughtUp(master);
       // These two are delivered after the earlier ones, if those come again at all.
       await createTopic(master, 'Later');
-      await sendOne(master, 'Later', { DELAY: 2, WAIT: 'false' });
-      await sendOne(master, 'Later', { TIMER_DELAY_SEC: 1, WAIT: 'false' });
+      await sendOne(master, 'Later', { DELAY: 2 });
+      await sendOne(master, 'Later', { TIMER_DELAY_SEC: 1 });
       await until('the master delivers again', async () => (await storedMessages(master.addr, 'Later')) === 2);
       assert.equal(await storedMessages(master.addr, TOPIC), 2);
     },

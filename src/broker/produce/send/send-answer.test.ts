@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createOffsetMessageId, hostField } from '../../../message/index.ts';
 import { FrameWriter, ResponseCode } from '../../../remoting/index.ts';
 import { SendAnswer } from './send-answer.ts';
 
-test('the short way writes what the general writer writes', () => {
+test('the short way writes what the general writer writes', async () => {
   const host = hostField('192.168.0.1', 10_911);
   const answer = new SendAnswer('Region "1"', true, host);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: -0x80000000, max: 0x7fffffff }),
       fc.maxSafeNat(),
