@@ -56,8 +56,11 @@ test('pops and look-ups of long messages fit a frame, and the pops deliver each 
   }
   assert.deepEqual(queues.sort(), [0, 1, 2, 3, 4, 5]);
   const query = { topic: 'T', key: 'k', maxNum: 32, beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
-  const { body, ext } = await ask(RequestCode.QUERY_MESSAGE, query);
-  assert.deepEqual([decodeMessages(body).length, ext['gantryLimit']], [5, '5']);
+  const { body, ext } = await ask(RequestCode.QUERY_MESSAGE, { ...query, gantryBelow: Number.MAX_SAFE_INTEGER });
+  assert.deepEqual(
+    [decodeMessages(body).length, ext['gantryBelow']],
+    [5, `${decodeMessages(body)[0]!.physicalOffset}`],
+  );
   await until(() => memory.bytes === 0);
 });
 

@@ -12,7 +12,6 @@ import {
   type ClusterView,
   chosenRoutes,
   isChosen,
-  type MessageQueue,
   NO_ROUTES,
   type QueueRange,
   ReceivedMessage,
@@ -255,8 +254,11 @@ export class Cluster extends AdminRequests implements MoveAccess {
   }
 
   messagesIn(records: Uint8Array, brokerName: string): ReceivedMessage[] {
-    const queueOf = ({ topic, queueId }: StoredMessage): MessageQueue => ({ topic, brokerName, queueId });
-    return decodeMessages(records).map((stored) => new ReceivedMessage(stored, { queue: queueOf(stored) }));
+    return decodeMessages(records).map((stored) => this.received(stored, brokerName));
+  }
+
+  received(stored: StoredMessage, brokerName: string): ReceivedMessage {
+    return new ReceivedMessage(stored, { queue: { topic: stored.topic, brokerName, queueId: stored.queueId } });
   }
 
   /** Collects the reports of masters and slaves. A broker that doesn't answer doesn't prevent the other reports. */

@@ -28,14 +28,12 @@ interface FindOptions {
   published?: boolean;
 }
 
-/** A Java broker doesn't tell its maxMsgsNumBatch, so the default is assumed. */
-const DEFAULT_LIMIT = 64;
 const OFFSET_ID = /^([\dA-F]{16}|[\dA-F]{40})000[\dA-F]{13}$/i;
 
 export function addFind(program: Command): void {
   clusterCommand(program, 'find', 'Print the messages that have a key, an id or an offset, and their state.', {
     notes:
-      'Messages that are still timed or delayed are found too. Those that were not published, such as rolled-back\nand recalled ones or those of an open transaction, are in the table, but in JSON only with --all.\nTo find nothing is no failure. A broker returns at most maxMsgsNumBatch (64) messages for a key.\nA line on standard error says if there may be more than are printed.',
+      'Messages that are still timed or delayed are found too. Those that were not published, such as rolled-back\nand recalled ones or those of an open transaction, are in the table, but in JSON only with --all.\nTo find nothing is no failure. A line on standard error says if there are more than are printed.',
     examples: ['gantry find orders order-1017', 'gantry find orders --queue 3 --offset 1200'],
   })
     .argument('<topic>', 'topic to search')
@@ -101,41 +99,22 @@ async function find(cluster: Cluster, topic: string, key: string | undefined, op
   if (failures.length > 0) throw failures[0];
 }
 
-/** A Java broker compares only hashes, so every result is checked here. */
 async function search(
   cluster: Cluster,
   { address, brokerName, topic }: QueueRange,
   key: string,
-  options: FindOptions,
+  { count, since: begin, until: end }: FindOptions,
 ): Promise<ReceivedMessage[]> {
-  const matching = (records: Uint8Array): ReceivedMessage[] =>
-    cluster
-      .messagesIn(records, brokerName)
-      .filter(
-        (one) =>
-          one.topic === topic && (one.keys.includes(key) || one.msgId === key || one.offsetMsgId === key.toUpperCase()),
-      );
-  const { count, since: beginTimestamp = 0, until: endTimestamp = Number.MAX_SAFE_INTEGER } = options;
-  const { ResponseCode } = await import('../../remoting/index.ts');
+  const { messagesWithKey } = await loadOperations();
   // One message more than is wanted shows whether there are more.
-  // RocketMQ compares times to the second, so newer messages may take places in the answer.
-  const maxNum = count + 1 + (options.until === undefined ? 0 : DEFAULT_LIMIT);
-  const query = { topic, key, maxNum: Math.min(maxNum, 0x7fff_ffff), beginTimestamp, endTimestamp };
-  const answer = await cluster.ask(address, 'QUERY_MESSAGE', query, {
-    allowed: [ResponseCode.QUERY_NOT_FOUND, ResponseCode.TOPIC_NOT_EXIST],
-  });
-  const found = matching(answer.body)
-    .filter(({ storeTimestamp }) => storeTimestamp >= beginTimestamp && storeTimestamp <= endTimestamp)
-    .sort((a, b) => a.physicalOffset - b.physicalOffset);
-  const limit = Number(answer.ext['gantryLimit'] ?? DEFAULT_LIMIT);
-  if (found.length > count) {
+  const found = await messagesWithKey(cluster, address, { topic, key, begin, end, maxNum: count + 1 });
+  if (found.length > count)
     warn(`${brokerName} has more messages with this key than the ${count} shown; raise --count`);
-  } else if (cluster.messagesIn(answer.body, brokerName).length === limit) {
-    const advice = 'narrow the search with --since and --until, or raise its maxMsgsNumBatch';
-    warn(`${brokerName} returns at most ${limit} messages for a key and may have more; ${advice}`);
-  }
-  if (found.length > 0 || !OFFSET_ID.test(key)) return found.slice(-count);
-  return matching(await recordAt(cluster, { address, topic }, key));
+  if (found.length > 0 || !OFFSET_ID.test(key))
+    return found.slice(-count).map((one) => cluster.received(one, brokerName));
+  return cluster
+    .messagesIn(await recordAt(cluster, { address, topic }, key), brokerName)
+    .filter((one) => one.topic === topic && one.offsetMsgId === key.toUpperCase());
 }
 
 /** The address in the id is not used: the broker may have moved, or the text may only look like an id. */

@@ -35,7 +35,7 @@ export interface TopicSettings extends Target {
 
 /** These options narrow a search for messages. */
 export interface QueryOptions {
-  /** Each broker returns at most this many messages. The default is 64. */
+  /** Each broker returns at most this many messages, its newest. By default it returns all. */
   maxNum?: number;
   /** The earliest store time, in ms since the Unix epoch. The default is 0. */
   begin?: number;
@@ -43,8 +43,6 @@ export interface QueryOptions {
   end?: number;
   /** `K`, the default, searches by key, and `T` searches by tag. */
   indexType?: 'K' | 'T';
-  /** If the index is in RocksDB, the search continues after this entry: `hour@topic@type@key@msgId@commitLogOffset`. */
-  lastKey?: string;
 }
 
 export const TARGET_RULES: Rules<Target> = { cluster: is.text, brokerAddr: is.text };
@@ -68,7 +66,6 @@ export const QUERY_RULES: Rules<QueryOptions> = {
   begin: is.number(),
   end: is.number(),
   indexType: is.orUnset(is.oneOf('K', 'T', 'U')),
-  lastKey: is.orUnset(is.text),
 };
 const GROUP_NUMBER = is.orUnset(is.whole(0));
 /** The fields of RocketMQ's SubscriptionGroupConfig, and `order`. */

@@ -41,7 +41,7 @@ test('what append has acknowledged survives a power failure, and is found by off
   assert.deepEqual(await bodies(store.read('t', { from: 998 })), texts.slice(998));
   assert.deepEqual(await bodies(store.read('unknown')), []);
   assert.deepEqual(await bodies(await store.findByKey('t', 'k17')), ['näme 17']);
-  assert.deepEqual(await bodies(await store.findByKey('t', 'all')), texts.slice(-64));
+  assert.deepEqual(await bodies(await store.findByKey('t', 'all')), texts);
   for (const { id, offset } of places) assert.equal((await store.findById(id))?.offset, offset);
   const found = await store.findByTime('t', new Date(other!.storeTimestamp), 3);
   assert.deepEqual([found?.id, found?.tags, found?.properties], [other!.id, 'x', { a: 'b' }]);

@@ -9,7 +9,6 @@ import {
   is,
   mark,
   type Rules,
-  sumBy,
   systemClock,
   viewOf,
   type Warn,
@@ -31,7 +30,6 @@ import {
   GetMessageStatus,
   GetResult,
   getStatusName,
-  MAX_QUERY_BYTES,
   MessageStore,
   type MessageStoreConfig,
   PLACEHOLDER_HOST,
@@ -72,13 +70,15 @@ export interface ReadOptions {
 }
 
 /**
- * Unlike a broker, this store waits for its disk however long that takes, and deletes nothing unless it is told to.
+ * Unlike a broker, this store waits for its disk however long that takes, and deletes nothing unless it is told to. It
+ * also gives each message a checksum that covers its header and its properties.
  */
 const DEFAULTS: Partial<MessageStoreConfig> = {
   syncFlushTimeout: 2 ** 31 - 1,
   osPageCacheBusyTimeOutMills: 2 ** 31 - 1,
   fileReservedTime: 2 ** 31 - 1,
   cleanFileForciblyEnable: false,
+  enabledAppendPropCRC: true,
 };
 const QUEUE_ID = is.whole(0, MAX_QUEUE_ID);
 const READ_RULES: Rules<ReadOptions> = {
@@ -92,6 +92,7 @@ const KEY_RULES: Rules<Pick<ReadOptions, 'onCorrupt' | 'signal'>> = {
   onCorrupt: READ_RULES.onCorrupt,
   signal: READ_RULES.signal,
 };
+const MAX_FOUND_BYTES = 256 * 1024 * 1024;
 const PAGE = { maxMessages: 256, maxBytes: 1 << 20, filter: MATCH_ALL };
 
 /**
@@ -110,8 +111,6 @@ export class Store {
   /** Each follower that waits has a function here, which ends its wait if there is a reason. */
   readonly #followers = new Set<() => void>();
   readonly #reads = new Set<Promise<unknown>>();
-  /** The topics for which `findByKey` has warned of its limit. */
-  readonly #cutTopics = new Set<string>();
   #closing: Promise<void> | undefined;
 
   private constructor(store: MessageStore, appender: Appender, warn: Warn) {
@@ -199,7 +198,7 @@ export class Store {
     checkArgument('topic', topic, is.text);
     const stored = storedKey(key);
     const { onCorrupt, signal } = checkFields(options, KEY_RULES, { what: 'the options of a read', warn: this.#warn });
-    const positions = await this.#reading(() => this.#candidates(topic, stored, Infinity));
+    const positions = await this.#reading(() => this.#candidates(topic, stored));
     let expired = 0;
     for (const position of positions.sort((a, b) => a - b)) {
       if (signal?.aborted) return;
@@ -218,22 +217,19 @@ export class Store {
   }
 
   /**
-   * Returns the newest messages with a key, oldest first: at most `maxMsgsNumBatch`, by default 64, and about 16 MiB.
-   * It warns the first time that it leaves out messages of a topic. `readByKey` has no limit.
+   * Returns all that `readByKey` yields.
+   * @throws GantryError as `readByKey` does, and MESSAGE if the bodies have more than 256 MiB together.
    */
-  findByKey(topic: string, key: string): Promise<StoreMessage[]> {
-    return this.#reading(async (store) => {
-      checkArgument('topic', topic, is.text);
-      const stored = storedKey(key);
-      const { maxMsgsNumBatch, messageIndexEnable } = store.config;
-      if (!messageIndexEnable) throw new GantryError('CONFIG_VALUE', 'findByKey needs messageIndexEnable');
-      const records = store.rows?.answersQueries
-        ? await store.rows.newest(topic, stored, maxMsgsNumBatch)
-        : (await store.queryMessage(topic, stored, maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, 'K')).records;
-      const isFull = records.length >= maxMsgsNumBatch || sumBy(records, ({ length }) => length) > MAX_QUERY_BYTES;
-      if (isFull && !this.#cutTopics.has(topic)) await this.#warnIfCut(topic, stored, records.length);
-      return records.flatMap((record) => this.#decode(record)).map(messageOf);
-    });
+  async findByKey(topic: string, key: string): Promise<StoreMessage[]> {
+    const messages: StoreMessage[] = [];
+    let bytes = 0;
+    for await (const message of this.readByKey(topic, key)) {
+      messages.push(message);
+      bytes += message.body.length;
+      if (bytes <= MAX_FOUND_BYTES) continue;
+      throw new GantryError('MESSAGE', `the messages of ${topic} with the key ${key} exceed 256 MiB; use readByKey`);
+    }
+    return messages;
   }
 
   /**
@@ -284,20 +280,11 @@ export class Store {
     return work.finally(() => this.#reads.delete(work));
   }
 
-  async #candidates(topic: string, key: string, maxCount: number): Promise<number[]> {
-    const { minimum } = this.#store.watermarks;
+  async #candidates(topic: string, key: string): Promise<number[]> {
+    const first = Math.max(this.#store.watermarks.minimum, this.#store.deletedBelow(topic));
     const positions: number[] = [];
-    for await (const position of this.#store.keyCandidates(topic, key)) {
-      if (position >= minimum && positions.push(position) >= maxCount) break;
-    }
+    for await (const position of this.#store.keyCandidates(topic, key)) if (position >= first) positions.push(position);
     return positions;
-  }
-
-  async #warnIfCut(topic: string, key: string, count: number): Promise<void> {
-    const known = await this.#candidates(topic, key, count + 1).catch(() => undefined);
-    if (known !== undefined && known.length <= count) return;
-    this.#cutTopics.add(topic);
-    this.#warn(`findByKey has returned only ${count} messages of ${topic} with the key ${key}; readByKey yields all`);
   }
 
   async *#messages(topic: string, options: ReadOptions, follows: boolean): AsyncGenerator<StoreMessage, void> {
@@ -338,7 +325,9 @@ export class Store {
         if (unitOffset >= end) break;
         // A light queue lists the records of another topic, which have that topic's offsets.
         const isSuspect =
-          message.storeHost === PLACEHOLDER_HOST || (message.topic === topic && message.queueOffset !== unitOffset);
+          message.storeHost === PLACEHOLDER_HOST ||
+          (message.topic === topic && message.queueOffset !== unitOffset) ||
+          this.#mayBeCorrupt(message);
         if (onCorrupt !== 'skip' && isSuspect) continue;
         skipTo(unitOffset);
         offset = unitOffset + Number(message.properties.get(PropertyName.INNER_NUM) ?? 1);
@@ -368,14 +357,19 @@ export class Store {
     return page;
   }
 
-  /** Returns the message of one record, or none if it fails the check that `forceVerifyPropCRC` asks for. */
+  /** Returns the message of one record, or none if it has a checksum of its properties and fails it. */
   #decode(record: Uint8Array): StoredMessage[] {
     const messages = decodeMessages(record);
-    if (!this.#store.config.forceVerifyPropCRC || !messages[0]?.properties.has(PropertyName.CRC32)) return messages;
+    if (!messages[0]?.properties.has(PropertyName.CRC32)) return messages;
     const outcome = readRecord(record, viewOf(record), 0, record.length, Verify.PROPERTY_CRC, new RecordView());
     if (outcome === RecordOutcome.RECORD) return messages;
     this.#warn(`the message at offset ${messages[0].physicalOffset} of the log is corrupt: its property CRC is wrong`);
     return [];
+  }
+
+  /** Only the checksum of its block covers the properties of a message that a broker or an earlier version has stored. */
+  #mayBeCorrupt({ physicalOffset, properties, storeSize }: StoredMessage): boolean {
+    return !properties.has(PropertyName.CRC32) && this.#store.isKnownCorrupt(physicalOffset, storeSize);
   }
 
   #until(isMet: () => boolean, signal: AbortSignal | undefined): Promise<void> {
@@ -421,6 +415,7 @@ function messageOf(message: StoredMessage): StoreMessage {
   const {
     [PropertyName.KEYS]: keys,
     [PropertyName.TAGS]: tags,
+    [PropertyName.CRC32]: _,
     ...properties
   } = Object.fromEntries(message.properties);
   const body = bufferOf(message.body);

@@ -1,13 +1,13 @@
 // A `Store` waits for its disk, and its reads are whole or say that they are not.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { type TestContext, test } from 'node:test';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
 import { reaching } from '../../common/marks.test.support.ts';
 import { until } from '../../common/until.test.support.ts';
-import { MemoryFileSystem } from '../../io/index.ts';
+import { MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import { decodeOffsetMessageId } from '../../message/index.ts';
 import { startBroker } from '../../testing/index.ts';
 import type { MessageStoreConfig } from '../index.ts';
@@ -65,14 +65,12 @@ for (const [index, settings] of Object.entries({
   files: {},
   RocksDB: { indexRocksDBEnable: true, indexFileWriteEnable: false },
 })) {
-  test(`readByKey yields all, and findByKey warns when it cuts, with the index in ${index}`, async (t) => {
+  test(`readByKey and findByKey give all messages, with the index in ${index}`, async (t) => {
     const { store, warnings } = await events(t, settings);
     await store.append({ topic: 't', keys: 'k', body: 'new' });
     assert.deepEqual(await offsets(store.readByKey('t', 'k')), [...ALL, 100]);
-    assert.deepEqual([(await store.findByKey('t', 'few')).length, warnings()], [64, []]);
-    const newest = (await store.findByKey('t', 'k')).map(({ offset }) => offset);
-    assert.deepEqual(newest, [...ALL, 100].slice(-64));
-    assert.match(warnings().join(), /only 64 messages of t with the key k/);
+    const found = (await store.findByKey('t', 'k')).map(({ offset }) => offset);
+    assert.deepEqual([found, warnings()], [[...ALL, 100], []]);
   });
 }
 
@@ -100,8 +98,8 @@ for (const bad of [0, 50, 99]) {
   });
 }
 
-test('with forceVerifyPropCRC, no read returns a message whose header or properties are corrupt', async (t) => {
-  const { store, fs, places, warnings } = await events(t, { enabledAppendPropCRC: true, forceVerifyPropCRC: true });
+test('no read returns a message whose header or properties are corrupt', async (t) => {
+  const { store, fs, places, warnings } = await events(t);
   // This is the last letter of the key "few".
   flip(fs, FIRST_FILE, decodeOffsetMessageId(places[50]!.id).offset + 106);
   for (const read of [store.read.bind(store, 't'), store.readByKey.bind(store, 't', 'k')]) {
@@ -109,13 +107,29 @@ test('with forceVerifyPropCRC, no read returns a message whose header or propert
     await assert.rejects(offsets(read()), { code: 'STORE_DAMAGED' });
   }
   assert.equal(await store.findById(places[50]!.id), undefined);
-  assert.equal((await store.findByKey('t', 'k')).length, 63);
+  await assert.rejects(store.findByKey('t', 'k'), { code: 'STORE_DAMAGED' });
   assert.match(warnings().join(), /its property CRC is wrong/);
+});
+
+test("a read throws at a corrupt property of a broker's message, which has no checksum of its own", async (t) => {
+  const dir = mkdtempSync(`${tmpdir()}/gantry-`);
+  t.after(() => rmSync(dir, { recursive: true }));
+  const storeConfig = { ...SMALL, gantrySelfRepair: true };
+  const broker = await startBroker({ dir, storeConfig, topics: { t: { readQueueNums: 1, writeQueueNums: 1 } } });
+  for (const i of ALL) await broker.publish('t', { body: 'x'.repeat(1000), keys: `key-${i}` });
+  await broker.stop();
+  const path = `${dir}/store/commitlog/${'0'.repeat(20)}`;
+  flip(nodeFileSystem, path, readFileSync(path).indexOf('key-20'));
+  const store = await Store.open(`${dir}/store`, storeConfig, { logger: new CollectingLogger() });
+  await assert.rejects(
+    offsets(store.read('t')).finally(() => store.close()),
+    { code: 'STORE_DAMAGED' },
+  );
 });
 
 test('a corrupt queue offset in a record hides no later message, and is reported at its own place', async (t) => {
   for (const byte of [25, 27]) {
-    const { store, fs, places } = await events(t);
+    const { store, fs, places } = await events(t, { enabledAppendPropCRC: false });
     flip(fs, FIRST_FILE, decodeOffsetMessageId(places[50]!.id).offset + byte);
     assert.deepEqual((await offsets(store.read('t', SKIP))).toSpliced(50, 1), ALL.toSpliced(50, 1));
     await assert.rejects(offsets(store.read('t', { onCorrupt: 'throw' })), /the message at offset 50 /);

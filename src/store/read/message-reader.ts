@@ -318,14 +318,8 @@ export class MessageReader {
     return base < 0 ? offset : base;
   }
 
-  async query(
-    topic: string,
-    key: string,
-    maxMessages: number,
-    begin: number,
-    end: number,
-    indexType: string,
-  ): Promise<QueryResult> {
+  async query(query: KeyQuery): Promise<QueryResult> {
+    const { topic, key, type, begin, end } = query;
     const index = this.#config.indexFileReadEnable ? this.#index : undefined;
     const result: QueryResult = {
       records: [],
@@ -333,19 +327,16 @@ export class MessageReader {
       indexLastUpdatePhyoffset: index?.lastUpdatePhysicalOffset ?? 0,
     };
     if (index === undefined) return result;
-    const maxCount = Math.min(maxMessages, this.#config.maxMsgsNumBatch);
-    const type: IndexType = indexType === 'T' ? 'T' : indexType === 'U' ? 'U' : 'K';
     // The index relies on rising times. So it is asked for a wider range, and the records' own times decide.
     const step = (await this.#survey.order(begin > 0)).longestStep;
     const search = () => index.search(topic, key, begin - step - INDEX_ROUNDING_MS, end + step, type);
-    const query = { topic, key, type, begin, end, maxCount };
     result.records = await run(consistently(this.logVersion, () => this.#recordsWithKey(search(), query)));
     return result;
   }
 
   *#recordsWithKey(
     search: KeySearch,
-    { topic, key, type, begin, end, maxCount }: Omit<KeyQuery, 'below'>,
+    { topic, key, type, begin, end, maxCount, below }: KeyQuery,
   ): Steps<Uint8Array[]> {
     const isWanted = (time: number): boolean => time >= begin && time <= end;
     const records: Uint8Array[] = [];
@@ -355,6 +346,7 @@ export class MessageReader {
       for (let bytes = 0; records.length < maxCount && bytes <= MAX_QUERY_BYTES;) {
         const unit = yield* search.next();
         if (unit === undefined) break;
+        if (unit.physicalOffset >= below) continue;
         const record = yield* this.#recordAt(unit.physicalOffset);
         if (record === undefined) continue;
         const isExact = isWanted(storeTimeIn(viewOf(record), 0));

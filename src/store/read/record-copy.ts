@@ -1,12 +1,11 @@
 // Copies the records that a cursor has selected straight into an answer, and checks them there. Each must have the
-// size, the position and the queue that its unit names. One that may have come from the disk must also pass its CRC.
+// size, the position and the queue that its unit names. One that has come from a file must also pass its CRC,
+// since the page cache may have got it from the disk.
 
-import { type Clock, peekI64, viewOf } from '../../common/index.ts';
+import { type Clock, viewOf } from '../../common/index.ts';
 import {
-  PHYSICAL_OFFSET_AT,
   PropertyName,
   parsePropertyBytes,
-  QUEUE_ID_AT,
   RecordOutcome,
   RecordView,
   readRecord,
@@ -38,25 +37,21 @@ export class RecordCopy {
   /** See `Cursor.copy`. */
   *copySteps(result: GetResult, target: Uint8Array, at: number): Steps {
     const { reads } = this.#log;
-    const { positions, sizes, queueId } = result;
+    const { sizes } = result;
     result.copied = 0;
     this.#checkRanges(result);
     if (result.count === 0) return;
     const read = new RangeRead(result, target, at);
-    let hotFrom = reads.hotFrom;
     try {
-      if (yield* reads.records(read)) hotFrom = Number.POSITIVE_INFINITY;
+      yield* reads.records(read);
     } catch (error) {
       result.copied = read.next;
       throw error;
     }
     const view = this.#viewOf(target);
     for (let i = 0, to = at; i < result.count;) {
-      const position = positions[i]!;
       const size = sizes[i]!;
-      const isHot = position >= hotFrom;
-      const verdict =
-        (isHot && isRecordOf(view, to, size, position, queueId)) || this.#check(result, i, target, view, to);
+      const verdict = this.#check(result, i, target, view, to);
       if (typeof verdict === 'boolean' ? verdict : yield* this.#isRepaired(result, i, target, to, verdict)) {
         to += size;
         i++;
@@ -148,15 +143,6 @@ export class RecordCopy {
     );
     return false;
   }
-}
-
-/** Returns whether the record at `at` has this physical offset and queue id. */
-function isRecordOf(view: DataView, at: number, size: number, position: number, queueId: number): boolean {
-  return (
-    view.getInt32(at) === size &&
-    view.getInt32(at + QUEUE_ID_AT) === queueId &&
-    peekI64(view, at + PHYSICAL_OFFSET_AT) === position
-  );
 }
 
 function isTopic(topic: string, bytes: Uint8Array, { topicStart, topicEnd }: RecordView): boolean {

@@ -26,7 +26,7 @@ export interface KeyQuery {
   readonly begin: number;
   readonly end: number;
   readonly maxCount: number;
-  /** Only records below this physical offset are wanted, since the log has the others. */
+  /** Only records below this physical offset are wanted, since the log or an earlier page has the others. */
   readonly below: number;
 }
 

@@ -31,6 +31,8 @@ export interface KeyQuery {
   readonly type: IndexType;
   readonly begin: number;
   readonly end: number;
+  /** Records before this physical offset belong to a deleted topic of the same name. */
+  readonly from: number;
   /** For a search in pages, this is the last row of the previous page: `hour@topic@type@key@uniqKey@offset`. */
   readonly lastKey: string | undefined;
 }

@@ -12,10 +12,11 @@
 // - the settings are turned off ─► A database with rows is still opened, and what waits in it is finished. Remove the
 //   folder only after that. Without the RocksDB library, the start logs an error.
 
-import { errorText, everyLive, GantryError, RateLimitedWarning, type Timer } from '../../common/index.ts';
+import { errorText, everyLive, GantryError, RateLimitedWarning, type Timer, viewOf } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
 import { isDamage } from '../../io/rocksdb/index.ts';
 import type { LogParts } from '../derived/dispatch/index.ts';
+import { storeTimeIn } from '../log/scan/index.ts';
 import { hasKey, type QueryResult } from '../read/index.ts';
 import { IndexRows, type KeyQuery } from './index-rows.ts';
 import type { LogFollower, RowDependencies } from './log-follower.ts';
@@ -26,7 +27,7 @@ import { TransRows } from './trans-rows.ts';
 export const DAMAGE_NOTE = 'gantry/rocksdbstore-damaged';
 /** A search, and a stop, wait at most this long for rows that lag behind the log. */
 const PATIENCE_MS = 2000;
-const ANY_TIME = { type: 'K', begin: 0, end: Number.MAX_SAFE_INTEGER, lastKey: undefined } as const;
+const ANY_TIME = { type: 'K', from: 0, begin: 0, end: Number.MAX_SAFE_INTEGER, lastKey: undefined } as const;
 
 export interface MessageRowsDependencies extends RowDependencies, LogParts {
   readonly fs: FileSystem;
@@ -92,20 +93,22 @@ export class MessageRows {
     return (await follower.catchUp(PATIENCE_MS).catch((error: unknown) => this.report(error))) === true;
   }
 
-  /** As in the index files, a search for a key also finds a unique key. @throws GantryError */
-  async query(query: KeyQuery, maxMessages: number): Promise<QueryResult> {
+  /**
+   * As in the index files, a search for a key also finds a unique key. With `below`, it works like `#newest`.
+   * @throws GantryError
+   */
+  async query(query: KeyQuery, maxCount: number, below?: number): Promise<QueryResult> {
     await this.caughtUp();
-    const maxCount = Math.min(maxMessages, this.#deps.config.maxMsgsNumBatch);
-    let records = await this.#find(query, maxCount);
-    if (records.length === 0 && query.type === 'K' && !query.lastKey) {
-      records = await this.#find({ ...query, type: 'U' }, maxCount);
-    }
+    const find = (one: KeyQuery) =>
+      below === undefined ? this.#find(one, maxCount) : this.#newest(one, below, maxCount);
+    let records = await find(query);
+    if (records.length === 0 && query.type === 'K' && !query.lastKey) records = await find({ ...query, type: 'U' });
     const { lastOffset, lastTime } = this.index;
     return { records, indexLastUpdateTimestamp: lastTime, indexLastUpdatePhyoffset: Math.max(0, lastOffset) };
   }
 
   /** Returns the offsets of all dispatched records that may have a key, newest first. @throws GantryError */
-  async allCandidates(topic: string, key: string, type: 'K' | 'U' = 'K'): Promise<number[]> {
+  async allCandidates(topic: string, key: string, type: KeyQuery['type'] = 'K'): Promise<number[]> {
     if (!(await this.index.follower.catchUp())) throw new GantryError('IO', 'the index may lack keys: it is paused');
     const query = { ...ANY_TIME, topic, key, type };
     const offsets = new Set<number>();
@@ -113,11 +116,11 @@ export class MessageRows {
     return [...offsets].sort((a, b) => b - a);
   }
 
-  /** Returns the newest records with a key, oldest first, as the index files do. @throws GantryError */
-  async newest(topic: string, key: string, maxCount: number): Promise<Uint8Array[]> {
-    const query = { ...ANY_TIME, topic, key };
-    const records = await this.#find(query, maxCount, await this.allCandidates(topic, key));
-    return records.length > 0 ? records.reverse() : this.#find({ ...query, type: 'U' }, maxCount);
+  /** Returns the newest records with a key below a physical offset, oldest first. @throws GantryError */
+  async #newest(query: KeyQuery, below: number, maxCount: number): Promise<Uint8Array[]> {
+    const { key, topic, type } = query;
+    const offsets = (await this.allCandidates(topic, key, type)).filter((offset) => offset < below);
+    return (await this.#find(query, maxCount, offsets)).reverse();
   }
 
   /**
@@ -129,8 +132,11 @@ export class MessageRows {
     try {
       for await (const offset of offsets ?? this.index.candidates(query)) {
         if (records.length >= maxCount) break;
+        if (offset < query.from) continue;
         const record = offset < this.#deps.dispatched() ? await this.#deps.recordAt(offset) : undefined;
-        if (record !== undefined && hasKey(record, query.topic, query.key, query.type)) records.push(record);
+        if (record === undefined || !hasKey(record, query.topic, query.key, query.type)) continue;
+        const time = storeTimeIn(viewOf(record), 0);
+        if (offsets === undefined || (time >= query.begin && time <= query.end)) records.push(record);
       }
     } catch (error) {
       if (isDamage(error)) this.report(error);

@@ -65,6 +65,7 @@ export class Reader {
       topic: this.topic,
       key,
       type: 'K',
+      below: Number.POSITIVE_INFINITY,
       begin,
       end,
       maxCount,

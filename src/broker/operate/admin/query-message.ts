@@ -1,17 +1,16 @@
 // Finds messages by key, by unique id, by tag, and by physical offset. RocketMQ calls this QueryMessageProcessor.
 
-import { DAY_MS, RateLimitedWarning } from '../../../common/index.ts';
+import { DAY_MS, RateLimitedWarning, sumBy } from '../../../common/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { holdsOtherTopics, isRetryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { MAX_QUERY_BYTES } from '../../../store/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { messageAt } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'logger' | 'rights' | 'store'>;
 
-/** Our tools assume this limit if an answer names none. */
-const DEFAULT_LIMIT = 64;
 /** Clients take frames of 16 MiB. */
 const MAX_BODY_BYTES = 15 * 1024 * 1024;
 const READ = ['Sub', 'Get'] as const;
@@ -33,14 +32,16 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
   // An index in RocksDB is searched for a limited number of days. Gantry shortens a longer range to its most recent
   // days. RocketMQ returns nothing for such a range.
   const earliest = Math.min(end, context.clock.now()) - Math.max(1, config.maxRocksDBIndexQueryDays) * DAY_MS;
-  const begin = rows?.answersQueries ? Math.max(asked, earliest) : asked;
+  // Our own clients page through the messages, from the newest on.
+  const below = header.get('gantryBelow') === undefined ? undefined : header.long('gantryBelow');
+  const begin = rows?.answersQueries && below === undefined ? Math.max(asked, earliest) : asked;
   const lastKey = header.get('lastKey');
   const unique = header.bool('_UNIQUE_KEY_QUERY', false);
   const maxMessages = unique ? context.store.config.defaultQueryMaxNum : header.int('maxNum');
   const indexType = unique ? 'U' : header.get('indexType') || 'K';
   const caller = context.rights.callerOf(request);
   answerLater(request, async (responder) => {
-    const found = await context.store.queryMessage(topic, key, maxMessages, begin, end, indexType, lastKey);
+    const found = await context.store.queryMessage(topic, key, maxMessages, begin, end, indexType, lastKey, below);
     if (begin > asked && (await mayHaveOlder(context, begin))) {
       const days = `maxRocksDBIndexQueryDays=${config.maxRocksDBIndexQueryDays}`;
       warnings.warn(
@@ -53,21 +54,25 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
       decodeMessages(record).every((message) => context.rights.permitsMessage(caller, message, READ));
     const mayMix = caller !== undefined && (holdsOtherTopics(topic) || isRetryTopic(topic));
     const readable = mayMix ? found.records.filter(isReadable) : found.records;
+    const records = newestThatFit(readable);
+    const isCut = records.length < readable.length;
+    const isFull =
+      found.records.length >= Math.min(maxMessages, config.maxMsgsNumBatch) ||
+      sumBy(found.records, ({ length }) => length) > MAX_QUERY_BYTES;
+    const oldest = isCut ? records[0] : isFull ? found.records[0] : undefined;
+    const next = below === undefined ? {} : { gantryBelow: oldest ? decodeMessages(oldest)[0]!.physicalOffset : -1 };
     if (readable.length === 0) {
       // As in RocketMQ, the answer has these fields, and they are 0 whatever the index holds.
-      const ext = { indexLastUpdateTimestamp: 0, indexLastUpdatePhyoffset: 0 };
+      const ext = { ...next, indexLastUpdateTimestamp: 0, indexLastUpdatePhyoffset: 0 };
       responder.respond(ResponseCode.QUERY_NOT_FOUND, 'can not find message, maybe time range not correct', ext);
       return;
     }
     if (!mayMix) context.rights.expect(caller, RequestCode.QUERY_MESSAGE, topic, READ);
-    // Gantry's own field tells the limit of this broker, if the answer may have been truncated by it.
-    const limit = unique ? Math.min(maxMessages, config.maxMsgsNumBatch) : config.maxMsgsNumBatch;
-    const records = newestThatFit(readable);
-    const isCut = records.length < readable.length;
-    if (isCut) warnings.warn('size', `a look-up by key in ${topic} leaves out older messages, which exceed one frame`);
+    if (isCut && below === undefined) {
+      warnings.warn('size', `a look-up by key in ${topic} leaves out older messages, which exceed one frame`);
+    }
     const ext = {
-      ...(records.length >= Math.min(limit, DEFAULT_LIMIT) && { gantryLimit: limit }),
-      ...(isCut && { gantryLimit: records.length }),
+      ...next,
       indexLastUpdateTimestamp: found.indexLastUpdateTimestamp,
       indexLastUpdatePhyoffset: found.indexLastUpdatePhyoffset,
     };
@@ -78,7 +83,7 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
 /** `records` has the oldest first. */
 function newestThatFit(records: readonly Uint8Array[]): readonly Uint8Array[] {
   let first = records.length - 1;
-  let bytes = records[first]!.length;
+  let bytes = records[first]?.length ?? 0;
   while (first > 0 && bytes + records[first - 1]!.length <= MAX_BODY_BYTES) bytes += records[--first]!.length;
   return records.slice(first);
 }

@@ -72,14 +72,14 @@ export class BlockLoads {
   }
 
   /**
-   * Returns whether a reader may go to the page cache for these blocks now. Only those from `hotFrom` on are looked for
+   * Returns whether a reader may go to the page cache for these blocks now. Only those from `cachedFrom` on are looked for
    * there, since a miss makes the system fetch the block outside the disk's budget.
    */
-  areReady(blocks: readonly number[], hotFrom: number, verifiesHot: boolean): boolean {
+  areReady(blocks: readonly number[], cachedFrom: number, verifiesHot: boolean): boolean {
     this.#expire();
     for (const block of blocks) {
       if (this.#verified.has(block)) continue;
-      if (block < hotFrom || this.#loading.has(block)) return false;
+      if (block < cachedFrom || this.#loading.has(block)) return false;
       if (verifiesHot && !this.#verifyCached(block)) return false;
     }
     return true;
@@ -172,7 +172,7 @@ export class BlockLoads {
     const read = new RangeRead({ count: 1, positions: [block], sizes: [size] }, (_index, bytes, _view, at) => {
       if (guard.loaded?.(block, bytes.subarray(at, at + size)) === undefined) this.#verified.add(block);
     });
-    return reader.readCached({ fileAt: () => file, hotFrom: block }, read) && this.#verified.has(block);
+    return reader.readCached({ fileAt: () => file, cachedFrom: block }, read) && this.#verified.has(block);
   }
 
   /** Begins a load of at most `maxBytes`. */

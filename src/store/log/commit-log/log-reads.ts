@@ -76,8 +76,8 @@ export class LogReads {
     this.#blocks = new BlockLoads({ clock, lane: reads, reader: this.#reader, log, reads: this, readsAhead });
   }
 
-  /** Bytes from here on are hot: this process wrote them recently, so they have not come from the disk. */
-  get hotFrom(): number {
+  /** This process has written the bytes from here on recently, so they are looked for in the page cache first. */
+  get cachedFrom(): number {
     const log = this.#log;
     return Math.max(log.ownFrom, log.committed - this.#inMemoryBytes());
   }
@@ -97,17 +97,11 @@ export class LogReads {
     return this.#log.chunkAt(offset);
   }
 
-  /**
-   * Works like `RangeReader.read`, for a consumer's records, and follows read-plan.ts. Returns whether any
-   * bytes may have come from the disk.
-   */
-  *records(read: RangeRead): Steps<boolean> {
+  /** Works like `RangeReader.read`, for a consumer's records, and follows read-plan.ts. */
+  *records(read: RangeRead): Steps {
     if (this.#reader.isTurnSpent) yield* this.#reader.nextTurn();
     const facts = this.#factsOf(read, false);
-    const { blockingReads } = this.#reader;
-    if (this.#readCached(read, planRead(facts))) return this.#reader.blockingReads > blockingReads;
-    yield* this.#readFromDisk(read, facts);
-    return true;
+    if (!this.#readCached(read, planRead(facts))) yield* this.#readFromDisk(read, facts);
   }
 
   /**
@@ -130,14 +124,14 @@ export class LogReads {
   #factsOf(read: RangeRead, needsChecksums: boolean): ReadFacts {
     const { meanBytes, meanGapBytes } = spacingOf(read);
     const position = read.ranges.positions[read.next]!;
-    const isHot = position >= this.hotFrom;
+    const isHot = position >= this.cachedFrom;
     return { meanBytes, meanGapBytes, isHot, needsChecksums, isCrowded: this.#blocks.isCrowded(position) };
   }
 
   /** Does the part of `read` that needs no wait. Returns whether that was all. */
   #readCached(read: RangeRead, { verifies }: ReadPlan): boolean {
     const loads = this.#blocks;
-    if (verifies !== 'none' && !loads.areReady(loads.blocksOf(read), this.hotFrom, verifies === 'all')) return false;
+    if (verifies !== 'none' && !loads.areReady(loads.blocksOf(read), this.cachedFrom, verifies === 'all')) return false;
     if (this.#reader.readCached(this, read)) return true;
     if (this.#reader.seesPageCache) for (const block of loads.blocksOf(read)) loads.forget(block);
     return false;
@@ -178,14 +172,14 @@ export class LogReads {
       return target.set(chunk.bytes.subarray(from, from + length));
     }
     const file = this.fileAt(offset);
-    yield* this.#reader.readOne(file, offset - file.base, length, target, offset >= this.hotFrom);
+    yield* this.#reader.readOne(file, offset - file.base, length, target, offset >= this.cachedFrom);
   }
 
   /** Works like `range`, if the page cache has the bytes. Returns whether it has. */
   rangeAtOnce(offset: number, length: number, target: Uint8Array): boolean {
     if (this.#reader.isTurnSpent || this.#log.chunkAt(offset) !== undefined) return false;
     const file = this.fileAt(offset);
-    return this.#reader.readOneCached(file.openHandle, offset - file.base, length, target, offset >= this.hotFrom);
+    return this.#reader.readOneCached(file.openHandle, offset - file.base, length, target, offset >= this.cachedFrom);
   }
 
   /**

@@ -39,7 +39,7 @@ export interface RangeSource {
   fileAt(position: number): SegmentFile;
   chunkAt?(position: number): Chunk | undefined;
   /** The bytes from this position on were written recently. */
-  readonly hotFrom?: number;
+  readonly cachedFrom?: number;
 }
 
 /** Gets a range, which lies at `at` in `bytes` and `view`. They are valid only during the call. */
@@ -112,8 +112,6 @@ interface Batch {
 }
 
 export class RangeReader {
-  /** Counts the reads on the loop that may have gone to the disk unnoticed (known-pages.ts). */
-  blockingReads = 0;
   readonly #known: KnownPages;
   readonly #lane: ReadScheduler;
   readonly #clock: Clock;
@@ -205,28 +203,24 @@ export class RangeReader {
     const batch = nextBatch(source, read, MERGE_BYTES.cached);
     const handle = batch.file.openHandle;
     if (handle === undefined) return false;
-    const hotFrom = (source.hotFrom ?? Number.POSITIVE_INFINITY) - batch.file.base;
+    const cachedFrom = (source.cachedFrom ?? Number.POSITIVE_INFINITY) - batch.file.base;
     let got: number;
     if (batch.direct !== undefined) {
-      got = this.#gather(handle, batch.spans, batch.direct, read.at, hotFrom);
+      got = this.#gather(handle, batch.spans, batch.direct, read.at, cachedFrom);
       read.advance(got);
     } else {
       this.#scratch ??= withView(new Uint8Array(BATCH_BYTES));
-      got = this.#gather(handle, batch.spans, this.#scratch.bytes, 0, hotFrom);
+      got = this.#gather(handle, batch.spans, this.#scratch.bytes, 0, cachedFrom);
       read.takeSpans(batch, this.#scratch.bytes, this.#scratch.view, got);
     }
     return got === batch.bytes;
   }
 
-  /** Reads spans on the loop, up to the first miss. `hotFrom` counts from the start of the file. */
-  #gather(handle: FileHandle, spans: readonly number[], target: Uint8Array, at: number, hotFrom: number): number {
-    let got: number;
-    if (!handle.refusesCachedReads()) {
-      got = gatherCached(handle, spans, target, at);
-    } else {
-      got = this.#known.gather(handle, spans, target, at, hotFrom);
-      if (got > 0) this.blockingReads++;
-    }
+  /** Reads spans on the loop, up to the first miss. `cachedFrom` counts from the start of the file. */
+  #gather(handle: FileHandle, spans: readonly number[], target: Uint8Array, at: number, cachedFrom: number): number {
+    const got = handle.refusesCachedReads()
+      ? this.#known.gather(handle, spans, target, at, cachedFrom)
+      : gatherCached(handle, spans, target, at);
     this.#spend(got, spans.length / 2);
     return got;
   }
