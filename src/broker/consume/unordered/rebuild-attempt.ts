@@ -26,7 +26,7 @@ import {
 } from '../../../common/index.ts';
 import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic, isReviveTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
-import { isDeletedRetry } from '../../base/deleted-retries.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import { deleteKeys } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
@@ -217,7 +217,7 @@ export class RebuildAttempt {
         key: recalled,
         slotMs: Number(properties.get(PropertyName.TIMER_OUT_MS)),
       });
-    if (isDeletedRetry(store, realTopic, physicalOffset)) return;
+    if (isOfDeletedTopic(store, realTopic, physicalOffset)) return;
     const entry = delayedEntryOf(this.#deps, record);
     if (entry === undefined || !this.covers(entry.queue.group) || this.#isRecalled(realTopic, entry.retry)) return;
     const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);

@@ -10,7 +10,7 @@ import {
   TIMER_TOPIC,
   TRANS_CHECK_MAX_TIME_TOPIC,
 } from '../../../protocol/index.ts';
-import { isDeletedRetry } from '../../base/deleted-retries.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { type GroupSource, groupSnapshots } from '../diagnosis/group-snapshots.ts';
@@ -125,7 +125,7 @@ async function hasOnlyDeletedRetries(
   batches: AsyncIterable<StoredMessage[]>,
 ): Promise<boolean> {
   const isDeleted = ({ physicalOffset, properties }: StoredMessage): boolean =>
-    isDeletedRetry(store, properties.get(PropertyName.REAL_TOPIC) ?? '', physicalOffset);
+    isOfDeletedTopic(store, properties.get(PropertyName.REAL_TOPIC) ?? '', physicalOffset);
   let count = 0;
   try {
     for await (const batch of batches) {

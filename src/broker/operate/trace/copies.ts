@@ -135,8 +135,7 @@ export class Search {
     const take = (records: readonly StoredMessage[]): void => {
       for (const copy of records.map((record) => copyIn(record, topic))) {
         const isWanted = topic === undefined ? !isInternalTopic(copy.sentTo) : copy.sentTo === topic;
-        // A message that waits for its time outlasts the deletion of its topic.
-        const isKept = copy.physicalOffset >= store.deletedBelow(copy.sentTo) || awaitsItsTime(this.#context, copy);
+        const isKept = copy.physicalOffset >= store.deletedBelow(copy.sentTo);
         // The members of a batch share their record.
         if (isWanted && isKept) found.set(`${copy.physicalOffset} ${copy.queueOffset}`, copy);
       }

@@ -28,6 +28,12 @@ export class CancelledMessages extends EntryTable {
     });
   }
 
+  /** Returns the queue offsets of a level's cancelled messages. */
+  offsetsAt(level: number): Set<number> {
+    const ofLevel = [...this.keys()].filter((key) => key.startsWith(`${level} `));
+    return new Set(ofLevel.map((key) => Number(key.split(' ')[1])));
+  }
+
   /** @throws GantryError RESPONSE if the table is full. */
   add(message: Named, dueMs: number): void {
     const now = this.deps.clock.now();

@@ -7,7 +7,7 @@ import { isDeliverableTopicName, isHalfTopic } from '../../../protocol/index.ts'
 import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
 import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
-import { isDeletedRetry } from '../../base/deleted-retries.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { copyOf, parseJavaInt, toPutRequest } from '../../base/internal-put.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
@@ -58,8 +58,8 @@ export class DelayDelivery {
       const place = `topic "${topic}", queue ${message.properties.get(PropertyName.REAL_QID)}`;
       return this.#discard(message, topic, `${name} is set aside: it belongs into ${place}`);
     }
-    if (isDeletedRetry(this.#deps.store, topic, message.physicalOffset)) {
-      this.#warnings.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
+    if (isOfDeletedTopic(this.#deps.store, topic, message.physicalOffset)) {
+      this.#warnings.warn('deleted', `${name} is dropped: its topic ${topic} was deleted since`);
       return DROPPED;
     }
     // A slave that acts as master sends the message to another broker, and so needs no topic of its own.

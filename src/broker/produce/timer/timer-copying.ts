@@ -7,7 +7,7 @@ import { GantryError, getOrCreate, TimeSlice, waitFor } from '../../../common/in
 import { PropertyBytes } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { TIMER_UNIT_BYTES, TimerMagic, type TimerUnit } from '../../../store/index.ts';
-import { isDeletedRetry } from '../../base/deleted-retries.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { maxPropertiesBytes } from '../../base/internal-put.ts';
 import { DueUnits } from './due-units.ts';
 import { type Fetched, RecordFetch } from './record-fetch.ts';
@@ -165,11 +165,10 @@ export class TimerCopying {
       counts.push(['', 0]);
       return DROPPED;
     }
-    // A copy would lie after the deletion, and so look like a retry for the new topic of that name.
-    const isDeleted = !message.isCancellation && isDeletedRetry(state.store, realTopic.name, offset);
+    const isDeleted = !message.isCancellation && isOfDeletedTopic(state.store, realTopic.name, offset);
     const keepsRow = isRow && !isDeleted && properties.bytes() + LABEL_BYTES <= maxPropertiesBytes(state.store);
     counts.push([realTopic.name, keepsRow ? 0 : countOf(message)]);
-    return isDeleted ? DROPPED : delivery.deliver(message, keepsRow ? undefined : String(state.writeMs), true);
+    return delivery.deliver(message, keepsRow ? undefined : String(state.writeMs), true);
   }
 
   /**

@@ -5,7 +5,7 @@ import { copyBytes } from '../../../common/index.ts';
 import { type NameBytes, nameBytes, PropertyBytes, PropertyName, reviveTopic } from '../../../message/index.ts';
 import { isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../../../store/index.ts';
-import { isDeletedRetry } from '../../base/deleted-retries.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { maxPropertiesBytes } from '../../base/internal-put.ts';
 import { prepareTopic, readableQueue } from '../../state/topic/destination.ts';
 import type { TimerRecord } from './timer-record.ts';
@@ -84,17 +84,17 @@ export class TimerDelivery {
     request.topic = TIMER_TOPIC;
     request.topicBytes = this.#timerTopic;
     request.queueId = record.queueId;
+    if (!message.isCancellation && isOfDeletedTopic(state.store, realTopic.name, record.physicalOffset)) {
+      state.warnings.warn(
+        'deleted',
+        `a timed message is dropped, because its topic ${realTopic.name} was deleted since`,
+      );
+      return DROPPED;
+    }
     if (!roll) {
       if (!realTopic.isGood || !hasQueue(message)) {
         const queue = message.properties.get(REAL_QID) ?? '';
         state.setAside(message, `its real topic is ${realTopic.name}, queue ${queue}`);
-        return DROPPED;
-      }
-      if (isDeletedRetry(state.store, realTopic.name, record.physicalOffset)) {
-        state.warnings.warn(
-          'deleted',
-          `a retry for ${realTopic.name} is dropped, because that topic was deleted since`,
-        );
         return DROPPED;
       }
       if (!this.#address(message)) return RETRY;

@@ -3,7 +3,7 @@
 
 import { getOrCreate, sumBy } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
-import { isDeletedRetry } from '../../base/deleted-retries.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import type { SlotDependencies } from './slot-delivery.ts';
 import { type TopicChoice, undeliveredMessages } from './undelivered-messages.ts';
 
@@ -49,7 +49,7 @@ export async function waitingCounts(
       const isForQueue = queueIds?.has(properties.get(PropertyName.REAL_QID) ?? '') ?? true;
       if (id !== undefined) {
         if (!waiting.delete(key)) cancelled.add(key);
-      } else if (isForQueue && !cancelled.has(key) && !isDeletedRetry(store, topic, physicalOffset)) {
+      } else if (isForQueue && !cancelled.has(key) && !isOfDeletedTopic(store, topic, physicalOffset)) {
         const ofTopic = getOrCreate(counts, topic, () => ({ count: 0, lastDueMs: 0 }));
         getOrCreate(waiting, key, () => ({ ofTopic, dueMs, count: 0 })).count++;
       }

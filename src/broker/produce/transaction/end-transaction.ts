@@ -21,6 +21,7 @@ import {
 import { TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { isStored, PutMessageStatus, PutResult, trustedRequest } from '../../../store/index.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { ConnectionAnswersPool } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
@@ -157,6 +158,7 @@ export class EndTransactionProcessor {
     const queueId = this.#queueId(table);
     const origin = this.#topics.topicOf(bytes, table.valueStart(topic), table.valueEnd(topic));
     if (queueId < 0 || queueId >= (origin.config?.readQueueNums ?? 0) || origin.name === TRANS_HALF_TOPIC) return false;
+    if (isOfDeletedTopic(store, origin.name, commitLogOffset)) return false;
     if (rights.knowsUsers && !rights.mayPublish(rights.callerOf(request), origin.name)) return false;
     const halfQueueId = record.queueId;
     const queue = transactions.queue(halfQueueId);

@@ -126,6 +126,7 @@ export class RowTransactions {
       const row = this.#rows.open.get(offset);
       if (half?.topic !== ROCKSDB_TRANS_HALF_TOPIC) await this.#setAside(offset);
       else if (this.#ended.has(offset)) this.noteEnd(half);
+      else if (row !== undefined && this.#check.endsUnasked(half)) this.end(half);
       else if (row !== undefined) this.#copy(half, row.checks);
     }
   }
@@ -247,7 +248,7 @@ export class RowTransactions {
     const row = this.#rows.open.get(physicalOffset);
     if (row === undefined) return;
     if (this.#ended.has(physicalOffset)) return void this.noteEnd(half);
-    if (this.#check.endsAsRepeat(half)) return this.end(half);
+    if (this.#check.endsUnasked(half)) return this.end(half);
     const verdict = this.#check.verdictOn(half, row.checks, this.#askedMs.get(physicalOffset) ?? 0);
     if (verdict.action !== 'wait') this.#seenUpTo = Math.max(this.#seenUpTo, physicalOffset);
     if (verdict.action === 'park') {

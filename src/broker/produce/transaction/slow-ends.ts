@@ -6,6 +6,7 @@ import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../..
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { isLost, isStored, PutMessageStatus, type PutResult, putStatusName } from '../../../store/index.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { putInternal } from '../../base/internal-put.ts';
 import { namesOtherMessage } from '../../base/message-identity.ts';
 import { answerLater, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
@@ -138,13 +139,16 @@ export class SlowEnds {
   }
 
   #refusalOf(half: StoredMessage | undefined, end: End): { code: number; remark: string } | undefined {
-    const { config, clock, rights } = this.#context;
+    const { config, clock, rights, store } = this.#context;
     if (half === undefined) {
       return { code: ResponseCode.SYSTEM_ERROR, remark: NOT_FOUND };
     }
     const topic = half.properties.get(PropertyName.REAL_TOPIC) ?? half.topic;
     const denial = end.caller && rights.refusalOfEnd(end.caller, topic, end.fromOperator);
     if (denial !== undefined) return { code: ResponseCode.NO_PERMISSION, remark: denial };
+    if (end.commit && isOfDeletedTopic(store, topic, half.physicalOffset)) {
+      return { code: ResponseCode.TOPIC_NOT_EXIST, remark: `the topic ${topic} was deleted with this message` };
+    }
     const { transactionTimeOut } = config;
     const immunity = end.fromCheck ? undefined : immunityOf(half, transactionTimeOut);
     if (immunity !== undefined && clock.now() - half.bornTimestamp > Math.max(immunity, transactionTimeOut)) {

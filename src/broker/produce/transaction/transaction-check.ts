@@ -2,7 +2,7 @@
 //
 // A round first reads all new records of ended transactions. Then it goes through the half messages in order:
 // - ended: skip it
-// - a repeat of a committed message, if send de-duplication is on: end it
+// - of a topic that was deleted since, or a repeat of a committed message if send de-duplication is on: end it
 // - unreadable: log it, count it and go on
 // - beyond a limit that the user has written (fileReservedTime, transactionCheckMax), or without a producer group: park
 //   it, which means that it is moved to TRANS_CHECK_MAX_TIME_TOPIC and never checked again
@@ -42,6 +42,7 @@ import {
   PutResult,
   putStatusName,
 } from '../../../store/index.ts';
+import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { copyOf, type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { ProducerManager } from '../../state/client/producer-manager.ts';
@@ -196,7 +197,7 @@ export class TransactionCheck {
   }
 
   async #checkKept(queue: HalfQueue): Promise<void> {
-    const { clock, isGiven } = this.#deps;
+    const { clock, isGiven, store } = this.#deps;
     const slice = new TimeSlice(clock);
     // Copies lengthen the queue themselves. With a fixed span, many kept messages would be copied in every round.
     const span = KEPT_SPAN + 2 * (queue.kept.size - 1);
@@ -210,7 +211,8 @@ export class TransactionCheck {
       const mayBeTooOld = now >= kept.endMs || (kept.endMs === Infinity && isGiven('fileReservedTime'));
       const due = now >= kept.dueMs && (mayBeTooOld || this.#hasProducer(kept.group, kept.topic));
       // With de-duplication, a repeat of the half message may have been committed since the last round.
-      if (!due && !away && this.deduplication === undefined) continue;
+      const mayHaveEnded = this.deduplication !== undefined || store.deletedBelow(kept.topic ?? '') > 0;
+      if (!due && !away && !mayHaveEnded) continue;
       const [half] = await this.#read(queue, kept.offset, 1);
       if (half?.queueOffset !== kept.offset) this.#lost(queue, kept.offset, kept.offset + 1);
       else if (!queue.take(kept.offset)) this.#decide(queue, half, away);
@@ -259,7 +261,7 @@ export class TransactionCheck {
     if (this.#endedBefore(queue, half)) return true;
     const offset = half.queueOffset;
     // If another copy has ended, a failover has lost the record which says that this one was replaced.
-    if (this.#deps.outcomes.of(half) !== undefined || this.endsAsRepeat(half)) {
+    if (this.#deps.outcomes.of(half) !== undefined || this.endsUnasked(half)) {
       queue.forget(offset);
       this.#deps.ops.add(queue.queueId, offset);
       return true;
@@ -275,15 +277,20 @@ export class TransactionCheck {
   }
 
   /**
-   * Returns whether an open half message repeats a message that is already in its topic. The caller must then record its
-   * end. A client leaves such a half message behind when it repeats a send whose response was lost. A check of that half
-   * message could be answered after de-duplication has forgotten the first, and would then deliver the message twice.
+   * Returns whether an open half message needs no answer from its producer. The caller must then record its end.
+   *
+   * That is so if its topic was deleted, or if it repeats a message that is already in its topic. A client leaves such a
+   * half message behind when it repeats a send whose response was lost. A check of that half message could be answered
+   * after de-duplication has forgotten the first, and would then deliver the message twice.
    */
-  endsAsRepeat(half: StoredMessage): boolean {
-    const { metrics, outcomes } = this.#deps;
-    const topic = this.deduplication && originOf(half)?.topic;
-    if (topic === undefined || this.deduplication?.isRepeat(topic, half) !== true) return false;
-    outcomes.set(half, { commit: true, by: 'repeat' });
+  endsUnasked(half: StoredMessage): boolean {
+    const { metrics, outcomes, store } = this.#deps;
+    const topic = originOf(half)?.topic;
+    if (topic === undefined) return false;
+    if (!isOfDeletedTopic(store, topic, half.physicalOffset)) {
+      if (this.deduplication?.isRepeat(topic, half) !== true) return false;
+      outcomes.set(half, { commit: true, by: 'repeat' });
+    }
     metrics.add(topic, -1);
     return true;
   }

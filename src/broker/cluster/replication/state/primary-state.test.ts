@@ -497,7 +497,7 @@ test('a slave leaves the expiry of a lite topic to its master, which may have ne
   assert.deepEqual(lifecycle.queuesOf('Chats'), []);
 });
 
-test('as in RocketMQ, messages that wait for their time or commit outlast the deletion of their topic', async (t) => {
+test('messages that wait for their time or commit are deleted with their topic', async (t) => {
   const pair = new Pair(t);
   const [master, slave] = await pair.start();
   const commitLogOffset = master.internals.store.watermarks.wrote;
@@ -509,26 +509,17 @@ test('as in RocketMQ, messages that wait for their time or commit outlast the de
   await pair.createTopic(master, TOPIC);
   assert.equal(stored(master), 0);
 
+  for (const properties of [{ DELAY: '1' }, { TIMER_DELAY_SEC: '1801' }]) await pair.send(master, TOPIC, 1, properties);
+  await pair.current(master, slave);
+
   await master.stop();
   pair.group.aheadMs += HOUR_MS;
   const next = await pair.promote(master, slave);
   const end = { producerGroup: 'P', tranStateTableOffset: 0, commitLogOffset, fromTransactionCheck: true };
-  await pair.must(next, 'END_TRANSACTION', { ...end, commitOrRollback: 8 });
-  await pair.group.until(() => stored(next) === 3);
-});
-
-test('a late delivery into a deleted topic does not make a restarted slave restore the topic', async (t) => {
-  const pair = new Pair(t);
-  const [master, slave] = await pair.start();
-  await pair.send(master, TOPIC, 1, { TIMER_DELAY_SEC: '1800' });
-  await pair.must(master, 'DELETE_TOPIC_IN_BROKER', { topic: TOPIC });
-  await pair.current(master, slave);
-  pair.group.aheadMs += HOUR_MS;
-  await pair.group.until(() => stored(slave) === 1);
-  await pair.current(master, slave);
-  pair.group.aheadMs += HOUR_MS;
-  await pair.current(master, slave);
-  assert.equal((await pair.promote(master, slave)).internals.topics.has(TOPIC), false);
+  const commit = await pair.group.ask(next, RequestCode.END_TRANSACTION, { ...end, commitOrRollback: 8 }, '');
+  assert.match(commit.remark!, /was deleted with this message/);
+  await pair.group.until(() => next.internals.timer.metrics.count(TOPIC) === 0 && stored(next) >= 2);
+  assert.equal(stored(next), 2);
 });
 
 for (const [what, properties] of Object.entries<Record<string, string>>({
@@ -555,10 +546,11 @@ for (const [what, properties] of Object.entries<Record<string, string>>({
     await pair.send(master, 'SentPlain', 1);
     await sendWaiting('SentWaiting');
     const commit = { producerGroup: 'P', fromTransactionCheck: true, commitOrRollback: 8 };
-    if (what === 'commit') for (const end of ends) await pair.must(master, 'END_TRANSACTION', { ...end, ...commit });
+    if (what === 'commit')
+      for (const end of ends) await pair.group.ask(master, RequestCode.END_TRANSACTION, { ...end, ...commit }, '');
     else pair.group.aheadMs += HOUR_MS;
     master.internals.schedule.start();
-    await pair.group.until(() => names.map((topic) => stored(slave, topic)).join() === '1,2,2');
+    await pair.group.until(() => names.map((topic) => stored(slave, topic)).join() === '0,1,1');
     const { topics } = (await pair.promote(master, slave)).internals;
     assert.deepEqual(
       names.filter((topic) => topics.has(topic)),
