@@ -36,9 +36,9 @@ test('a change is written in place into a writable file that is mounted by itsel
     tables: [],
     blackList: '',
   });
-  assert.equal(config.mayFileBeReset, true);
+  assert.equal(config.hasMountedFile, true);
   for (const hours of [168, 9]) {
-    config.change(Buffer.from(`fileReservedTime=${hours}`), 'a test', 1);
+    assert.match(config.change(Buffer.from(`fileReservedTime=${hours}`), 'a test', 1).remark!, /change its source too/);
     assert.equal(fs.readFileSync(path, 'utf8'), `fileReservedTime=${hours}\n`);
     assert.equal(fs.statSync(path).ino, ino);
   }

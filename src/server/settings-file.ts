@@ -34,13 +34,11 @@ export function readSettingsFile(path: string, mountInfo?: string): SettingsFile
     const content = decodeProperties(readFileSync(path));
     // A pipe, as in `-c <(…)`, has no real path.
     const isMounted = isMountPoint(attempt(() => realpathSync(path)) ?? path, mountInfo);
-    const mayBeReset = isMounted && process.env['GANTRY_CONFIG_TEMPORARY'] === 'auto' && isWritable(path);
     return {
       path,
       ...content,
       expandHome,
       ...(isMounted && { isMounted }),
-      ...(mayBeReset && { mayBeReset }),
       ...(isTemporary(path, isMounted) && { isTemporary: true }),
     };
   } catch (error) {

@@ -147,14 +147,14 @@ export class RuntimeConfig {
     return this.#options.settings.file?.isTemporary === true;
   }
 
-  /** Whether a deployment may undo the changes that are saved in the file. */
-  get mayFileBeReset(): boolean {
-    return this.#options.settings.file?.mayBeReset === true;
+  /** Whether changes are written into a file that is mounted by itself. */
+  get hasMountedFile(): boolean {
+    return this.#options.settings.file?.isMounted === true && !this.mayLoseChanges;
   }
 
   /** Whether the next start may find a change only in the store. */
   get mayLoseChanges(): boolean {
-    return !this.hasOwnFile || this.hasTemporaryFile || this.mayFileBeReset;
+    return !this.hasOwnFile || this.hasTemporaryFile;
   }
 
   /** Does the same as `change`, and returns the names of the settings. */
@@ -232,6 +232,9 @@ export class RuntimeConfig {
       plan.remark ?? [],
       isNewPort ? 'listenPort is advertised at once, but the broker goes on listening on its present port' : [],
       remarkOnPassing(passing, 'broker', settings.file),
+      this.hasMountedFile && changes.length > 0
+        ? `saved in the mounted file ${settings.file!.path}; if a deployment writes that file again, change its source too`
+        : [],
       from === FROM_STORE ? [] : changes.filter(isKept).flatMap((change) => this.#remarkOnSource(change)),
       otherLimits([settings], Object.keys(values)),
     ]

@@ -24,8 +24,6 @@ export interface SettingsFile {
   readonly isTemporary?: boolean;
   /** Whether the file is mounted by itself. It can't be renamed then, so changes are written in place. */
   readonly isMounted?: boolean;
-  /** Whether changes are saved in the file, but a deployment may put its original text back. */
-  readonly mayBeReset?: boolean;
   /** Replaces a ~ at the start of a path with the home folder. */
   readonly expandHome?: (path: string) => string;
 }

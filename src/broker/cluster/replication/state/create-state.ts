@@ -59,7 +59,6 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
       return `${stat?.id}-${stat?.bornMs ?? 0}`;
     },
     isMember: () => !isMaster() || isConfirmedByOthers(store.config),
-    hasReplicas: () => state.hasReplicas(),
   });
   const backupOnly = (name: string, list: NonNullable<StateKind['files']>): StateKind => {
     return { name, title: name, needsLog: false, files: list };

@@ -12,7 +12,7 @@ function start(saved: Map<string, JsonObject>, copyId: string | undefined, inFil
 /** Starts a broker whose file has `inFile`, makes the given changes, and returns the value in force. */
 function startWith(
   saved: Map<string, JsonObject>,
-  { mayFileBeReset = false, ...given }: Partial<SettingDependencies> & { mayFileBeReset?: boolean },
+  { file, ...given }: Partial<SettingDependencies> & { file?: 'mounted' | 'temporary' },
   inFile: string | undefined,
   ...changes: string[]
 ) {
@@ -24,8 +24,8 @@ function startWith(
   };
   const settings = {
     hasOwnFile: true,
-    mayFileBeReset,
-    mayLoseChanges: mayFileBeReset,
+    hasMountedFile: file === 'mounted',
+    mayLoseChanges: file === 'temporary',
     knows: () => true,
     value: () => value ?? 'the default',
     isGiven: () => value !== undefined,
@@ -46,7 +46,6 @@ function startWith(
     isMember: () => false,
     copyId: () => undefined,
     folderId: () => 'original',
-    hasReplicas: () => true,
   };
   new SettingKind({ ...around, settings, table, ...given } as unknown as SettingDependencies).restore();
   for (const change of changes) set(change);
@@ -65,26 +64,34 @@ test('an edit of the file is not undone, neither in the original nor after a res
   const saved = new Map<string, JsonObject>();
   start(saved, undefined, '1', '2');
   assert.equal(start(saved, undefined, '1'), '1');
-  assert.equal(start(saved, 'copy', '7'), '7');
-  assert.equal(start(saved, 'copy', '1'), '2');
   assert.equal(start(saved, 'copy', '1'), '1');
+  start(saved, 'copy', '1', '3');
+  assert.equal(start(new Map(saved), 'second copy', '7'), '7');
+  assert.equal(start(saved, 'second copy', '1'), '3');
+  assert.equal(start(saved, 'second copy', '1'), '1');
 });
 
-test('a change outlasts a deployment that writes a mounted file again, until that file names another value', () => {
+test('a change outlasts a temporary file, until that file names another value', () => {
   const saved = new Map<string, JsonObject>();
-  const mounted = (inFile: string, ...changes: string[]) =>
-    startWith(saved, { mayFileBeReset: true }, inFile, ...changes);
-  mounted('1', '2');
-  assert.equal(mounted('2'), '2');
-  assert.equal(mounted('1'), '2');
-  mounted('2', '3');
-  assert.deepEqual([mounted('1'), mounted('7'), mounted('1')], ['3', '7', '1']);
+  const from = (inFile: string, ...changes: string[]) => startWith(saved, { file: 'temporary' }, inFile, ...changes);
+  from('1', '2');
+  assert.equal(from('1', '3'), '3');
+  assert.deepEqual([from('1'), from('7'), from('1')], ['3', '7', '1']);
 });
 
-test('a default that was set stays written after a deployment has put the mounted file back', () => {
+test('a mounted file wins when it is edited or deployed again, also over a change of 0.11.0', () => {
   const saved = new Map<string, JsonObject>();
-  startWith(saved, { mayFileBeReset: true }, undefined, 'the default');
-  assert.equal(startWith(saved, { mayFileBeReset: true }, undefined), 'the default');
+  startWith(saved, { file: 'mounted' }, '168', '24');
+  assert.equal(startWith(saved, { file: 'mounted' }, '168'), '168');
+  const old = { value: '24', atMs: 1, atStart: '168', wasGiven: true, original: '168', inGroup: false, isKept: true };
+  assert.equal(startWith(new Map([[KEY, old]]), { file: 'mounted' }, '168'), '168');
+  assert.equal(startWith(new Map([[KEY, old]]), { file: 'temporary' }, '168'), '24');
+});
+
+test('a default that was set stays written after a temporary file is replaced', () => {
+  const saved = new Map<string, JsonObject>();
+  startWith(saved, { file: 'temporary' }, undefined, 'the default');
+  assert.equal(startWith(saved, { file: 'temporary' }, undefined), 'the default');
 });
 
 test('a former master saves an adopted value that a failed request has already put in force', () => {
@@ -103,7 +110,8 @@ test('a former master saves an adopted value that a failed request has already p
     clock: new FakeClock(),
     ...onlyLogging(silentLogger),
     isMaster: () => true,
-    hasReplicas: () => true,
+    folderId: () => 'original',
+    copyId: () => undefined,
   };
   const kind = new SettingKind({ ...around, settings, table } as unknown as SettingDependencies);
   listener({ key: KEY, value: '2' });

@@ -1,18 +1,16 @@
 // Live settings that a request has changed, as primary state (config/gantrySettings.json). A member adopts each change
 // once, and saves it in its own file like any other. So an operator who edits that file later is not overruled.
 //
-// A restored broker, and one without a file of its own (`inGroup` or `isKept`) or with a temporary one (`isKept`), sets
-// a saved value again at a start, if it starts with the value `atStart`. Unless it is restored, it does not if
-// `wasGiven` is false and the start names the setting. A restored broker also does so if it starts with `original`, the
-// value before the first change. It then notes its store's identity in `restoredIn`, so that a later edit of its file
-// is not undone. While a change is in force on a broker that is no slave and takes part in no elections, `savedFor`
-// identifies the store's folder. A member that starts in another folder counts as restored, once.
+// One rule decides between the file and the store. An entry records what a start reads after the change (`atStart` and
+// `wasGiven`): the new value if the file has got it, and otherwise the old one. A start makes the change again only if it
+// still reads that. If not, the file has been edited or deployed again, and wins for good (`isKept` turns false).
 //
-// A writable file that is mounted into the image receives each change, but a deployment may write its original text
-// again. So the change is `isKept` too, and `atStart` stays the value that the file had before the broker wrote to it.
+// That record describes the file of one store, `savedFor`. A store that was restored or copied may come with the file
+// from before the first change, so at its first start `original` counts too.
 //
 // A setting that was unset has `isUnset`, and its default as `value`. Gantry 0.11.0 takes that for a change to the default.
 
+import { isDeepStrictEqual } from 'node:util';
 import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/index.ts';
 import {
   type BaseDependencies,
@@ -39,8 +37,6 @@ export interface SettingDependencies extends BaseDependencies {
   folderId(): string;
   /** Whether this broker is a slave, or takes part in elections. */
   isMember(): boolean;
-  /** Whether this broker is a master that has, or should have, replicas. */
-  hasReplicas(): boolean;
 }
 
 /** A setting that is absent and one that is named with its default have the same value. */
@@ -109,58 +105,50 @@ export class SettingKind implements StateKind {
     });
   }
 
-  /**
-   * Makes the changes again that this start has lost: in a store that was restored or copied, and on a broker
-   * whose file does not keep them. A setting that has another value than at the last start, or was absent then and is
-   * named now, stays as it is.
-   */
+  /** Makes the changes again that this start has lost, and names those that its settings overrule. */
   restore(): void {
-    const { isMember, logger, settings, table } = this.#deps;
-    const copyId = this.#deps.copyId();
-    const folderId = this.#deps.folderId();
-    const keys = [...table.keys()].filter((key) => this.#isUsable(key));
-    for (const key of keys) {
-      const entry = table.entry(key)!;
-      // Each copy makes a change only once, because its file keeps it. A copy of that copy may have another file.
-      const isNewCopy = copyId !== undefined && (entry['restoredIn'] !== copyId || !settings.hasOwnFile);
-      const isRestored = isNewCopy || (isMember() && (entry['savedFor'] ?? folderId) !== folderId);
-      const isLost = isRestored || entry['isKept'] === true || (!settings.hasOwnFile && entry['inGroup'] === true);
-      // The file of a restored broker may be the original one, which has none of the saved changes.
-      const bases = [readText(entry, 'atStart'), isRestored ? readText(entry, 'original') : undefined];
-      if (!isLost) continue;
+    const { copyId, isMember, logger, settings, table } = this.#deps;
+    for (const key of [...table.keys()].filter((one) => this.#isUsable(one))) {
+      const entry = this.#converted(key, table.entry(key)!);
       const saved = wantedBy(entry);
-      const { isGiven, value: configured } = this.#configured(key);
-      const isNewlyGiven = isGiven && entry['wasGiven'] === false && !isRestored;
-      const differs = saved.value !== configured || (saved.isUnset && isGiven);
-      if (settings.mayFileBeReset && this.#isInForce(key, saved) && !isRestored) continue;
-      if (isNewlyGiven || !bases.includes(configured)) {
-        if (differs) {
-          logger.info(
-            `${key}=${configured} is configured, so the saved ${saved.isUnset ? 'unset' : `value ${saved.value}`} is not used`,
+      const { isGiven, value } = this.#configured(key);
+      const isCopy = entry['savedFor'] !== this.#storeId && (copyId() !== undefined || isMember());
+      // A program's value is no part of the file from which an unset has removed the setting.
+      const isPassedAgain = saved.isUnset && !settings.mayLoseChanges;
+      const isAsRecorded = value === entry['atStart'] && isGiven === entry['wasGiven'] && !isPassedAgain;
+      const applies = entry['isKept'] === true && (isAsRecorded || (isCopy && value === entry['original']));
+      const differs = !this.#isInForce(key, saved);
+      const source = `${value} (${settings.origin(key)})`;
+      if (applies && differs) {
+        if (isGiven) {
+          logger.warn(
+            `the store keeps the change ${changeText(key, saved)}, which overrules ${source}; "gantry config set" changes it`,
           );
         }
-        if (entry['isKept'] === true) table.adoptEntry(key, { ...entry, isKept: false });
-        continue;
+        this.#change(key, saved, FROM_STORE);
+      } else if (differs && entry['isKept'] === true) {
+        logger.warn(`${key}=${source} overrules the earlier change ${changeText(key, saved)}`);
       }
-      if (isGiven && differs) {
-        logger.warn(
-          `the store keeps the change ${changeText(key, saved)}, which overrules ${configured} (${settings.origin(key)}); "gantry config set" changes it`,
-        );
-      }
-      this.#change(key, saved, FROM_STORE);
-      table.adoptEntry(key, {
-        ...entry,
-        wasGiven: isGiven,
-        ...((settings.hasTemporaryFile || settings.mayFileBeReset) && { isKept: true }),
-        ...(isNewCopy && { restoredIn: copyId }),
-        ...(isMember() && { inGroup: true }),
-      });
+      const next = { ...entry, ...this.#record(key, saved), isKept: applies || !differs };
+      if (!isDeepStrictEqual(next, table.entry(key))) table.adoptEntry(key, next);
     }
-    for (const key of keys) {
-      const { savedFor, ...entry } = table.entry(key)!;
-      const mark = this.#isInForce(key, wantedBy(entry)) ? this.#markOfSingle : undefined;
-      if (savedFor !== mark?.savedFor) table.adoptEntry(key, { ...entry, ...mark });
-    }
+  }
+
+  /** Gantry 0.11.0 and earlier recorded what the start read before the change, and had further fields. */
+  #converted(key: string, { inGroup, restoredIn, ...entry }: JsonObject): JsonObject {
+    if (inGroup === undefined && 'savedFor' in entry) return entry;
+    const { copyId, folderId, settings } = this.#deps;
+    const isLost = entry['isKept'] ?? (inGroup === true && !settings.hasOwnFile);
+    const isOfOther = restoredIn !== copyId() || (entry['savedFor'] ?? folderId()) !== folderId();
+    const wasInFile = !isLost || settings.hasMountedFile;
+    const { isUnset, value } = wantedBy(entry);
+    return {
+      ...entry,
+      wasGiven: entry['wasGiven'] ?? settings.isGiven(key),
+      ...(wasInFile && { atStart: value, wasGiven: !isUnset }),
+      isKept: entry['isKept'] !== false || isOfOther,
+      savedFor: isOfOther ? '' : this.#storeId,
+    };
   }
 
   /** Warns of a name that a later release may have saved. Its entry stays in the file, for the next upgrade. */
@@ -171,10 +159,8 @@ export class SettingKind implements StateKind {
     return false;
   }
 
-  /** Marks a change that a single broker's file keeps. A member that starts on a copy of the store may lack that file. */
-  get #markOfSingle(): { savedFor: string } | undefined {
-    const { folderId, isMember, settings } = this.#deps;
-    return settings.hasOwnFile && !isMember() ? { savedFor: folderId() } : undefined;
+  get #storeId(): string {
+    return [this.#deps.folderId(), this.#deps.copyId() ?? []].flat().join(' ');
   }
 
   adopt({ entries, isWhole, keys }: Part): void {
@@ -223,33 +209,28 @@ export class SettingKind implements StateKind {
     return isUnset ? !settings.isWritten(key) : settings.isGiven(key) && value === this.#valueOf(key);
   }
 
-  /** Returns what a start will read for a setting if its file has lost the changes. */
-  #asDeployed(key: string): Configured {
-    const { settings, table } = this.#deps;
-    const entry = table.entry(key);
-    if (settings.mayFileBeReset && entry?.['isKept'] === true) {
-      return { value: readText(entry, 'atStart') ?? '', isGiven: entry['wasGiven'] !== false };
-    }
-    return this.#atStart.get(key) ?? this.#configured(key);
+  /** Returns what the next start will read for a setting after this change, unless somebody edits the file. */
+  #record(key: string, { isUnset, value }: Wanted): JsonObject {
+    const read = this.#deps.settings.mayLoseChanges
+      ? (this.#atStart.get(key) ?? this.#configured(key))
+      : { value, isGiven: !isUnset };
+    return { atStart: read.value, wasGiven: read.isGiven, savedFor: this.#storeId };
   }
 
   /** A member takes the master's `original`, because its own file may have kept a change that its table has lost. */
-  #note(key: string, { isUnset, value }: Wanted, atMs: number, theirs?: string): void {
-    const { hasReplicas, isMaster, settings, table } = this.#deps;
-    const { isGiven: wasGiven, value: atStart } = this.#asDeployed(key);
-    const original = theirs ?? readText(table.entry(key) ?? {}, 'original') ?? atStart;
+  #note(key: string, wanted: Wanted, atMs: number, theirs?: string): void {
+    const { table } = this.#deps;
+    const { isUnset, value } = wanted;
+    const first = this.#atStart.get(key) ?? this.#configured(key);
+    const original = theirs ?? readText(table.entry(key) ?? {}, 'original') ?? first.value;
     // The change of a single broker is noted too, for its backup and for replicas that may join it.
     table.adoptEntry(key, {
       value,
       ...(isUnset && { isUnset }),
       atMs,
-      atStart,
-      wasGiven,
       original,
-      inGroup: !isMaster() || hasReplicas(),
-      // A single broker of 0.6.0 dropped its changes at the next start, and an upgrade must not bring those back.
-      ...(settings.mayLoseChanges && { isKept: true }),
-      ...this.#markOfSingle,
+      isKept: true,
+      ...this.#record(key, wanted),
     });
   }
 

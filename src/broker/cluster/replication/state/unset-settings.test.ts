@@ -69,7 +69,6 @@ const KEPT: Record<string, (hours: number) => Source> = {
   'an option': (hours) => ({ overrides: option(`${hours}`) }),
   'a temporary file': (hours) => ({ file: { text: `${KEY}=${hours}`, isTemporary: true } }),
   'a shared file': (hours) => ({ file: { text: `${KEY}=${hours}`, isShared: true } }),
-  'a file that a deployment puts back': (hours) => ({ file: { text: `${KEY}=${hours}`, mayBeReset: true } }),
 };
 for (const [name, source] of Object.entries(KEPT)) {
   test(`the store keeps an unset against ${name}, until that names another value`, async (t) => {
