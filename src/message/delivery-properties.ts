@@ -10,6 +10,7 @@ export const DELIVERY_PROPERTIES: readonly string[] = [
   PropertyName.REAL_UNIQ_KEY,
   PropertyName.TIMER_ID,
   PropertyName.FAILED_POP,
+  PropertyName.FIRST_QUEUE_ID,
   PropertyName.FIRST_STORED_MS,
   PropertyName.MAX_RECONSUME_TIMES,
   PropertyName.TRAN_MSG,

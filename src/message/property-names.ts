@@ -61,6 +61,8 @@ export const PropertyName = {
   TIMER_ID: 'GANTRY_TIMER_ID',
   /** Gantry's own: the pop whose failure has put a retry into the timer. */
   FAILED_POP: 'GANTRY_FAILED_POP',
+  /** Gantry's own: the queue in which an ordered dead letter was, and to which a replay returns it. */
+  FIRST_QUEUE_ID: 'GANTRY_FIRST_QUEUE_ID',
   /** Gantry's own: when the original of a copy was stored, if retention has made the copy to free an old file. */
   FIRST_STORED_MS: 'GANTRY_FIRST_STORED_MS',
 } as const;

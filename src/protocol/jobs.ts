@@ -214,6 +214,8 @@ export interface BrokerJobs extends Omit<JobCounts, 'dead' | 'errors' | 'notes' 
     unreadable: number;
     /** The offset id of the last copy that a replay has stored. */
     lastCopyId?: string | undefined;
+    /** It is empty unless the request has `withCopies`. Gantry 0.11.0 lacks it. */
+    copies?: LetterCopy[];
   };
   repeated: number;
   matched: JobNames;
@@ -229,4 +231,14 @@ export interface BrokerJobs extends Omit<JobCounts, 'dead' | 'errors' | 'notes' 
   pulled: string[];
   pops: boolean;
   resume?: string | undefined;
+}
+
+/** Says where a replay has stored the copy of the dead letter at the physical offset `letterOffset`. */
+export interface LetterCopy {
+  readonly msgId: string;
+  readonly letterOffset: number;
+  readonly offsetMsgId: string;
+  readonly topic: string;
+  readonly queueId: number;
+  readonly queueOffset: number;
 }

@@ -90,14 +90,11 @@ test('after a replay has failed, the next one repeats nothing and leaves nothing
   const bodies = ['a', 'b', 'c', 'd', 'e'];
   for (const body of bodies) await server.publish(`%DLQ%${GROUP}`, body);
   const options = { namesrvAddr: server.namesrvAddress, group: GROUP, topic: 'Again', logger: silentLogger };
-  let sent = 0;
-  const refuseAfterTwo = (): void => {
-    server.faults.busy = ++sent === 2;
-  };
-  await assert.rejects(replayDeadLetters({ ...options, onSent: refuseAfterTwo }), { code: 'RESPONSE' });
-  await assert.rejects(replayDeadLetters(options), /3 dead letters of GID_dead could not be read/);
+  assert.equal(await replayDeadLetters({ ...options, count: 2 }), 2);
+  server.faults.busy = true;
+  await assert.rejects(replayDeadLetters(options), { code: 'RESPONSE' });
   server.faults.busy = false;
-  await assert.rejects(replayDeadLetters({ ...options, onSent: () => assert.fail('broken') }), /broken/);
+  await assert.rejects(replayDeadLetters({ ...options, count: 1, onSent: () => assert.fail('broken') }), /broken/);
   assert.equal(await replayDeadLetters(options), 2);
   assert.deepEqual((await server.messages('Again')).map((message) => message.text()).sort(), bodies);
 });

@@ -1,16 +1,17 @@
-// Sends dead letters again, with their ids, keys, tags and properties. They are read by the consumer group
-// `gantry-replay-GROUP`, so the next call continues at that group's offsets.
+// Has each broker replay the dead letters of a group, with the action that `gantry jobs retry --state dead` uses.
 
-import { GantryError, is, type Rules } from '../../common/index.ts';
-import { REPLAY_GROUP_PREFIX, retryTopic } from '../../protocol/index.ts';
+import { countOf, GantryError, is, parseJson, type Rules } from '../../common/index.ts';
+import { decodeMessages } from '../../message/index.ts';
+import { type BrokerJobs, dlqTopic, isRetryTopic, type LetterCopy, retryTopic } from '../../protocol/index.ts';
+import { ResponseCode } from '../../remoting/index.ts';
+import type { ClientInstance } from '../connection/client-instance.ts';
 import { CLIENT_RULES, type ClientOptions, clientOptionsIn } from '../connection/client-options.ts';
 import { checkOptions } from '../connection/closable.ts';
-import { PullConsumer } from '../consumer/pull-consumer.ts';
-import { deadLetterTopic } from '../consumer/send-back.ts';
-import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
-import { type MessageQueue, queueKey } from '../message/queues.ts';
+import { ReceivedMessage, type SendResult } from '../message/message-types.ts';
 import { checkGroup, checkTopic } from '../message/validators.ts';
-import { ReplaySender } from './replay-sender.ts';
+import { AdminRequests } from '../operations/admin-requests.ts';
+import { AdminClient } from './admin-client.ts';
+import { replayByClient } from './replay-by-client.ts';
 
 /** The settings of `replayDeadLetters`. */
 export interface ReplayOptions extends ClientOptions {
@@ -36,125 +37,150 @@ const RULES: Rules<ReplayOptions> = {
   onSent: is.function,
 };
 
-const POLL_MS = 3000;
+/** Is called for each copy. `letter` fetches the dead letter, which costs a request. */
+export type CopyListener = (result: SendResult, letter: () => Promise<ReceivedMessage>) => unknown;
 
 /**
- * Sends the dead letters of a group again, the oldest first, and returns their number.
+ * Sends the dead letters of a group again, the oldest of each broker first, and returns their number.
  * They stay in their topic, but the next call only sends later ones. Those that an operator has replayed or dropped
  * are left out.
  *
  * @example
  * const count = await replayDeadLetters({ namesrvAddr: '127.0.0.1:9876', group: 'GID_orders' });
- * @throws GantryError CONFIG_VALUE, NO_ROUTE, CLIENT_STATE (the group reads no retry topic, so `topic` is needed),
- * RESPONSE (a copy is not stored safely, so the next call sends it again), REMOTING_...; BrokerError
+ * @throws GantryError CONFIG_VALUE, NO_ROUTE, CLIENT_STATE (some letters stay, such as those of a group that reads no
+ * retry topic and so needs `topic`), RESPONSE (a copy is not stored safely, so the next call sends it again),
+ * REMOTING_...; BrokerError
  */
 export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
   const options = checkOptions('replayDeadLetters', given, RULES);
-  const { group } = options;
-  checkGroup(group);
-  checkTopic(options.topic ?? retryTopic(group));
-  const reader = REPLAY_GROUP_PREFIX + group;
-  const consumer = new PullConsumer({
-    ...clientOptionsIn(options),
-    group: reader,
-    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-    autoCommit: false,
-  });
-  const sender = new ReplaySender(consumer.instance, group);
-  await consumer.start();
+  const { onSent } = options;
+  return await replayLetters(options, onSent && (async (result, letter) => onSent(await letter(), result)));
+}
+
+export async function replayLetters(options: ReplayOptions, onCopy: CopyListener | undefined): Promise<number> {
+  checkGroup(options.group);
+  checkTopic(options.topic ?? retryTopic(options.group));
+  const admin = new AdminClient(clientOptionsIn(options));
+  await admin.start();
   try {
-    const queues = await consumer.fetchMessageQueues(deadLetterTopic(group));
-    const ends = new Map<string, number>();
-    const settled = new Map<string, Awaited<ReturnType<ReplaySender['settledIn']>>>();
-    // From now on the brokers know of this replay, and let actions on the same letters wait.
-    await consumer.instance.heartbeatAll();
-    let there = 0;
-    for (const queue of queues) {
-      const end = await consumer.maxOffset(queue);
-      const from = Math.max((await consumer.committed(queue)) ?? 0, await consumer.minOffset(queue));
-      ends.set(queueKey(queue), end);
-      if (end > from) settled.set(queueKey(queue), await sender.settledIn(queue));
-      there += Math.max(0, end - from);
-    }
-    let wanted = Math.min(options.count ?? there, there);
-    let sent = 0;
-    if (wanted > 0) await consumer.assign(queues);
-    while (sent < wanted) {
-      const [message] = await consumer.poll(POLL_MS, 1);
-      if (message === undefined) break;
-      if (message.queueOffset >= ends.get(queueKey(message.queue))!) {
-        // This dead letter arrived after the replay began, and is left for the next call.
-        consumer.pause([message.queue]);
-        consumer.seek(message.queue, message.queueOffset);
-        continue;
-      }
-      if (settled.get(queueKey(message.queue))?.has(message)) {
-        wanted = Math.min(wanted, --there);
-        continue;
-      }
-      let next = message.queueOffset;
-      try {
-        const result = await sender.send(message, options.topic);
-        next++;
-        options.onSent?.(message, result);
-      } catch (error) {
-        // The next call begins with the first message that was not stored, and repeats none of those before it.
-        consumer.seek(message.queue, next);
-        await consumer.commit();
-        throw error;
-      }
-      sent++;
-      if (sent % 100 === 0) await consumer.commit();
-    }
-    await consumer.commit();
-    // This makes a broker forget the ranges that the offset has passed, so that a reset replays them again.
-    for (const queue of queues) if (settled.get(queueKey(queue))?.isEmpty === false) await sender.settledIn(queue);
-    if (sent < wanted && (await hasUnread(consumer, queues, ends))) {
-      throw new GantryError(
-        'REMOTING_TIMEOUT',
-        `${wanted - sent} dead letters of ${group} could not be read within ${POLL_MS / 1000} s; try again`,
-      );
-    }
-    if (sender.hasUsedRetryTopic) await checkNoneCameBack(consumer, queues, ends, sent);
-    return sent;
+    return await new Replay(admin.instance, options, onCopy).run();
   } finally {
-    await consumer.close();
+    await admin.close();
   }
 }
 
-/**
- * Returns whether any queue still has dead letters below its entry in `ends`. Getting fewer messages than expected is
- * not a failure in itself, because retention may have removed some meanwhile.
- */
-async function hasUnread(
-  consumer: PullConsumer,
-  queues: readonly MessageQueue[],
-  ends: ReadonlyMap<string, number>,
-): Promise<boolean> {
-  for (const queue of queues) {
-    const from = Math.max((await consumer.committed(queue)) ?? 0, await consumer.minOffset(queue));
-    if (from < ends.get(queueKey(queue))!) return true;
+class Replay {
+  readonly #instance: ClientInstance;
+  readonly #requests: AdminRequests;
+  readonly #options: ReplayOptions;
+  readonly #onCopy: CopyListener | undefined;
+  #sent = 0;
+  #left: BrokerJobs['left'][number] | undefined;
+
+  constructor(instance: ClientInstance, options: ReplayOptions, onCopy: CopyListener | undefined) {
+    this.#instance = instance;
+    this.#requests = new AdminRequests((...request) => instance.invokeBroker(...request));
+    this.#options = options;
+    this.#onCopy = onCopy;
   }
-  return false;
+
+  async run(): Promise<number> {
+    const { group, topic } = this.#options;
+    const letters = dlqTopic(group);
+    if (topic !== undefined && !isRetryTopic(topic)) await this.#expectTopic(topic);
+    for (const { address, brokerName } of await this.#mastersOf(letters)) {
+      if (this.#room === 0 || ((await this.#takesTopic(address)) && (await this.#atBroker(address, brokerName))))
+        continue;
+      const replay = {
+        instance: this.#instance,
+        requests: this.#requests,
+        group,
+        topic,
+        wantsMore: () => this.#room > 0,
+        onSent: (letter: ReceivedMessage, result: SendResult) => {
+          this.#sent++;
+          return this.#onCopy?.(result, async () => letter);
+        },
+      };
+      await replayByClient(replay, address, brokerName);
+    }
+    if (this.#left === undefined || this.#room === 0) return this.#sent;
+    const { count, reason } = this.#left;
+    throw new GantryError(
+      'CLIENT_STATE',
+      `${countOf(count, 'dead letter')} of ${group} cannot be replayed, because ${reason}`,
+    );
+  }
+
+  async #mastersOf(topic: string): Promise<Array<{ address: string; brokerName: string }>> {
+    const { routes } = this.#instance;
+    await routes.require(topic);
+    const queues = new Map(routes.subscribeQueues(topic).map((queue) => [queue.brokerName, queue]));
+    return await Promise.all(
+      Array.from(queues, async ([brokerName, queue]) => ({
+        brokerName,
+        address: await this.#instance.masterAddress(queue),
+      })),
+    );
+  }
+
+  /** A send would create a misspelt topic, and the letters would count as replayed. A trial broker has a route for any name. */
+  async #expectTopic(topic: string): Promise<void> {
+    for (const { address } of await this.#mastersOf(topic)) {
+      if ((await this.#requests.topicConfig(address, topic)) !== undefined) return;
+    }
+    throw new GantryError('NO_ROUTE', `there is no topic ${topic}`);
+  }
+
+  get #room(): number {
+    return Math.max(0, Math.ceil(this.#options.count ?? Number.MAX_SAFE_INTEGER) - this.#sent);
+  }
+
+  /** Gantry 0.11.0 would ignore the name of a topic. Its answers lack `copies`. */
+  async #takesTopic(address: string): Promise<boolean> {
+    const { group, topic } = this.#options;
+    if (topic === undefined) return true;
+    const fields = { group, state: 'dead', queueId: 0, queueOffset: 0 };
+    const { body, code } = await this.#requests.ask(address, 'GANTRY_LIST_JOBS', fields, UNLESS_JAVA);
+    if (code !== ResponseCode.SUCCESS || partIn(body).letters!.copies === undefined) return false;
+    return (await this.#requests.topicConfig(address, topic)) !== undefined;
+  }
+
+  /** Returns false if the broker runs RocketMQ. */
+  async #atBroker(address: string, brokerName: string): Promise<boolean> {
+    const { group, topic: targetTopic } = this.#options;
+    let resume: string | undefined;
+    do {
+      const limit = Math.min(this.#room, Number.MAX_SAFE_INTEGER);
+      const fields = { group, state: 'dead', actionV3: 'retry', targetTopic, withCopies: true, limit, resume };
+      const { body, code } = await this.#requests.ask(address, 'GANTRY_CHANGE_JOBS', fields, UNLESS_JAVA);
+      if (code !== ResponseCode.SUCCESS) return false;
+      const part = partIn(body);
+      this.#sent += part.changed;
+      this.#left ??= part.left[0];
+      for (const copy of part.letters!.copies ?? []) await this.#tell(address, brokerName, copy);
+      resume = part.resume;
+    } while (resume !== undefined && this.#room > 0);
+    return true;
+  }
+
+  #tell(address: string, brokerName: string, copy: LetterCopy): unknown {
+    const { letterOffset: offset, msgId, offsetMsgId, queueId, queueOffset, topic } = copy;
+    const place = { queue: { topic, brokerName, queueId }, queueOffset, offsetMsgId };
+    const letter = async (): Promise<ReceivedMessage> => {
+      const fields = { topic: dlqTopic(this.#options.group), offset };
+      const stored = decodeMessages((await this.#requests.ask(address, 'VIEW_MESSAGE_BY_ID', fields)).body)[0]!;
+      return new ReceivedMessage(stored, { queue: { topic: stored.topic, brokerName, queueId: stored.queueId } });
+    };
+    return this.#onCopy?.(
+      { status: 'SEND_OK', msgId, ...place, transactionId: undefined, recallHandle: undefined },
+      letter,
+    );
+  }
 }
 
-/**
- * Throws if the messages have all become dead letters again. The broker does that with every message that is sent to
- * the retry topic of a group that consumes in order.
- */
-async function checkNoneCameBack(
-  consumer: PullConsumer,
-  queues: readonly MessageQueue[],
-  ends: ReadonlyMap<string, number>,
-  sent: number,
-): Promise<void> {
-  let more = 0;
-  for (const queue of queues) {
-    more += (await consumer.maxOffset(queue)) - ends.get(queueKey(queue))!;
-  }
-  if (more < sent) return;
-  throw new GantryError(
-    'CLIENT_STATE',
-    `${more} dead letters came since ${sent} were sent to the retry topic: a group that consumes in order gets none by way of it; send them to their topic`,
-  );
+const UNLESS_JAVA = { what: 'the replay of dead letters', allowed: [ResponseCode.REQUEST_CODE_NOT_SUPPORTED] };
+
+function partIn(body: Uint8Array): BrokerJobs {
+  return parseJson(body) as unknown as BrokerJobs;
 }

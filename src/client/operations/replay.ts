@@ -10,7 +10,6 @@ import { types } from 'node:util';
 import { checkArgument, GantryError, is, isRecord, type Rule, shellWord } from '../../common/index.ts';
 import { DELIVERY_PROPERTIES, decodeOffsetMessageId, normalTopicOf, PropertyName } from '../../message/index.ts';
 import { isRetryTopic, type ReplayTarget, retryTopic } from '../../protocol/index.ts';
-import { type ExtFields, RequestCode } from '../../remoting/index.ts';
 import { copyOf, deadLetterTopic } from '../consumer/send-back.ts';
 import type { EncodedMessage } from '../message/message-encoder.ts';
 import { RECEIVED, type ReceivedMessage } from '../message/message-types.ts';
@@ -57,7 +56,10 @@ export async function planReplay(
   };
 }
 
-/** Sends a copy to `topic`. Dead letters with the same sharding key go to one queue, and so keep their order. */
+/**
+ * Sends a copy to `topic`. In its own topic it returns to its first queue, where the other messages of its key are,
+ * whichever hash their producer uses. Otherwise dead letters with the same sharding key go to one queue.
+ */
 export async function applyReplay<Sent extends { queue: { brokerName: string }; offsetMsgId: string }>(
   dead: ReceivedMessage,
   topic: string,
@@ -66,7 +68,13 @@ export async function applyReplay<Sent extends { queue: { brokerName: string }; 
   const copy = deadLetterCopy(dead, topic);
   const key = dead.properties.get(PropertyName.SHARDING_KEY);
   if (isRetryTopic(topic)) return await send(copy);
-  const sent = await send(copy, key === undefined ? undefined : (queues) => selectByShardingKey(queues, key));
+  const first =
+    dead.properties.get(PropertyName.RETRY_TOPIC) === topic && dead.properties.get(PropertyName.FIRST_QUEUE_ID);
+  const isFirst = ({ brokerName, queueId }: MessageQueue) =>
+    brokerName === dead.queue.brokerName && `${queueId}` === first;
+  const select = (queues: readonly MessageQueue[]) =>
+    queues.find(isFirst) ?? selectByShardingKey(queues, key ?? dead.msgId);
+  const sent = await send(copy, key === undefined && !first ? undefined : select);
   // If the broker's de-duplication mistakes the replay for a repeated send, the answer has the original's position,
   // which is before the dead letter.
   const isThere = sent.queue.brokerName === dead.queue.brokerName;
@@ -88,15 +96,4 @@ export function deadLetterCopy(message: ReceivedMessage, topic: string): Encoded
     properties.set(PropertyName.ORIGIN_GROUP, message.queue.topic.slice(DEAD.length));
   }
   return copyOf(message, topic, properties);
-}
-
-/**
- * Has the broker store a dead letter in the retry topic of its group's pops. `ask` adds the group, and finds the
- * broker.
- */
-export function replayForPops<Answer>(
-  { msgId, physicalOffset: offset }: ReceivedMessage,
-  ask: (code: number, fields: ExtFields) => Answer,
-): Answer {
-  return ask(RequestCode.GANTRY_REPLAY_DEAD_LETTER, { offset, msgId });
 }

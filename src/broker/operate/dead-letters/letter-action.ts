@@ -3,7 +3,7 @@
 
 import { countOf, countText, innerList } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
-import { dlqTopic, type LetterRange, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
+import { dlqTopic, type LetterCopy, type LetterRange, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { putInternal } from '../../base/internal-put.ts';
@@ -34,8 +34,7 @@ const MAX_WAITING_LETTERS = 256;
 const MAX_WAITING_BYTES = 1024 * 1024;
 
 export class LetterAction {
-  /** The offset id of the last copy that has been stored. */
-  lastCopyId: string | undefined;
+  readonly copies: LetterCopy[] = [];
   readonly #context: ActionContext;
   readonly #asked: AskedAction;
   readonly #tally: JobTally;
@@ -121,7 +120,7 @@ export class LetterAction {
       if ('left' in result.value) {
         this.#tally.leave(result.value.left, letters[at]!.messageId);
       } else {
-        this.lastCopyId = result.value.offsetMsgId;
+        this.copies.push({ msgId: letters[at]!.messageId, letterOffset: letters[at]!.physicalOffset, ...result.value });
         this.#note(letters[at]!);
       }
     }

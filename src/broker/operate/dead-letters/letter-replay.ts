@@ -5,7 +5,12 @@ import type { Caller } from '../../../auth/index.ts';
 import { applyReplay, planReplay, ReceivedMessage, sendHeader } from '../../../client/index.ts';
 import { GantryError, getOrCreate } from '../../../common/index.ts';
 import { createOffsetMessageId, type StoredMessage } from '../../../message/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, INNER_PRODUCER_GROUP, isRetryTopic } from '../../../protocol/index.ts';
+import {
+  AUTO_CREATE_TOPIC_KEY_TOPIC,
+  INNER_PRODUCER_GROUP,
+  isRetryTopic,
+  type LetterCopy,
+} from '../../../protocol/index.ts';
 import { type LoopbackChannel, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { putInternal } from '../../base/internal-put.ts';
@@ -17,6 +22,10 @@ export interface AskedReplay {
   readonly group: string;
   /** Whether the copies go to the letters' own topics, for all groups. */
   readonly toTopic: boolean;
+  /** If it is set, all copies go to this topic. */
+  readonly targetTopic: string | undefined;
+  /** Whether the request is that of `gantry dead-letters replay`, which selects all letters. */
+  readonly isOfAll: boolean;
   /** If it is set, this user needs Pub on each ordinary topic that gets a copy. */
   readonly publisher: Caller | undefined;
   /** Opens a connection to this broker. */
@@ -25,7 +34,7 @@ export interface AskedReplay {
 
 /** `left` continues a sentence such as "3 jobs stay as they are, because". */
 export type Way = { readonly topic: string; readonly isPopped?: true } | { readonly left: string };
-export type Outcome = { readonly offsetMsgId: string } | { readonly left: string };
+export type Outcome = Omit<LetterCopy, 'letterOffset' | 'msgId'> | { readonly left: string };
 
 const UNKNOWN_WAY =
   'the broker cannot tell whether the group reads a retry topic; start one of its consumers, and repeat this';
@@ -59,7 +68,8 @@ export class LetterReplay {
     const origin = originOf(letter, this.#asked.group);
     return getOrCreate(this.#ways, origin, async () => {
       const way = await this.#plan(letter, origin);
-      if ('topic' in way && !way.isPopped && !isRetryTopic(way.topic)) {
+      const isOwn = 'topic' in way && isRetryTopic(way.topic) && this.#asked.targetTopic === undefined;
+      if ('topic' in way && !way.isPopped && !isOwn) {
         this.#context.rights.expect(this.#asked.publisher, RequestCode.GANTRY_CHANGE_JOBS, way.topic, ['Pub']);
       }
       return way;
@@ -67,14 +77,15 @@ export class LetterReplay {
   }
 
   async #plan(letter: StoredMessage, origin: string): Promise<Way> {
-    const { group, toTopic } = this.#asked;
+    const { group, isOfAll, targetTopic, toTopic } = this.#asked;
+    if (targetTopic !== undefined) return { topic: targetTopic };
     if (toTopic) return origin === '' ? { left: NO_TOPIC } : { topic: origin };
     const target = replayTarget(this.#context, group, origin);
-    // `gantry dead-letters replay` warns in this case. Here the letter would count as replayed, and might never run.
+    // The letter would count as replayed, and might never run.
     if ((target.topic ?? target.isPopped ?? target.refusal) === undefined) return { left: UNKNOWN_WAY };
     const facts = { targetOf: () => target, isOnlyReader: () => target.isOnlyReader === true };
     const way = await planReplay(group, letter.properties, facts);
-    if ('refusal' in way) return { left: `${way.refusal} (${SENDS_ALL})` };
+    if ('refusal' in way) return { left: isOfAll ? way.refusal : `${way.refusal} (${SENDS_ALL})` };
     const topic = 'isPopped' in way ? origin : way.topic;
     if (topic === '') return { left: NO_TOPIC };
     // A send would create the topic again, and no pop reads the retries of a topic that is missing.
@@ -108,11 +119,17 @@ export class LetterReplay {
   #storeForPops(letter: StoredMessage, topic: string): Promise<Outcome> {
     const { store, storeHost } = this.#context;
     return new Promise((resolve, reject) => {
-      putInternal(store, popCopyOf(letter, this.#asked.group, topic), storeHost, (status, { wroteOffset }, reason) => {
-        if (status === PutMessageStatus.PUT_OK) resolve({ offsetMsgId: createOffsetMessageId(storeHost, wroteOffset) });
-        else if (TOO_LARGE.includes(status)) resolve({ left: "their copies would exceed the store's size limits" });
-        else reject(new GantryError('RESPONSE', `a copy is not stored safely: ${reason}`));
-      });
+      putInternal(
+        store,
+        popCopyOf(letter, this.#asked.group, topic),
+        storeHost,
+        (status, { queueOffset, wroteOffset }, reason) => {
+          const offsetMsgId = createOffsetMessageId(storeHost, wroteOffset);
+          if (status === PutMessageStatus.PUT_OK) resolve({ offsetMsgId, topic, queueId: 0, queueOffset });
+          else if (TOO_LARGE.includes(status)) resolve({ left: "their copies would exceed the store's size limits" });
+          else reject(new GantryError('RESPONSE', `a copy is not stored safely: ${reason}`));
+        },
+      );
     });
   }
 
@@ -131,12 +148,18 @@ export class LetterReplay {
       const defaults = { defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC, defaultTopicQueueNums: NEW_TOPIC_QUEUES };
       const fields = { ...defaults, producerGroup: INNER_PRODUCER_GROUP, queue, bornTimestamp: clock.now() };
       const { code, ext, remark } = await channel.ask(RequestCode.SEND_MESSAGE_V2, sendHeader(copy, fields), copy.body);
-      if (code === ResponseCode.SUCCESS) return { queue, offsetMsgId: ext['msgId']! };
+      if (code === ResponseCode.SUCCESS) return { queue, ext, offsetMsgId: ext['msgId']! };
       if (OF_ONE_LETTER.includes(code)) left = `${topic} has refused their copies with code ${code}`;
       else failure = `a copy is not stored safely: ${remark ?? `code ${code}`}`;
       throw new GantryError('RESPONSE', left);
     });
-    return await sending.catch((error: unknown) => {
+    const stored = sending.then(({ ext, offsetMsgId }) => ({
+      offsetMsgId,
+      topic,
+      queueId: Number(ext['queueId']),
+      queueOffset: Number(ext['queueOffset']),
+    }));
+    return await stored.catch((error: unknown) => {
       if (failure !== undefined) refuse(ResponseCode.SYSTEM_ERROR, failure);
       if (error instanceof GantryError && error.code === 'RESPONSE') return { left };
       throw error;

@@ -27,8 +27,6 @@ export interface Position {
   addedRanges: number;
   /** The queue offset of the last letter that a preview would settle, or -1. */
   lastChosen: number;
-  /** For how long an action has waited for a running replay. */
-  waitedMs: number;
 }
 
 /** Some selected letters of one queue. */
@@ -56,7 +54,7 @@ export class LetterScan {
   constructor(context: ScanContext, selector: LetterSelector, resume: string | undefined) {
     this.#context = context;
     this.#selector = selector;
-    const first = { queueId: selector.place?.queueId ?? 0, offset: 0, addedRanges: 0, lastChosen: -1, waitedMs: 0 };
+    const first = { queueId: selector.place?.queueId ?? 0, offset: 0, addedRanges: 0, lastChosen: -1 };
     this.position = resume === undefined ? { ...first, logEnd: context.store.watermarks.wrote } : positionIn(resume);
   }
 
@@ -118,8 +116,8 @@ export class LetterScan {
 }
 
 function positionIn(text: string): Position {
-  const { addedRanges, lastChosen, logEnd, offset, queueId, waitedMs } = attempt(() => JSON.parse(text)) ?? {};
-  const position = { logEnd, queueId, offset, addedRanges, lastChosen, waitedMs };
+  const { addedRanges, lastChosen, logEnd, offset, queueId } = attempt(() => JSON.parse(text)) ?? {};
+  const position = { logEnd, queueId, offset, addedRanges, lastChosen };
   if (!Object.values(position).every(Number.isSafeInteger) || Math.min(logEnd, queueId, offset) < 0) {
     refuse(ResponseCode.INVALID_PARAMETER, 'resume must be a value that an earlier response returned');
   }

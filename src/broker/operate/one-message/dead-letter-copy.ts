@@ -2,6 +2,7 @@
 
 import { PropertyName, type StoredMessage, setLastError } from '../../../message/index.ts';
 import { dlqTopic } from '../../../protocol/index.ts';
+import { noteFirstQueue } from '../../base/first-queue.ts';
 import { copyOf, type InternalMessage } from '../../base/internal-put.ts';
 import { Perm } from '../../state/topic/topic-config.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
@@ -20,6 +21,7 @@ export function deadLetterOf(
   if (!properties.get(PropertyName.ORIGIN_MESSAGE_ID)?.trim()) {
     properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
   }
+  noteFirstQueue(properties, message);
   properties.set(PropertyName.DELAY, '0');
   if (lastError !== undefined) setLastError(properties, lastError);
   return copy;

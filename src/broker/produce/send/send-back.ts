@@ -6,6 +6,7 @@ import { dlqTopic, retryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../prot
 import { PeerVersion, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
 import type { OpenRecord } from '../../base/batch-members.ts';
+import { noteFirstQueue } from '../../base/first-queue.ts';
 import { applyDelayLevel, copyOf, type InternalMessage, toPutRequest } from '../../base/internal-put.ts';
 import { isMoreThanOffset, mayBePlaceholder, namesOtherMessage } from '../../base/message-identity.ts';
 import { openRecordAt } from '../../base/open-records.ts';
@@ -227,6 +228,8 @@ function makeCopy(context: Context, message: StoredMessage, spec: Spec, queueId:
     }
     return copy;
   }
+  const isOrdered = properties.has(PropertyName.SHARDING_KEY) || context.groups.find(spec.group)?.consumeMessageOrderly;
+  if (isOrdered) noteFirstQueue(properties, message);
   copy.topic = dlqTopic(spec.group);
   copy.queueId = 0;
   context.topics.createInSendBack(copy.topic, DLQ_QUEUES, Perm.READ | Perm.WRITE, false, 0);

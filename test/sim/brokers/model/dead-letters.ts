@@ -165,11 +165,7 @@ export class DeadLetters implements Feature {
     const before = this.#unexpired().filter(([, letter]) => !letter.mayRun && !this.#isSettled(letter));
     const sent: string[] = [];
     const onSent = (message: { text(): string }): void => void sent.push(message.text());
-    let isWarned = false;
-    const warn = (text: string): void => {
-      isWarned ||= text.includes('cannot tell whether');
-    };
-    const options = { ...application.options, logger: { ...silentLogger, warn }, group: this.#name };
+    const options = { ...application.options, logger: silentLogger, group: this.#name };
     const count = await attempt(replayDeadLetters({ ...options, count: 2, onSent }));
     trace?.(`replay of ${this.#name} has sent ${sent}: ${count ?? 'failed'}`);
     // A replay that has failed may have stored one more copy, and the model can't know of which letter.
@@ -182,8 +178,6 @@ export class DeadLetters implements Feature {
         `the dead letter ${name} is replayed, and dropped`,
       );
       letter.mayRun = true;
-      // A new master that has not met the group uses its retry topic for pulls, and the operator is told to check that.
-      if (isWarned) letter.mayBeDropped = true;
     }
   }
 }
