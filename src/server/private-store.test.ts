@@ -46,7 +46,7 @@ describe('a store', { skip: !isOpenToOthers(nodeFileSystem, base) }, () => {
     assert.equal(await second.run.stop(), 0);
 
     fs.writeFileSync(`${base}/restored.conf`, `${SMALL}storePathCommitLog=${base}/restored-log\n`);
-    await succeed(['restore', '--from', `file://${base}/bucket`, '-c', 'restored.conf', 'restored']);
+    await succeed(['restore', '--from', `file://${base}/bucket`, '-c', 'restored.conf', 'restored', '--take-over']);
     assert.deepEqual(['restored', 'restored-log'].map(modeOf), ['750', '750']);
   });
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { exec } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { DirectoryBucket, newestManifest, QUEUE_ENDS, readTable } from '../../src/bucket/index.ts';
@@ -13,6 +13,7 @@ import { nodeFileSystem } from '../../src/io/index.ts';
 
 const OWN_PORTS = ['--host', '127.0.0.1', '--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '--no-dashboard'];
 const page = readFileSync('docs/operate/backup.md', 'utf8').replaceAll(/\/(var\/lib|mnt)\//g, `${base}/`);
+mkdirSync(`${base}/backups`);
 const blocksOf = (language: string): string[] =>
   Array.from(page.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'gs')), ([, code]) => code!);
 

@@ -66,7 +66,8 @@ test('passwords are sealed before their upload, and only their key restores them
   );
 
   const restore = (code: number, name: string, ...words: string[]) =>
-    gantry(code, 'restore', '--from', url, join(base, name), ...words);
+    gantry(code, 'restore', '--from', url, join(base, name), '--rehearse', ...words);
+  assert.match(await gantry(2, 'restore', '--from', url, join(base, 'a')), /either --take-over.* or --rehearse/);
   assert.match(await restore(1, 'a'), /sealed, and no key is given.*--without-users/);
   await restore(0, 'a', '--secrets-key', join(base, 'key'));
   assert.equal(readFileSync(join(base, 'a/config/users/000001.log'), 'utf8'), PASSWORD);

@@ -177,7 +177,13 @@ class Upgrade {
   async #open(before: state.Facts): Promise<Break[]> {
     const deployment = this.#deployment;
     const { current } = this.#subject;
-    if (this.#layout.hasBucket) await this.#command('restore', '--from', this.#bucketUrl(), 'restored');
+    if (this.#layout.hasBucket) {
+      // In a rollback, `current` is a release that lacks the option.
+      const help = deployment.command(current, ['restore', '--help']);
+      await help.ended;
+      const purpose = help.output.match(/--take-over/) ?? [];
+      await this.#command('restore', '--from', this.#bucketUrl(), 'restored', ...purpose);
+    }
     await deployment.start(current, state.ALL_DUE_MS);
     await this.#untilReplicasAgree();
     const breaks = differences('store', before, await this.#facts());

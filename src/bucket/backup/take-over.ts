@@ -324,7 +324,7 @@ async function judge(deps: UploadDependencies, log: BucketLog, fenced: string | 
   if (!isProven && !isEmpty && note?.storeId !== head.storeId) {
     return refuse(
       "it holds the backup of another store: this store's log has nothing in common with it",
-      `If this broker has lost its store, get it back with "gantry restore". ${OWN_PREFIX}`,
+      `If this broker has lost its store, get it back with "gantry restore --take-over". ${OWN_PREFIX}`,
     );
   }
   if (sharedEnd < head.end && term <= head.term) {

@@ -141,13 +141,16 @@ export class DirectoryBucket implements Bucket {
   }
 
   /**
-   * Makes a folder and its parents, with durable names. The name of an existing folder is synced once too, because the
+   * Makes a folder and its parents in the bucket, with durable names. The name of an existing folder is synced once too, because the
    * process that made it may have been killed before its sync.
    */
   async #makeFolder(folder: string): Promise<void> {
     const files = this.#files;
     const isThere = (await files.stat(folder)) !== undefined;
     if (isThere && (this.#durableFolders.has(folder) || folder.length < this.#root.length)) return;
+    if (folder.length < this.#root.length) {
+      throw new BucketError('refusing', `there is no folder ${folder}: mount the backup's disk, or create that folder`);
+    }
     const parent = posix.dirname(folder);
     if (parent === folder) return;
     await this.#makeFolder(parent);

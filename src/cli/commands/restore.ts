@@ -4,13 +4,14 @@ import { pointInTime, zeroOrMore } from './store/options.ts';
 
 export function addRestore(program: Command): void {
   command(program, 'restore', 'Make a store out of the backup in a bucket.', {
-    notes: `The bucket is only read. If a restore is interrupted, the same command continues where it was.
+    notes: `Give either --take-over or --rehearse.
+The bucket is only read. If a restore is interrupted, the same command continues where it was.
 S3 is reached as -c says, or else by AWS_ENDPOINT_URL and AWS_REGION, with the credentials in
 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in ~/.aws, or of the pod's role.`,
     failsIf: 'the store is not complete',
     examples: [
-      'gantry restore --from s3://backups/broker-a ~/store',
-      'gantry restore -c broker.conf ~/store --until 2026-01-31T08:15Z',
+      'gantry restore --from s3://backups/broker-a ~/store --rehearse',
+      'gantry restore -c broker.conf ~/store --until 2026-01-31T08:15Z --take-over',
     ],
   })
     .argument('<directory>', 'a new or empty directory, or one in which a restore was interrupted')
@@ -18,6 +19,7 @@ AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in ~/.aws, or of the pod's role.`,
     .option('--until <time>', 'restore the store as it was then: 2026-01-31T08:15Z, or 10m (ago)', pointInTime)
     .option('-c, --configFile <file>', "the broker.conf that will run on it (default: the backup's settings)")
     .option('--recent', 'fetch only the newest part of the log; the broker reads the rest from the bucket')
+    .option('--take-over', 'replace a broker that is gone: a broker on this store continues the backup')
     .option('--rehearse', 'only try the backup out: a broker on this store reads the bucket, but never writes to it')
     .option(
       '--log-start <offset>',

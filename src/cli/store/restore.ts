@@ -25,7 +25,7 @@ import {
 } from '../../common/index.ts';
 import { lockStore, nodeFileSystem } from '../../io/index.ts';
 import { brokerSettings } from '../../server/server-settings.ts';
-import { CommandFailure, facts, Progress, print, printJson, safeText } from '../../server/terminal/index.ts';
+import { CommandFailure, facts, Progress, print, printJson, safeText, usage } from '../../server/terminal/index.ts';
 import { makeStoreDirectory, RESTORE_STATE } from '../../store/index.ts';
 import { furtherBackupsText } from '../further-backups.ts';
 import { givenSettings } from './open.ts';
@@ -37,6 +37,7 @@ interface RestoreCommandOptions {
   until?: number;
   recent?: boolean;
   rehearse?: boolean;
+  takeOver?: boolean;
   configFile?: string;
   logStart?: number;
   logEnd?: number;
@@ -46,6 +47,9 @@ interface RestoreCommandOptions {
 }
 
 export async function restore(directory: string, options: RestoreCommandOptions): Promise<void> {
+  if (options.rehearse === options.takeOver) {
+    usage('give either --take-over, to replace a broker that is gone, or --rehearse, to try the backup out');
+  }
   const root = resolve(directory).replaceAll(sep, '/');
   const { configFile, until: untilMs, recent, logStart, logEnd, withoutUsers } = options;
   const secretsKey = withoutUsers ? undefined : secretsKeyOf(options);
@@ -119,7 +123,7 @@ export function sourceOptions({ url }: Bucket, folder: string, { configFile }: R
 }
 
 function pointOptions({ until, recent, rehearse }: RestoreCommandOptions): string {
-  return `${until === undefined ? '' : ` --until ${timeText(until)}`}${recent ? ' --recent' : ''}${rehearse ? ' --rehearse' : ''}`;
+  return `${until === undefined ? '' : ` --until ${timeText(until)}`}${recent ? ' --recent' : ''}${rehearse ? ' --rehearse' : ' --take-over'}`;
 }
 
 /** While the store is being built, its info messages are dropped, except for those about progress. */
@@ -154,8 +158,7 @@ function printRestored(root: string, { url }: Bucket, restored: Restored, isRehe
   if (Object.keys(restored.settings).length > 0) printSettings('The broker needs these settings:', restored.settings);
   if (isRehearsal) return print('This is a rehearsal: a broker on this store never writes to the backup.');
   print(`Give the broker this gantryBucket only if the old broker is gone for good, since it takes the backup over unless
-the old one is running. If gantryBucketReservedHours was set, set it again: by default, consumed messages go after 7 days.
-To try the backup out instead, restore with --rehearse.`);
+the old one is running. If gantryBucketReservedHours was set, set it again: by default, consumed messages go after 7 days.`);
   if (takeOver === undefined) return;
   print(`The bucket has newer messages, so this store is not backed up there. Give the broker a new prefix, or set
 gantryBucketTakeOver=${takeOver} to give those messages up.`);

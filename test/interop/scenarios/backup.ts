@@ -61,7 +61,7 @@ async function loseAndRestore(env: Env, s3: S3Server, bucket: Bucket): Promise<v
   const original = logOf(storeDir);
   rmSync(storeDir, { recursive: true });
 
-  const words = [GANTRY_ENTRY, 'restore', '-c', lost.confFile, storeDir];
+  const words = [GANTRY_ENTRY, 'restore', '-c', lost.confFile, storeDir, '--take-over'];
   await Child.server('gantry restore', process.execPath, words, { logFile: join(env.dir, 'restore.log') }).finish();
   const { end } = (await newestManifest(bucket))!;
   assert.ok(logOf(storeDir).subarray(0, end).equals(original.subarray(0, end)), 'the log is the same, byte for byte');

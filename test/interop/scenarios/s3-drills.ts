@@ -142,7 +142,7 @@ async function drill(env: Env, s3: S3Server, { conf, found = [], isHttps, isIndi
   await lost.kill();
   rmSync(storeDir, { recursive: true });
   await succeed(verify);
-  await succeed(['restore', '-c', confFile, storeDir]);
+  await succeed(['restore', '-c', confFile, storeDir, '--take-over']);
   const restored = await start('restored');
   await readAll('restored');
   await succeed(['backup', 'status']);
