@@ -1,9 +1,11 @@
 // Describes how far a consumer group is behind, in one queue or in many.
 
-/** Counts the messages that a group has not finished. Filters are not applied. */
+/** Counts the messages that a group has not finished. */
 export interface Lag {
   /** The sum of `ready` and `inFlight`. */
   readonly lag: number;
+  /** This is set if the group's filter was applied only to a sample of the messages. */
+  readonly isEstimate?: true;
   /** These messages are not delivered yet. */
   readonly ready: number;
   /** These messages are delivered, but not committed or acknowledged. */
@@ -40,7 +42,8 @@ export function totalLag(parts: readonly Lag[]): Lag {
     readyMs: oldest(parts, 'readyMs'),
     ...(retryingMs > 0 && { retryingMs }),
   };
-  return { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }), ...ages };
+  const estimate = parts.some(({ isEstimate }) => isEstimate) && ({ isEstimate: true } as const);
+  return { lag: ready + inFlight, ready, inFlight, ...estimate, ...(retrying > 0 && { retrying }), ...ages };
 }
 
 type Ages = Pick<Lag, 'lagMs' | 'retrying'> & { readonly retryingMs?: number | undefined };

@@ -17,6 +17,8 @@ export interface QueueReset {
   readonly repeated: number;
   /** The messages of the queue from `to` on. Retries are not among them. */
   readonly lagAfter: number;
+  /** This is set if not every message behind these counts was examined. */
+  readonly isEstimate?: true;
   /** A broker tells this with its first queue. RocketMQ doesn't. */
   readonly retries?: StayingRetries | undefined;
 }

@@ -14,6 +14,8 @@ export interface LagRow {
   readonly retryTopic?: string;
   /** The statistics may lack jobs that run or wait for a retry. */
   readonly isUnknown?: boolean;
+  /** The group's filter was applied only to a sample of the messages. */
+  readonly isEstimate?: boolean;
   readonly broker?: string;
   readonly queueId?: number;
   readonly lag: number;
@@ -122,19 +124,24 @@ export function lagRows(
   return groups
     .filter(({ isSystem }) => !isSystem)
     .flatMap(({ group, hasUncountedJobs, topics }) =>
-      topics.flatMap(({ topic, retryOf, queues, lag, inFlight, retrying = 0, lagMs, retryingMs, quota }) => {
-        const parts = byQueue && queues.length > 0 ? queues : [{ lag, inFlight, retrying, lagMs, retryingMs }];
-        return parts.map((part) => ({
-          group,
-          topic: retryOf ?? topic,
-          ...(retryOf !== undefined && { retryTopic: topic }),
-          ...(hasUncountedJobs && { isUnknown: true }),
-          broker: broker.name,
-          ...part,
-          retrying: part.retrying ?? 0,
-          ...(quota && { quota }),
-        }));
-      }),
+      topics.flatMap(
+        ({ topic, retryOf, queues, lag, inFlight, retrying = 0, lagMs, retryingMs, quota, isEstimate }) => {
+          const parts =
+            byQueue && queues.length > 0
+              ? queues
+              : [{ lag, inFlight, retrying, lagMs, retryingMs, ...(isEstimate && { isEstimate }) }];
+          return parts.map((part) => ({
+            group,
+            topic: retryOf ?? topic,
+            ...(retryOf !== undefined && { retryTopic: topic }),
+            ...(hasUncountedJobs && { isUnknown: true }),
+            broker: broker.name,
+            ...part,
+            retrying: part.retrying ?? 0,
+            ...(quota && { quota }),
+          }));
+        },
+      ),
     );
 }
 
@@ -151,6 +158,7 @@ function total(rows: [LagRow, ...LagRow[]]): LagRow {
     group,
     topic,
     ...(rows.some((row) => row.isUnknown) && { isUnknown: true }),
+    ...(rows.some((row) => row.isEstimate) && { isEstimate: true }),
     lag: sumBy(rows, (row) => row.lag),
     inFlight: sumBy(rows, (row) => row.inFlight),
     retrying: sumBy(rows, (row) => row.retrying),
@@ -172,7 +180,7 @@ export function lagColumns(byQueue: boolean, rows: readonly LagRow[] = []): Colu
     { title: 'GROUP', text: (row) => row.group },
     { title: 'TOPIC', text: (row) => row.topic },
     ...(byQueue ? place : []),
-    { ...lag, text: (row) => (row.isUnknown ? 'unknown' : lag.text(row)) },
+    { ...lag, text: (row) => (row.isUnknown ? 'unknown' : `${row.isEstimate ? '~' : ''}${lag.text(row)}`) },
     numberColumn('IN FLIGHT', (row) => row.inFlight),
     numberColumn('RETRYING', (row) => row.retrying),
     {

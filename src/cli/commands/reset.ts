@@ -134,12 +134,12 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
     topic,
     options,
   );
-  const { repeated, skipped } = resetTotals(moves);
+  const { isEstimate, repeated, skipped } = resetTotals(moves);
   if (cluster.options.json) {
     for (const remark of remarks) warn(remark);
     const retries = retryTotals(moves);
     const queues = moves.map(({ retries, ...move }) => move);
-    return printJson({ written: options.yes === true, skipped, repeated, queues, retries, dropped });
+    return printJson({ written: options.yes === true, skipped, repeated, isEstimate, queues, retries, dropped });
   }
   print(
     table(moves, [
@@ -151,7 +151,10 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
     ]),
   );
   const time = (options.to ?? 0) > 0 ? ` to ${timeText(options.to)}` : '';
-  print(`\nThe reset${time} skips ${countOf(skipped, 'message')} and delivers ${countText(repeated)} again.`);
+  const about = isEstimate ? 'about ' : '';
+  print(
+    `\nThe reset${time} skips ${about}${countOf(skipped, 'message')} and delivers ${about}${countText(repeated)} again.`,
+  );
   if (dropped !== undefined) print(`It drops ${dropped === 1 ? '1 retry' : `${countText(dropped)} retries`}.`);
   for (const remark of remarks) print(safeText(remark));
   if (!options.yes) print('Nothing was changed. Add --yes to do it.');

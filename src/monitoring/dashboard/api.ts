@@ -221,7 +221,7 @@ export interface TopicDetail
   topic: TopicRow;
   /** The number of messages that were ever stored. */
   stored: number;
-  groups: Array<{ name: string; lag: number }>;
+  groups: Array<{ name: string; lag: number; isEstimate?: Maybe<boolean> }>;
 }
 
 export interface GroupRow {
@@ -232,6 +232,7 @@ export interface GroupRow {
   state: 'stuck' | 'failing' | 'falling-behind' | 'suspended' | 'unknown' | 'keeping-up' | 'offline';
   silenced: boolean;
   lag: number;
+  isEstimate?: Maybe<boolean>;
   /** The failed messages that wait for their next attempt. Those of a group that pulls are not part of `lag`. */
   retrying: number;
   /** Whether the statistics may lack jobs that run or wait for a retry. */
@@ -275,6 +276,7 @@ export interface GroupQueue {
   offset: number;
   max: number;
   lag: number;
+  isEstimate?: Maybe<boolean>;
   /** The topic whose popped messages come back through this queue. */
   retryOf?: Maybe<string>;
   /** The number of messages that are delivered, but not finished. */
@@ -442,6 +444,7 @@ export interface Reset {
   moves: Array<{ broker?: string; queue: number; from?: Maybe<number>; to: number }>;
   skipped: number;
   repeated: number;
+  isEstimate?: Maybe<boolean>;
   risks: readonly string[];
   /** The retries that the reset leaves in place. Absent if no broker tells of them, or if they were dropped. */
   retries?: Maybe<{

@@ -229,7 +229,7 @@ export class PendingQueries {
    * Returns the state of a queue's sharding keys, from which UnconsumedMessages computes the lag. The group's offset is
    * not enough for that, because a group that is ordered by key also finishes messages beyond its offset.
    */
-  scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'scanned' | 'unfinishedBetween'> | undefined {
+  scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'find' | 'nameOf' | 'scanned' | 'unfinishedBetween'> | undefined {
     return this.#deps.keys.current(queue);
   }
 

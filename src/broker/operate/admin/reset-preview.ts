@@ -1,11 +1,13 @@
 // Counts what a reset skips and repeats, for its preview and for the history. The counts are those of `gantry lag`: they
 // leave out what the group's filter rejects, and know what it has finished beyond its offset.
 
-import { countOf, sumBy } from '../../../common/index.ts';
-import { isOrderedByKey, type QueueReset } from '../../../protocol/index.ts';
+import { countOf, GantryError, sumBy } from '../../../common/index.ts';
+import type { QueueReset } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
+import { batchesFrom } from '../../base/queue-batches.ts';
 import { answerJson, answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { KeyQueue } from '../../consume/by-key/key-queue.ts';
 import { FilterScan } from '../../state/unconsumed/filter-scan.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { GroupSource } from '../diagnosis/group-snapshots.ts';
@@ -15,6 +17,8 @@ export type PreviewContext = GroupSource & Pick<BrokerContext, 'recordEvent'>;
 
 /** A new master usually has rebuilt its job tables within this time. */
 const MAX_REBUILD_WAIT_MS = 1000;
+
+const MAX_READ_BYTES = 32 * 1024 * 1024;
 
 /** Answers GANTRY_PREVIEW_RESET, which has the fields of a reset. */
 export function previewReset(context: PreviewContext, request: Request): void {
@@ -64,7 +68,7 @@ export async function recordReset(
 }
 
 async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): Promise<QueueReset> {
-  const { clock, config, groups, offsets, unconsumed, store, subscriptions } = context;
+  const { clock, config, offsets, unconsumed, store, subscriptions } = context;
   const { group, queueId, topic } = queue;
   const committed = offsets.query(group, topic, queueId);
   const end = store.maxOffsetInQueue(topic, queueId);
@@ -77,11 +81,46 @@ async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): P
   }
   const wanted = (start: number, stop: number): number =>
     start < stop ? (scan?.count(start, stop) ?? stop - start) : 0;
+  const lagAfter = wanted(to, end);
   // A group that has not come to this broker yet would get every message.
-  const open = (start: number, stop: number): number =>
-    isSubscribed ? unconsumed.between(queue, start, stop).count : wanted(start, stop);
-  const rest = Math.max(from, to);
-  const finishedAhead = isOrderedByKey(groups.find(group)) ? Math.max(0, wanted(rest, end) - open(rest, end)) : 0;
-  const counts = { skipped: open(from, to), repeated: wanted(to, from) + finishedAhead, lagAfter: wanted(to, end) };
+  const open = isSubscribed ? unconsumed.between(queue, from, end) : { count: wanted(from, end) };
+  const keys = context.pop.pending.queries.scannedKeys(queue);
+  const cutsKeys = keys !== undefined && from < to && to < keys.scanned;
+  const counted = cutsKeys ? await unfinishedBefore(context, queue, keys, from, to) : undefined;
+  // A reset forgets all that is known of the messages from its target on, so each of them is delivered.
+  const beforeTarget = cutsKeys ? (counted ?? keys.unfinishedBetween(from, to)) : open.count - lagAfter;
+  const skipped = from < to ? Math.max(0, beforeTarget) : 0;
+  const repeated = from < to && !cutsKeys ? 0 : Math.max(0, lagAfter - (open.count - skipped));
+  const isEstimate = (cutsKeys && counted === undefined) || 'isEstimate' in open || scan?.isEstimate(to, end) === true;
+  const counts = { skipped, repeated, lagAfter, ...(isEstimate && { isEstimate }) };
   return { brokerName: config.brokerName, queueId, hasOffset: committed >= 0, from, to, ...counts };
+}
+
+/**
+ * Counts the unfinished messages of a group that is ordered by key, which takes their keys. Returns undefined if they are
+ * too many to read, or cannot be read.
+ */
+async function unfinishedBefore(
+  { store, unconsumed }: PreviewContext,
+  queue: GroupQueue,
+  keys: Pick<KeyQueue, 'find' | 'nameOf'>,
+  from: number,
+  to: number,
+): Promise<number | undefined> {
+  let count = 0;
+  let bytes = 0;
+  try {
+    for await (const batch of batchesFrom(store, queue.topic, queue.queueId, from, to, unconsumed.filterOf(queue))) {
+      for (const { properties, queueOffset, storeSize } of batch) {
+        const key = keys.find(keys.nameOf(queueOffset, properties));
+        if (key !== undefined && queueOffset >= key.offset) count++;
+        bytes += storeSize;
+      }
+      if (bytes > MAX_READ_BYTES) return undefined;
+    }
+  } catch (error) {
+    if (error instanceof GantryError) return undefined;
+    throw error;
+  }
+  return count;
 }

@@ -447,7 +447,14 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const isAsked =
     inFlight > outstanding.delayed.count || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
   const neglect = !isAsked && (readyMs ?? 0) >= NOT_READ_MS ? { isNeglected: true } : undefined;
-  const counts = { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }) };
+  const isEstimate = config.estimateAccumulation ? (waiting.isEstimate ?? held.isEstimate) : isFiltered || undefined;
+  const counts = {
+    lag: ready + inFlight,
+    ready,
+    inFlight,
+    ...(isEstimate && { isEstimate }),
+    ...(retrying > 0 && { retrying }),
+  };
   const stands = flow?.isWaiting && { standsMs: Math.round(context.clock.monotonic() - flow.sinceMs) };
   const stuck = stands || inFlight > 0 ? await standstillOf(context, place) : undefined;
   return {

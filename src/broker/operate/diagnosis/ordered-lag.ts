@@ -35,7 +35,7 @@ export async function keyLag(
   const minOffset = store.minOffsetInQueue(topic, queueId);
   const maxOffset = store.maxOffsetInQueue(topic, queueId);
   const consumerOffset = offsets.query(group, topic, queueId);
-  const { count: lag, first } = unconsumed.between(place, minOffset, maxOffset);
+  const { count: lag, first, isEstimate } = unconsumed.between(place, minOffset, maxOffset);
   const unscanned = unconsumed.between(place, Math.max(readTo, minOffset), maxOffset);
   const blocked: Unfinished[] = [];
   let inFlight = 0;
@@ -64,6 +64,7 @@ export async function keyLag(
     maxOffset,
     consumerOffset,
     lag,
+    ...(isEstimate && { isEstimate }),
     ready: Math.max(0, lag - inFlight),
     inFlight,
     ...(retrying > 0 && { retrying }),

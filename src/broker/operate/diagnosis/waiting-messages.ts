@@ -45,7 +45,8 @@ export async function delayLevels(context: WaitingSource): Promise<DelayLevelSta
     const delayMs = level <= schedule.maxDelayLevel ? schedule.delayOf(level) : undefined;
     const ageMs = next < end ? await ageOf(context, SCHEDULE_TOPIC, queueId, next) : 0;
     const overdueMs = ageMs === undefined || delayMs === undefined ? undefined : Math.max(0, ageMs - delayMs);
-    levels.push({ level, delayMs, waiting: Math.max(0, end - next), overdueMs });
+    const cancelled = [...schedule.cancelled.offsetsAt(level)].filter((offset) => offset >= next && offset < end);
+    levels.push({ level, delayMs, waiting: Math.max(0, end - next - cancelled.length), overdueMs });
   }
   return levels;
 }

@@ -44,11 +44,10 @@ export interface GroupQueue {
 export interface Unconsumed {
   /** The offset of the first unconsumed message, or the end of the range if there is none. */
   readonly first: number;
-  /**
-   * The number of unconsumed messages. With a filter, the count for a long range is an estimate, but it is 0 only if
-   * there are certainly none.
-   */
+  /** The number of unconsumed messages. It is 0 only if there are certainly none. */
   readonly count: number;
+  /** This is set if the group's filter has not been applied to all of them. */
+  readonly isEstimate?: true;
 }
 
 interface Scans {
@@ -92,10 +91,14 @@ export class UnconsumedMessages {
     if (keys !== undefined && start < keys.scanned) {
       const open = keys.unfinishedBetween(start, to);
       const rest = this.between(queue, keys.scanned, to);
-      return open === 0 ? rest : { first: start, count: open + rest.count };
+      return open === 0 ? rest : { ...rest, first: start, count: open + rest.count };
     }
     const first = Math.min(to, scan?.firstWanted(start) ?? start);
-    return { first, count: scan?.count(first, to) ?? to - first };
+    return {
+      first,
+      count: scan?.count(first, to) ?? to - first,
+      ...(scan?.isEstimate(first, to) && { isEstimate: true }),
+    };
   }
 
   /** Counts a group's dead letters that are not replayed or dropped, from `from` up to, but not including, `to`. */

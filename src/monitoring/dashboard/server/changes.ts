@@ -28,14 +28,14 @@ const STORED = ['SUCCESS', 'FLUSH_DISK_TIMEOUT', 'FLUSH_SLAVE_TIMEOUT', 'SLAVE_N
 
 export async function send(call: Call): Promise<Sent> {
   const { context, input, user } = call;
-  const topic = input.required('topic').trim();
+  const topic = input.required('topic');
   user.requireChange('Pub', 'Topic', topic);
   const delaySeconds = input.whole('delay');
   const message = {
     topic,
     body: input.required('body', NO_LIMIT),
-    tags: input.text('tag')?.trim() ?? '',
-    keys: input.text('keys')?.trim() ?? '',
+    tags: input.text('tag') ?? '',
+    keys: input.text('keys') ?? '',
     properties: propertiesOf(input.text('properties', NO_LIMIT) ?? ''),
     ...(delaySeconds ? { delaySeconds } : {}),
   };

@@ -138,7 +138,7 @@ export async function waiting(call: SiteCall): Promise<WaitingPage> {
  */
 export async function send(call: SiteCall): Promise<Sent> {
   const { brokers, input, topology, deployment } = call;
-  const topic = input.required('topic').trim();
+  const topic = input.required('topic');
   let broker = input.text('broker');
   if (broker === undefined && deployment.broker === undefined) {
     const writable = topology.groups.filter(({ copies }) => copies.some(({ role }) => role === 'master'));

@@ -12,8 +12,8 @@ export async function brokerEvents({ context, input, user }: Call): Promise<Even
   const minutes = input.whole('minutes');
   const query = {
     sinceMs: minutes === undefined ? 0 : context.clock.now() - minutes * 60_000,
-    topic: input.text('topic')?.trim(),
-    group: input.text('group')?.trim(),
+    topic: input.text('topic'),
+    group: input.text('group'),
     isOpen: input.flag('open'),
   };
   const isVisible = ({ group, topic }: RecordedEvent): boolean =>

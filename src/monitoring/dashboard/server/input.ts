@@ -15,6 +15,9 @@ export class Refusal extends Error {
   }
 }
 
+/** All other values are names, keys and ids, which people paste with blanks around them. */
+const VERBATIM = ['body', 'password', 'kind', 'error', 'shardingKey'];
+
 /** The values of a query or a JSON body. An empty one counts as missing. */
 export class Input {
   readonly #values = new Map<string, unknown>();
@@ -58,7 +61,7 @@ export class Input {
     const value = this.#values.get(name) ?? '';
     if (typeof value === 'object') throw new Refusal(400, `${name} must be a text or a number.`);
     if (String(value).length > maxLength) throw new Refusal(400, `${name} may have at most ${maxLength} characters.`);
-    return String(value) || undefined;
+    return (VERBATIM.includes(name) ? String(value) : String(value).trim()) || undefined;
   }
 
   texts(name: string): string[] | undefined {
@@ -99,7 +102,7 @@ export class Input {
 
   /** Applies `filter` and `system`. */
   filtered<Row extends { name: string; system: boolean }>(rows: readonly Row[]): Row[] {
-    const filter = this.text('filter')?.trim().toLowerCase() ?? '';
+    const filter = this.text('filter')?.toLowerCase() ?? '';
     const withSystem = this.flag('system');
     return rows.filter((row) => (withSystem || !row.system) && row.name.toLowerCase().includes(filter));
   }

@@ -36,13 +36,13 @@ export async function search(call: MessageSourceCall): Promise<MessagePart> {
   const { input, messageSource, user } = call;
   const by = input.oneOf('by', ['newest', 'time', 'offset', 'key', 'id']);
   if (by === 'id') {
-    const message = await byOffsetId(messageSource, input.required('id').trim().toUpperCase());
+    const message = await byOffsetId(messageSource, input.required('id').toUpperCase());
     if (message !== undefined && user.reads(message)) return { rows: [messageRow(message)], hasMore: false };
     if (input.text('topic') === undefined) {
       throw new Refusal(404, 'No message has this offset id. For the id that a producer gave, name the topic too.');
     }
   }
-  const topic = input.required('topic').trim();
+  const topic = input.required('topic');
   user.requireMessages(topic);
   const ends = await messageSource.endsOf(topic);
   if (ends === undefined) throw new Refusal(404, 'There is no such topic.');
@@ -85,7 +85,7 @@ async function byIndex(
   topic: string,
   by: 'id' | 'key',
 ): Promise<MessagePart> {
-  const found = await messageSource.indexed(topic, by, input.required(by).trim(), MAX_MATCHES);
+  const found = await messageSource.indexed(topic, by, input.required(by), MAX_MATCHES);
   const rows = found.filter((message) => user.reads(message)).map(messageRow);
   return { rows: rows.reverse(), hasMore: found.length >= MAX_MATCHES };
 }

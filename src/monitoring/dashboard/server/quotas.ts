@@ -28,7 +28,7 @@ export function quotasPart({ context, user }: Call): BrokerQuotas {
 export async function setQuotaPart(call: Call): Promise<object> {
   const { context, input, user } = call;
   user.requireChange('Update', 'Cluster', context.config.brokerClusterName);
-  const resource = input.required('resource', 2048).trim();
+  const resource = input.required('resource', 2048);
   const given = limitsIn(input);
   if (Object.keys(given).length === 0) await deleteQuota(ownRequests(call), context.brokerAddress, resource);
   else {

@@ -2,7 +2,7 @@
 
 import { type GroupSnapshot, groupSnapshots } from '../../../broker/index.ts';
 import { ANSWER_MS } from '../../../client/index.ts';
-import { errorText, GROUP_STATES, oldestMs, sumBy } from '../../../common/index.ts';
+import { errorText, GROUP_STATES, oldestMs, sumBy, totalLag } from '../../../common/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
 import { type BrokerGroups, byKey, clusterLag, mergeGroups } from '../../survey/index.ts';
 import type { GroupDetail, GroupQueue, GroupRow, Listing, Missing, Problem, TopicDetail, TopicRow } from '../api.ts';
@@ -52,7 +52,9 @@ export async function topic(call: SiteCall): Promise<TopicDetail> {
   const groups = await visibleGroups(call, state);
   const readers = groups.all.flatMap((reader) => {
     const parts = reader.topics.filter((each) => each.topic === name || each.retryOf === name);
-    return parts.length === 0 ? [] : { name: reader.group, lag: sumBy(parts, ({ lag }) => lag) };
+    return parts.length === 0
+      ? []
+      : { name: reader.group, lag: sumBy(parts, ({ lag }) => lag), isEstimate: totalLag(parts).isEstimate };
   });
   return {
     ...input.pageOf(queues),
@@ -131,27 +133,30 @@ function queueRows(
 ): GroupQueue[] {
   const broker = brokers.labelOf(brokerName);
   const { queues = [], retryOf } = groups[0]?.topics.find((part) => part.topic === topic) ?? {};
-  return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs, keys, jobs }) => {
-    // A group without an offset is shown at the queue's first offset. For another broker, that offset is not known
-    // here. But such a group's lag covers the whole queue, so the first offset is `max - lag`.
-    const offset =
-      broker === undefined
-        ? Math.max(consumerOffset ?? 0, deployment.broker!.internals.store.minOffsetInQueue(topic, queue))
-        : Math.max(consumerOffset ?? 0, keys ? 0 : max - lag);
-    return {
-      broker,
-      topic,
-      retryOf,
-      queue,
-      offset,
-      max,
-      lag,
-      inFlight,
-      ageMs: offset < max ? lagMs : undefined,
-      blockedKeys: keys?.named,
-      jobs,
-    };
-  });
+  return queues.map(
+    ({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs, keys, jobs, isEstimate }) => {
+      // A group without an offset is shown at the queue's first offset. For another broker, that offset is not known
+      // here. But such a group's lag covers the whole queue, so the first offset is `max - lag`.
+      const offset =
+        broker === undefined
+          ? Math.max(consumerOffset ?? 0, deployment.broker!.internals.store.minOffsetInQueue(topic, queue))
+          : Math.max(consumerOffset ?? 0, keys ? 0 : max - lag);
+      return {
+        broker,
+        topic,
+        retryOf,
+        queue,
+        offset,
+        max,
+        lag,
+        ...(isEstimate && { isEstimate }),
+        inFlight,
+        ageMs: offset < max ? lagMs : undefined,
+        blockedKeys: keys?.named,
+        jobs,
+      };
+    },
+  );
 }
 
 /**
@@ -188,6 +193,7 @@ export function groupRow(group: GroupSnapshot): GroupRow {
     state: group.state ?? 'unknown',
     silenced: group.isSilenced ?? false,
     lag,
+    isEstimate: group.isEstimate,
     uncounted: group.hasUncountedJobs,
     retrying,
     ageMs: lag + retrying > 0 ? oldestMs(group) : undefined,

@@ -121,8 +121,13 @@ function* nextOfLevels({ context: { schedule, store } }: Call): Iterable<Place> 
   const topic = SCHEDULE_TOPIC;
   for (let queue = 0; queue < schedule.maxDelayLevel; queue++) {
     const first = Math.max(schedule.offsets.of(queue + 1), store.minOffsetInQueue(topic, queue));
-    const end = Math.min(first + ROWS_PER_LEVEL, store.maxOffsetInQueue(topic, queue));
-    for (let offset = first; offset < end; offset++) yield { topic, queue, offset };
+    const end = store.maxOffsetInQueue(topic, queue);
+    const cancelled = schedule.cancelled.offsetsAt(queue + 1);
+    for (let offset = first, left = ROWS_PER_LEVEL; offset < end && left > 0; offset++) {
+      if (cancelled.has(offset)) continue;
+      left--;
+      yield { topic, queue, offset };
+    }
   }
 }
 

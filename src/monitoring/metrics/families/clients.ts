@@ -113,7 +113,8 @@ function versionName(version: number): string {
 
 export async function lagMetrics(reading: Reading): Promise<Family[]> {
   const rows = await lagRows(reading);
-  const of = (statistic: keyof Lag): Point[] => rows.map(([labels, lag]) => [labels, lag[statistic]]);
+  const of = (statistic: Exclude<keyof Lag, 'isEstimate'>): Point[] =>
+    rows.map(([labels, lag]) => [labels, lag[statistic]]);
   const dead = reading.events.deadLetters.map(
     ({ count }, topic, group): Point => [groupLabels(reading, group, topic), count],
   );

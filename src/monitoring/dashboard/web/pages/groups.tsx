@@ -68,7 +68,7 @@ export function GroupTable(props: { rows: GroupRow[]; sortedBy?: string; empty: 
           title: 'Lag',
           sort: 'lag',
           class: 'number',
-          cell: (row) => (row.uncounted ? '–' : <Amount value={row.lag} among={lags} />),
+          cell: (row) => (row.uncounted ? '–' : <Amount value={row.lag} among={lags} isEstimate={row.isEstimate} />),
         },
         ...(props.sortedBy === undefined ? [] : [trend]),
       ]}
@@ -96,7 +96,8 @@ export function GroupPage({ query }: { query: Query }) {
         title={group.name}
         note={
           <>
-            {t('Group')} · {t('Lag')}: {shown(group.lag)} · <Presence group={group} /> <GroupState group={group} />{' '}
+            {t('Group')} · {t('Lag')}: {group.isEstimate && '~'}
+            {shown(group.lag)} · <Presence group={group} /> <GroupState group={group} />{' '}
             <span class="extra">{reasonOf(group)}</span>
           </>
         }
@@ -185,7 +186,11 @@ function Queues({ detail }: { detail: GroupDetail }) {
           { title: 'Offset', class: 'number extra', cell: (row) => count(row.offset) },
           { title: 'End offset', class: 'number extra', cell: (row) => count(row.max) },
           { title: 'Running or waiting', class: 'number extra', cell: (row) => count(row.inFlight) },
-          { title: 'Lag', class: 'number', cell: (row) => <Amount value={row.lag} among={lags} /> },
+          {
+            title: 'Lag',
+            class: 'number',
+            cell: (row) => <Amount value={row.lag} among={lags} isEstimate={row.isEstimate} />,
+          },
           { title: 'Next message', class: 'number', cell: next },
         ]}
       />

@@ -82,7 +82,11 @@ export function TopicPage({ query }: { query: Query }) {
             empty="No group reads this topic."
             columns={[
               { title: 'Group', cell: (row) => <Name of="group" name={row.name} /> },
-              { title: 'Lag', class: 'number', cell: (row) => <Amount value={row.lag} among={lags} /> },
+              {
+                title: 'Lag',
+                class: 'number',
+                cell: (row) => <Amount value={row.lag} among={lags} isEstimate={row.isEstimate} />,
+              },
             ]}
           />
         </Card>

@@ -82,9 +82,18 @@ export function Name({ of, name }: { of: 'topic' | 'group'; name: string }) {
 }
 
 /** A number with a bar that compares it with the other rows. */
-export function Amount({ value, among }: { value: number; among: number[] }) {
+export function Amount({
+  value,
+  among,
+  isEstimate,
+}: {
+  value: number;
+  among: number[];
+  isEstimate?: boolean | undefined;
+}) {
   return (
     <>
+      {isEstimate && '~'}
       {count(value)}
       <span class="bar">
         <i style={{ width: `${(100 * value) / Math.max(1, ...among)}%` }} />

@@ -126,8 +126,7 @@ function Preview({ reset }: { reset: Reset }) {
       <p class="notice warn" role="status">
         {t(
           'Messages to skip: {0}. To deliver again: {1}. Nothing has changed yet.',
-          count(reset.skipped),
-          count(reset.repeated),
+          ...[reset.skipped, reset.repeated].map((value) => `${reset.isEstimate ? '~' : ''}${count(value)}`),
         )}
       </p>
     </>
