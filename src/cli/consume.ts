@@ -168,7 +168,6 @@ async function consumeByPops(topic: string, options: GroupOptions, interrupted: 
     ...(options.fromNow === true && { consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET' }),
     logger: { ...quietLogger, warn },
   });
-  consumer.useOrderOfGroup();
   void interrupted.then(async () => {
     ending = true;
     await consumer.close();

@@ -154,7 +154,7 @@ function rowsOf(table: Readonly<Record<string, Rule>>): readonly Row[] {
 
 /**
  * Returns a copy of an object with only the fields that are given and have a rule. A field without a rule causes a
- * warning.
+ * warning, or an error if it resembles one that has a rule.
  * @throws GantryError
  */
 export function checkFields<T extends object>(given: T, rules: Rules<T>, check: FieldCheck): T {
@@ -170,9 +170,16 @@ export function checkFields<T extends object>(given: T, rules: Rules<T>, check: 
   }
   for (const name of Object.keys(fields)) {
     if (Object.hasOwn(table, name) || fields[name] === undefined) continue;
-    const nearest = nearestName(name, Object.keys(table));
+    const nearest = meantField(name, Object.keys(table));
     const hint = check.hint?.(name) ?? (nearest === undefined ? undefined : `did you mean ${nearest}?`);
-    warn(`${shown(name)} in ${what} is ignored${hint === undefined ? ', since there is no such field' : `: ${hint}`}`);
+    if (hint !== undefined)
+      throw new GantryError(code ?? 'CONFIG_VALUE', `${what} cannot have ${shown(name)}: ${hint}`);
+    warn(`${shown(name)} in ${what} is ignored, since there is no such field`);
   }
   return checked as T;
+}
+
+/** Other clients put a word before the same name, as in `useTLS` and `enableTrace`. */
+function meantField(name: string, known: readonly string[]): string | undefined {
+  return nearestName(name, known) ?? nearestName(name.replace(/^(use|enable|is|with)(?=[A-Z])/, ''), known);
 }

@@ -45,7 +45,6 @@ export const PULLING_PUSH_CONSUMER: ConsumerKind = {
 export const POPPING_PUSH_CONSUMER: ConsumerKind = {
   name: '`PushConsumer` that pops',
   mode: 'POP',
-  reported: { queue: NOT_IN_FORCE, key: NOT_IN_FORCE },
   start(stage, name, _, handler) {
     const options = { ...optionsOf(stage, name), ...handlingOf(stage), handler: calling(handler) };
     return started(new PushConsumer({ ...options, clientRebalance: false }), name);

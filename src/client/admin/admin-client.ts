@@ -10,7 +10,7 @@ import {
   type Rules,
   timeText,
 } from '../../common/index.ts';
-import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { decodeMessages, decodeOffsetMessageId, type StoredMessage } from '../../message/index.ts';
 import {
   type BrokerQuotas,
   type ClusterQuota,
@@ -82,12 +82,9 @@ import {
 } from './admin-types.ts';
 import { BrokerFinder } from './broker-finder.ts';
 import { checkJobAction, checkJobList, ofDeadJobs } from './job-options.ts';
+import { messagesWithKey } from './key-lookup.ts';
 import { traceInCluster } from './message-trace.ts';
 
-/** Java's Long.MAX_VALUE, which mqadmin sends too. */
-const NO_END = '9223372036854775807';
-/** The default of a broker's setting maxMsgsNumBatch. */
-const QUERY_LIMIT = 64;
 const MAX_CLOCK_SKEW_MS = 1000;
 const REQUEST_TIMEOUT_MS = 5000;
 
@@ -404,8 +401,7 @@ export class AdminClient extends Closable {
    * Moves a group to a time in all queues of a topic, and returns the new offsets. The time -1 means the end. With
    * `dryRun` nothing is changed.
    *
-   * With `force` false, offsets only move back, but only on brokers with `useServerSideResetOffset=false`. As in
-   * RocketMQ, the default server-side reset ignores `force`, and may skip messages. A dry run ignores it too.
+   * With `force` false, offsets only move back.
    *
    * Retries stay and will still run, which is logged. With `dropsRetries`, a group that pops loses the retries of the
    * jobs that it has popped before the reset.
@@ -437,7 +433,12 @@ export class AdminClient extends Closable {
     if (isDryRun) {
       const steps = await Promise.all(masters.map((address) => previewReset(this.#requests, address, spec)));
       if (dropsRetries !== true) warnOfRetries(steps.flat());
-      return steps.flat().map(({ brokerName, queueId, to }) => [{ topic, brokerName, queueId }, to]);
+      return steps
+        .flat()
+        .map(({ brokerName, from, queueId, to }) => [
+          { topic, brokerName, queueId },
+          isForce ? to : Math.min(from, to),
+        ]);
     }
     const plan = await planReset(this.#requests, masters, spec, { isLenient: true });
     this.#warnOf([...plan.risks, ...broadcastRisks(plan)]);
@@ -480,15 +481,14 @@ export class AdminClient extends Closable {
     return received(message, '');
   }
 
-  /** Finds messages by one of their keys, with each broker's newest messages first. @throws as `topicQueues` */
+  /**
+   * Finds messages by one of their keys: all of them, or the newest `maxNum` of each broker.
+   * @throws as `topicQueues`; GantryError RESPONSE if a broker cannot return them all, or they exceed 256 MiB
+   */
   async queryMessage(topic: string, wanted: string, given: QueryOptions = {}): Promise<ReceivedMessage[]> {
     const key = checkArgument('key', wanted, NAME, this.instance.warn);
     const options = this.#check('the options of a query', given, QUERY_RULES);
-    const messages = await this.#query(topic, key, options, false);
-    if (options.indexType === 'T') {
-      return messages.filter(({ properties }) => properties.get(PropertyName.TAGS) === key);
-    }
-    return messages.filter((message) => message.keys.includes(key) || message.msgId === key);
+    return this.#query(topic, key, options, false);
   }
 
   /**
@@ -496,13 +496,12 @@ export class AdminClient extends Closable {
    * @throws as `topicQueues`
    */
   async queryMessageByUniqueKey(topic: string, msgId: string, options: QueryOptions = {}): Promise<ReceivedMessage[]> {
-    const messages = await this.#query(
+    return this.#query(
       topic,
       checkArgument('msgId', msgId, is.text),
       this.#check('the options of a query', options, QUERY_RULES),
       true,
     );
-    return messages.filter((message) => message.properties.get(PropertyName.UNIQ_KEY) === msgId);
   }
 
   /**
@@ -534,36 +533,18 @@ export class AdminClient extends Closable {
   }
 
   async #query(topic: string, key: string, options: QueryOptions, unique: boolean): Promise<ReceivedMessage[]> {
-    const header = {
-      topic,
-      key,
-      maxNum: options.maxNum ?? QUERY_LIMIT,
-      beginTimestamp: options.begin ?? 0,
-      endTimestamp: options.end ?? NO_END,
-      indexType: unique ? 'U' : (options.indexType ?? 'K'),
-      ...(options.lastKey === undefined ? {} : { lastKey: options.lastKey }),
-      _UNIQUE_KEY_QUERY: unique,
-    };
-    const brokers = await this.#finder.brokersOf(topic);
+    const query = { ...options, topic, key, isId: unique };
     const messages: ReceivedMessage[] = [];
-    const more = { what: `messages of ${topic} by key`, allowed: [ResponseCode.QUERY_NOT_FOUND] };
-    for (const broker of brokers) {
-      const { brokerName } = broker;
+    for (const broker of await this.#finder.brokersOf(topic)) {
       const address = servingAddress(broker);
-      if (address === undefined) continue;
-      const response = await this.#requests.ask(address, 'QUERY_MESSAGE', header, more);
-      if (response.code === ResponseCode.QUERY_NOT_FOUND) continue;
-      const found = decodeMessages(response.body);
-      // A Java broker doesn't tell its limit, so the default is assumed.
-      const limit = Math.min(Number(response.ext['gantryLimit'] ?? QUERY_LIMIT), header.maxNum);
-      if (found.length === limit && limit !== options.maxNum) {
-        this.instance.warn(
-          `${brokerName} may have more messages of ${topic} with this key than the ${limit} that it returns; narrow the search with begin and end`,
-        );
+      if (address === undefined) {
+        throw new GantryError('REMOTING_CONNECT', `${broker.brokerName} is not running, and may have such messages`);
       }
-      for (const message of found) messages.push(received(message, brokerName));
+      for (const message of await messagesWithKey(this.#requests, address, query)) {
+        messages.push(received(message, broker.brokerName));
+      }
     }
-    return messages.filter((message) => message.topic === topic);
+    return messages;
   }
 
   #warnOf(risks: readonly string[]): void {

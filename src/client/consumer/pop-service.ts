@@ -360,7 +360,7 @@ export class PopService {
   async #run(task: Task): Promise<void> {
     const { leases, call } = task;
     const { clock } = this.#options;
-    const key = this.#orderKey(leases[0]!.message);
+    const key = this.#orderKey(leases[0]!.message, task.from);
     if (leases.some(isLost) || leases[0]!.expiresAt <= clock.monotonic()) this.#giveBack(task);
     else if (key === undefined || this.#takesTurn(key, task)) {
       const context = new ConcurrentContext(call);
@@ -384,8 +384,8 @@ export class PopService {
     this.sources.fillSoon();
   }
 
-  #orderKey({ queue, topic, properties, msgId }: ReceivedMessage): string | undefined {
-    const { order } = this.#options;
+  #orderKey({ queue, topic, properties, msgId }: ReceivedMessage, from: PopSource): string | undefined {
+    const order = this.#options.order ?? from.order;
     if (order === undefined) return undefined;
     return order === 'queue' ? queueKey(queue) : `${topic} ${properties.get(PropertyName.SHARDING_KEY) ?? msgId}`;
   }

@@ -59,10 +59,6 @@ export class SimpleMember extends PopMember {
     return this.#calls.sources;
   }
 
-  useOrderOfGroup(): void {
-    this.protocol.usesOrderOfGroup = true;
-  }
-
   async receive(options: ReceiveOptions, isLeased = false): Promise<ReceivedMessage[]> {
     const { signal, maxMessages = DEFAULT_MESSAGES, invisibleDurationMs: invisibleMs = this.#invisibleMs } = options;
     throwIfAborted(signal);

@@ -107,8 +107,6 @@ const STATUS: ReadonlyMap<number, PopStatus> = new Map([
 ]);
 
 export class PopProtocol {
-  /** If true, a Gantry broker orders the pops if their group is ordered. */
-  usesOrderOfGroup = false;
   readonly #client: ClientInstance;
   readonly #group: string;
   /** Maps the unanswered pops to the addresses of their brokers. */
@@ -303,7 +301,7 @@ export class PopProtocol {
       expType: subscription.expressionType,
       exp: subscription.subString,
       order: inOrder,
-      gantryOrderOfGroup: this.usesOrderOfGroup || undefined,
+      gantryOrderOfGroup: true,
       bname: queue.brokerName,
     };
   }

@@ -294,7 +294,7 @@ export class PopSources {
       if (result.status === 'NOTHING') {
         return pollMs > 0 && clock.monotonic() - began < AT_ONCE_MS ? AT_ONCE_PAUSE_MS : 0;
       }
-      this.#noteOrder(source, result, demand);
+      this.#noteOrder(source, result);
       popped(source, result, demand);
       return 0;
     } finally {
@@ -329,14 +329,9 @@ export class PopSources {
     return this.#sources.some(({ isOverdue, queue }) => isOverdue && queue.brokerName === brokerName);
   }
 
-  #noteOrder(source: PopSource, { order: confirmed, isGroupOrderly }: PopResult, { inOrder }: PopDemand): void {
+  #noteOrder(source: PopSource, { order: confirmed }: PopResult): void {
     const { group, order } = this.#options;
     source.order = confirmed;
-    if (!inOrder && isGroupOrderly) {
-      this.#client.warn(
-        `${group} is an ordered group, but this consumer keeps no order; use a Worker with the option order`,
-      );
-    }
     if (order !== 'key' || confirmed === 'key') return;
     const text = `${group}: ${popText(source.queue)} is ordered by queue, so a slow key holds up the others in its queue`;
     this.#client.repeated.once(text, text);

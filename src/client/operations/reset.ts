@@ -140,8 +140,9 @@ function byOffsets(queue: QueueRange, offset: number | undefined, to: number): Q
   return { brokerName, queueId, hasOffset: offset !== undefined, from, to, skipped, repeated, lagAfter };
 }
 
-export function resetTotals(moves: readonly QueueReset[]): { skipped: number; repeated: number } {
-  return { skipped: sumBy(moves, (move) => move.skipped), repeated: sumBy(moves, (move) => move.repeated) };
+export function resetTotals(moves: readonly QueueReset[]): Pick<QueueReset, 'isEstimate' | 'repeated' | 'skipped'> {
+  const counts = { skipped: sumBy(moves, (move) => move.skipped), repeated: sumBy(moves, (move) => move.repeated) };
+  return { ...counts, ...(moves.some((move) => move.isEstimate) && { isEstimate: true }) };
 }
 
 /** Returns the risks of one broker's moves. @throws GantryError if they can't be made. */
@@ -215,10 +216,27 @@ async function applyAt(
   if (queue !== undefined && (await requests.settings(address)).get('useServerSideResetOffset') !== 'true') {
     refuse(`${address} can move a single queue only with useServerSideResetOffset=true`);
   }
+  if (!isForce && moves.some((move) => move.address === address && move.to > move.from)) {
+    const own = await requests.settings(address);
+    if (own.get('useServerSideResetOffset') === 'true') return resetBackwards(requests, plan, address);
+  }
   if (settings !== undefined && lacking.includes(address)) {
     await applyGroup(requests, groupChange({ address, model: settings }, spec.group, {}));
   }
   return resetAt(requests, address, { ...spec, queue }, isForce);
+}
+
+/** A Java broker that resets offsets itself ignores `isForce`. So only the queues that go back are named, one by one. */
+async function resetBackwards(requests: AdminRequests, plan: ResetPlan, address: string): Promise<MasterReset> {
+  const offsets: MasterReset['offsets'] = [];
+  let atMs: number | undefined;
+  for (const { brokerName, from, queueId, to, topic } of plan.moves.filter((move) => move.address === address)) {
+    const done =
+      to < from ? await resetAt(requests, address, { ...plan.spec, queue: queueId, offset: to }, true) : undefined;
+    offsets.push(...(done?.offsets ?? [[{ topic, brokerName, queueId }, from]]));
+    atMs ??= done?.atMs;
+  }
+  return { offsets, atMs };
 }
 
 /** Stores one offset. Unlike a reset, it tells no connected consumer. */

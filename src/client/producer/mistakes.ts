@@ -1,6 +1,6 @@
-// Warns of messages that can be sent, but will hardly do what their author meant.
+// Finds messages that could be sent, but would hardly do what their author meant.
 
-import { shown, timeText } from '../../common/index.ts';
+import { GantryError, shown, timeText } from '../../common/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Message } from '../message/message-types.ts';
 import { looksLikeTagList } from '../message/subscription.ts';
@@ -9,7 +9,8 @@ import { looksLikeTagList } from '../message/subscription.ts';
 const MIN_SECONDS = 1e9;
 const MAX_SECONDS = 1e11;
 
-export function warnOfMistakes({ clock, repeated }: ClientInstance, { topic, tags, deliverAt }: Message): void {
+/** @throws GantryError MESSAGE */
+export function checkMistakes({ clock, repeated }: ClientInstance, { topic, tags, deliverAt }: Message): void {
   if (tags !== undefined && looksLikeTagList(tags)) {
     repeated.once(
       `tags ${topic}`,
@@ -17,9 +18,9 @@ export function warnOfMistakes({ clock, repeated }: ClientInstance, { topic, tag
     );
   }
   if (deliverAt !== undefined && deliverAt >= MIN_SECONDS && deliverAt < MAX_SECONDS && clock.now() > MAX_SECONDS) {
-    repeated.once(
-      `deliverAt ${topic}`,
-      `deliverAt in a message to ${topic} is ${deliverAt}, which is ${timeText(deliverAt)}, so the message is delivered at once; give ms since the Unix epoch or a Date, not seconds`,
+    throw new GantryError(
+      'MESSAGE',
+      `deliverAt in a message to ${topic} is ${deliverAt}, which is ${timeText(deliverAt)}; give ms since the Unix epoch or a Date, not seconds`,
     );
   }
 }

@@ -2,7 +2,7 @@
 // DefaultMQProducerImpl.
 
 import { errorText, GantryError, getOrCreate, pause, withDetail } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic } from '../../protocol/index.ts';
 import {
   cappedRoute,
   MASTER_ID,
@@ -32,6 +32,8 @@ import { BrokerFaults } from './broker-faults.ts';
 import type { MessageTrace } from './message-trace.ts';
 import type { ProducerOptions } from './producer.ts';
 import { isOverQuota, quotaPauseMs } from './quota-pause.ts';
+
+const DELAY_PROPERTY = 'DELAY\u0001';
 
 /** After these answers another try may succeed. RocketMQ calls this DefaultMQProducer.retryResponseCodes. */
 const RETRY_CODES: ReadonlySet<number> = new Set([
@@ -331,13 +333,16 @@ export class SendProtocol {
   }
 
   #header(queue: MessageQueue, message: EncodedMessage): ReturnType<typeof sendHeader> {
-    return sendHeader(message, {
+    const header = sendHeader(message, {
       producerGroup: this.#group,
       defaultTopic: this.#createTopicKey,
       defaultTopicQueueNums: this.#defaultQueueNums,
       queue,
       bornTimestamp: this.#client.clock.now(),
     });
+    // A broker would otherwise shorten a level that it lacks. A retry does want the last level then.
+    const isExact = message.properties.includes(DELAY_PROPERTY) && !isRetryTopic(message.topic);
+    return isExact ? { ...header, gantryExactDelay: true } : header;
   }
 }
 

@@ -112,7 +112,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const topic = header.name('topic');
     const filter = this.#filters.of(topic, header.get('exp'), header.get('expType'), request.channel);
     const isOrder = isOrderedPop(header, this.context.groups, group);
-    const order = isOrder ? header.get('gantryOrder') : undefined;
+    const isLease = header.bool('gantryLease', false);
+    // A consumer that has left the order to its group runs its messages side by side, so it gets one of each key or queue.
+    const ofGroup = isLease && !header.bool('order', false) ? 'key' : undefined;
+    const order = isOrder ? (header.get('gantryOrder') ?? ofGroup) : undefined;
     if (order !== undefined && order !== 'key' && order !== 'queue') {
       request.respond(ResponseCode.INVALID_PARAMETER, 'gantryOrder must be key or queue', POP.noFields);
       return;
@@ -129,7 +132,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       initMode: header.intOr('initMode', 0),
       isOrder,
       order,
-      isLease: header.bool('gantryLease', false),
+      isLease,
       attemptId: header.get('attemptId'),
       filter: filter ?? MATCH_NONE,
     });

@@ -111,6 +111,8 @@ function resetHere(context: Context, request: Request): void {
   const onlyId = header.intOr('queueId', -1);
   const timestamp = header.longOr('timestamp', -1);
   const wanted = header.longOr('offset', -1);
+  // Unlike RocketMQ, this obeys `isForce`. Its tools leave that field false when they name a queue.
+  const goesOnlyBack = onlyId < 0 && !header.bool('isForce', true);
   const by = senderOf(request);
   const timeOfReset = timeFieldOf(context, request, group, topic);
   const queueIds = onlyId < 0 ? Array.from({ length: config.readQueueNums }, (_, id) => id) : [onlyId];
@@ -120,6 +122,14 @@ function resetHere(context: Context, request: Request): void {
     if (onlyId >= 0 && wanted !== -1) targets.set(onlyId, offsetInRange(context, topic, onlyId, wanted));
     else for (const id of queueIds) targets.set(id, await offsetByTime(context, topic, id, timestamp));
     if (targets.size === 0) refuse(ResponseCode.SYSTEM_ERROR, 'No queues to reset.');
+    const offsetTable = new Map<MessageQueue, number>();
+    for (const [queueId, target] of goesOnlyBack ? targets : []) {
+      const before = context.offsets.query(group, topic, queueId);
+      const from = Math.max(before, context.store.minOffsetInQueue(topic, queueId));
+      if (target <= from) continue;
+      targets.delete(queueId);
+      offsetTable.set(messageQueue(topic, context.config.brokerName, queueId), from);
+    }
     const online = context.consumers.find(group);
     const members = [...(online?.channels.values() ?? [])];
     // Each member of a broadcasting group has offsets of its own. RocketMQ stores one reset, which only the first to
@@ -127,7 +137,6 @@ function resetHere(context: Context, request: Request): void {
     const isBroadcast = members.length > 0 && online!.isBroadcasting;
     const warning = broadcastWarning(context, group, topic);
     if (warning !== undefined && !dryRun) context.logger.warn(warning);
-    const offsetTable = new Map<MessageQueue, number>();
     const moves: string[] = [];
     if (!dryRun) await recordReset(context, { by, group, topic }, targets, isBroadcast || warning !== undefined);
     const time = timeOfReset(targets);
@@ -141,7 +150,8 @@ function resetHere(context: Context, request: Request): void {
     }
     if (!dryRun) {
       context.logger.info(`offsets of group ${group} on topic ${topic} are reset`, { queues: moves.join(', ') });
-      if (isBroadcast) tellMembers(members, { topic, group, timestamp }, offsetTable);
+      const moved = new Map([...offsetTable].filter(([{ queueId }]) => targets.has(queueId)));
+      if (isBroadcast) tellMembers(members, { topic, group, timestamp }, moved);
       // Unlike in RocketMQ, waiting pops see the reset immediately instead of when they time out.
       for (const queueId of targets.keys()) context.pop.wakeIfAny(topic, group, queueId);
     }

@@ -30,7 +30,7 @@ import {
 import { dlqTopic, RETRY_GROUP_TOPIC_PREFIX, retryTopic } from '../../../protocol/index.ts';
 import { PeerVersion, type Request, ResponseCode } from '../../../remoting/index.ts';
 import type { PutRequest } from '../../../store/index.ts';
-import { applyDelayLevel, parseDelayLevel } from '../../base/internal-put.ts';
+import { applyDelayLevel, delayLevelOf, parseDelayLevel } from '../../base/internal-put.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { byMissingGroup } from '../../state/refusal-remarks.ts';
 import { parsePriority } from '../../state/topic/message-type.ts';
@@ -311,7 +311,14 @@ export class SendRules {
       refuseStatus(context, request, refusal.status, refusal.reason);
       return false;
     }
-    applyDelayLevel(message, context.schedule.maxDelayLevel);
+    const { maxDelayLevel } = context.schedule;
+    // Stock clients count on getting the last level, as when they derive it from the number of attempts.
+    if (delayLevelOf(properties) > maxDelayLevel && request.header.bool('gantryExactDelay', false)) {
+      const remark = `the delay level is ${delayLevelOf(properties)}, but messageDelayLevel has only ${maxDelayLevel}; give a time instead`;
+      request.respond(ResponseCode.MESSAGE_ILLEGAL, remark);
+      return false;
+    }
+    applyDelayLevel(message, maxDelayLevel);
     if (message.topic === put.topic) return true;
     redirect(put, message.topic, message.queueId);
     const recallHandle = recallHandleOf(properties, context.config.brokerName);
