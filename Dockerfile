@@ -37,7 +37,7 @@ RUN groupadd --gid 3000 rocketmq && useradd --no-log-init --uid 3000 --gid 3000 
   && cd /home/rocketmq && mkdir store logs \
   && bash -ec 'for old in rocketmq-{4.9.{0..8},5.{0..5}.{0..4}}; do [ -e $old ] || ln -s $ROCKETMQ_HOME $old; done' \
   && chown -R rocketmq:rocketmq .
-ENV PATH=$PATH:$ROCKETMQ_HOME/bin GANTRY_HEALTH_SOCKET=gantry GANTRY_CONFIG_TEMPORARY=auto
+ENV PATH=$PATH:$ROCKETMQ_HOME/bin GANTRY_HEALTH_SOCKET=gantry GANTRY_CONFIG_TEMPORARY=auto GANTRY_START_PUBLIC=true
 USER rocketmq
 EXPOSE 9876 10909 10911 10912
 ENTRYPOINT ["/bin/sh", "/home/rocketmq/rocketmq-5.5.0/bin/docker-entrypoint.sh"]
@@ -56,7 +56,7 @@ COPY --from=build /gantry/docs docs
 RUN chmod +x dist/lib/gantry.js && ln -s /gantry/dist/lib/gantry.js /usr/local/bin/gantry
 # Any uid may make its store here. A new store closes its own folders to other users.
 RUN mkdir -m 1777 /data && chown node:node /data
-ENV GANTRY_DATA_DIR=/data GANTRY_HEALTH_SOCKET=gantry GANTRY_CONFIG_TEMPORARY=auto GANTRY_PROXY_PUBLIC=true
+ENV GANTRY_DATA_DIR=/data GANTRY_HEALTH_SOCKET=gantry GANTRY_CONFIG_TEMPORARY=auto GANTRY_PROXY_PUBLIC=true GANTRY_START_PUBLIC=true
 USER node
 VOLUME /data
 EXPOSE 9876 10911 8081 8082

@@ -68,6 +68,14 @@ tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt. With it, all ports but those of metrics and dashboard demand TLS.
   existingSecret: ""
 
+networkPolicy:
+  # Only the brokers of a group reach its port for replicas, and only this release's pods reach the controllers.
+  enabled: true
+  # Others who may reach the controllers, as in a NetworkPolicy's "from", such as the pods of your operators' tools.
+  controllerClients: []
+  # Further ports of the brokers' and name servers' pods that stay open to all, such as those of a sidecar.
+  extraPorts: []
+
 external:
   # LoadBalancer or NodePort opens the proxies to clients outside. With NodePort, ports.proxy is the node's port too.
   type: ""

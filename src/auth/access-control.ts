@@ -1,7 +1,7 @@
 // Decides who a caller is and what the caller may do, for every protocol. Refusals have RocketMQ's wording.
 
 import type { Clock, Logger } from '../common/index.ts';
-import { type Request, RequestCode, splitAddress } from '../remoting/index.ts';
+import { type Channel, type Request, RequestCode, splitAddress } from '../remoting/index.ts';
 import type { Account, Accounts } from './account.ts';
 import { addressMatcher } from './address-ranges.ts';
 import { AuditLog, quoted } from './audit-log.ts';
@@ -34,7 +34,8 @@ export function isChange(need: Need): boolean {
 
 export class AccessControl {
   readonly enabled: boolean;
-  readonly config: AuthConfig;
+  /** It is replaced when the first rule turns authorization on. */
+  config: AuthConfig;
   readonly accounts: Accounts;
   readonly audit: AuditLog;
   readonly clock: Clock;
@@ -42,10 +43,12 @@ export class AccessControl {
   /** Whether a peer may name the real client in a PROXY header. A forged header would get around `sourceIps`. */
   readonly trustsProxy: (ip: string) => boolean;
   readonly connections: UserConnections;
+  /** The open connections on which a super user has made a request that replicas make, with that user's name. */
+  readonly replicaChannels: Map<Channel, string> = new Map();
   #signatures: SignatureCheck | undefined;
 
   constructor(config: AuthConfig, accounts: Accounts, deps: { clock: Clock; logger: Logger }) {
-    this.enabled = config.authentication.enabled || config.authorization.enabled;
+    this.enabled = config.enabled;
     this.config = config;
     this.accounts = accounts;
     this.clock = deps.clock;

@@ -31,6 +31,8 @@ interface Call {
   readonly store: AccountStore;
   /** Whether the caller is a super user. Without access control everybody is. */
   readonly isSuper: boolean;
+  /** Whether authorization is on only as long as a rule exists. */
+  readonly followsRules: boolean;
   /** The inner user, with which brokers and proxies sign their own requests, if the settings name one. */
   readonly inner: Credentials | undefined;
   readonly logger: Logger;
@@ -39,6 +41,16 @@ interface Call {
 
 const ONLY_SUPER = 'The super user can only be update by super user';
 const OFF = 'this broker keeps no users: set authenticationEnabled=true, or name an authenticationMetadataProvider';
+const NO_RULES = 'no rule allows this yet, so only a super user may change users and rules';
+const LAST_RULE =
+  'this would delete the last rule, and without any rule every user may do everything: first write ' +
+  "authorizationEnabled=true or false in the broker's file and restart it, or disable the user instead";
+const READS: readonly number[] = [
+  RequestCode.AUTH_GET_USER,
+  RequestCode.AUTH_LIST_USER,
+  RequestCode.AUTH_GET_ACL,
+  RequestCode.AUTH_LIST_ACL,
+];
 
 /** Each handler returns the body of its answer, if there is one. */
 const HANDLERS: ReadonlyArray<[number, (call: Call) => unknown]> = [
@@ -63,10 +75,17 @@ export function registerAccountAdmin(
   for (const [code, handle] of HANDLERS) {
     const answer = (request: Request): void => {
       const caller = request.header.get('AccessKey') ?? '';
+      const isSuper = !access.enabled || store?.get(caller)?.isSuper === true;
+      const { authentication, authorization } = access.config;
+      const followsRules = authentication.enabled && !authorization.isGiven;
+      if (followsRules && !authorization.enabled && !isSuper && !READS.includes(code)) {
+        fail(ResponseCode.NO_PERMISSION, NO_RULES);
+      }
       const result = handle({
         request,
         store: store ?? fail(ResponseCode.SYSTEM_ERROR, OFF),
-        isSuper: !access.enabled || store?.get(caller)?.isSuper === true,
+        isSuper,
+        followsRules,
         inner,
         logger: access.logger,
         changed: (what) => access.audit.changed(caller, request.channel.remoteAddress, what),
@@ -142,9 +161,18 @@ function innerUserWarning(username: string, fault: string, advice: string): stri
   );
 }
 
-function deleteUser({ changed, inner, isSuper, logger, request, store }: Call): void {
+/** Refuses to take all rules from a user who is the only one to have any, if that would turn authorization off. */
+function expectOtherRules({ followsRules, store }: Call, username: string): void {
+  if (!followsRules || store.isCopy()) return;
+  const [only, ...others] = store.list().filter(({ entries }) => entries.length > 0);
+  if (only?.user.username === username && others.length === 0) refuse(LAST_RULE);
+}
+
+function deleteUser(call: Call): void {
+  const { changed, inner, isSuper, logger, request, store } = call;
   const username = request.header.get('username') || refuse('username can not be blank');
   if (store.get(username)?.isSuper && !isSuper) refuse(ONLY_SUPER);
+  expectOtherRules(call, username);
   store.delete(username);
   changed(`deleted User:${username}`);
   if (username === inner?.accessKey) {
@@ -185,7 +213,8 @@ function updateAcl({ changed, request, store }: Call): void {
   }
 }
 
-function deleteAcl({ changed, request, store }: Call): void {
+function deleteAcl(call: Call): void {
+  const { changed, request, store } = call;
   const { entries, user } = store.get(subjectIn(request)) ?? refuse('The subject is not exist.');
   if (entries.length === 0 && !store.isCopy()) refuse('The acl is not exist.');
   const policyType = choice(POLICY_TYPES, request.header.get('policyType'), 'Custom');
@@ -193,7 +222,9 @@ function deleteAcl({ changed, request, store }: Call): void {
   // Unlike RocketMQ, we don't delete the whole ACL if the resource is misspelt.
   const key = text === '' ? undefined : resourceKey(parseResource(text) ?? refuse('The resource is null.'));
   const stays = (entry: PolicyEntry): boolean => entry.policyType !== policyType || resourceKey(entry.resource) !== key;
-  store.put(new Account(user, key === undefined ? [] : entries.filter(stays)));
+  const left = key === undefined ? [] : entries.filter(stays);
+  if (left.length === 0) expectOtherRules(call, user.username);
+  store.put(new Account(user, left));
   changed(`deleted ${key ?? 'all entries'} from the ACL of User:${user.username}`);
 }
 

@@ -9,11 +9,15 @@ import { parseObject, textIn } from './fields.ts';
 /** One of the two checks: who the caller is, or what the caller may do. */
 export interface Stage {
   readonly enabled: boolean;
+  /** Whether the user has written this switch. Otherwise it follows the other one, or in a proxy the brokers. */
+  readonly isGiven: boolean;
   /** Request codes and full names of gRPC requests that skip the check. */
   readonly whitelist: ReadonlySet<string>;
 }
 
 export interface AuthConfig {
+  /** Whether either check is on. */
+  readonly enabled: boolean;
   readonly authentication: Stage;
   readonly authorization: Stage;
   /** After one good signature, a connection is trusted for this many ms. With 0, every signature is checked. */
@@ -32,13 +36,23 @@ const BUILT_IN = { Provider: 'Default', MetadataProvider: '(Local|Proxy)', Strat
 /** Without settings, access control is off. @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED */
 export function authConfigOf(settings: Settings | undefined): AuthConfig {
   if (settings === undefined) {
-    const off = { enabled: false, whitelist: new Set<string>() };
-    return { authentication: off, authorization: off, statefulMs: 0, signatureAgeMs: 0, trustedProxies: [] };
+    const off = { enabled: false, isGiven: false, whitelist: new Set<string>() };
+    return {
+      enabled: false,
+      authentication: off,
+      authorization: off,
+      statefulMs: 0,
+      signatureAgeMs: 0,
+      trustedProxies: [],
+    };
   }
   const isStateful = settings.text('authenticationStrategy')?.includes('Stateful');
+  const authentication = stageOf(settings, 'authentication', 'authorization');
+  const authorization = stageOf(settings, 'authorization', 'authentication');
   return {
-    authentication: stageOf(settings, 'authentication'),
-    authorization: stageOf(settings, 'authorization'),
+    enabled: authentication.enabled || authorization.enabled,
+    authentication,
+    authorization,
     statefulMs: isStateful ? 1000 * settings.number('statefulAuthenticationCacheExpiredSecond') : 0,
     signatureAgeMs: 1000 * settings.number('gantrySignatureMaxAgeSecond'),
     trustedProxies: rangesIn(settings, 'gantryTrustedProxies'),
@@ -50,8 +64,11 @@ export function hasOldSwitch(settings: Settings): boolean {
   return ['aclEnable', 'enableACL'].some((key) => settings.knows(key) && settings.value(key) === true);
 }
 
-function stageOf(settings: Settings, stage: string): Stage {
-  const enabled = settings.value(`${stage}Enabled`) === true || hasOldSwitch(settings);
+/** Each check implies the other, since permissions mean nothing without passwords, and rules must hold. */
+function stageOf(settings: Settings, stage: string, other: string): Stage {
+  const isWritten = settings.isGiven(`${stage}Enabled`);
+  const enabled = settings.value(`${isWritten ? stage : other}Enabled`) === true || hasOldSwitch(settings);
+  const isGiven = isWritten || hasOldSwitch(settings);
   for (const [suffix, prefix] of enabled ? Object.entries(BUILT_IN) : []) {
     const key = stage + suffix;
     const name = settings.text(key);
@@ -59,7 +76,7 @@ function stageOf(settings: Settings, stage: string): Stage {
     const why = "Gantry cannot load Java classes; remove the setting to use RocketMQ's built-in behaviour";
     throw new GantryError('CONFIG_UNSUPPORTED', `${key}=${name} (${settings.origin(key)}) is not supported: ${why}`);
   }
-  return { enabled, whitelist: new Set(listOf(settings.text(`${stage}Whitelist`))) };
+  return { enabled, isGiven, whitelist: new Set(listOf(settings.text(`${stage}Whitelist`))) };
 }
 
 export function rangesIn(settings: Settings, key: string): string[] {

@@ -9,11 +9,13 @@ import { AccessControl } from './access-control.ts';
 import { Account } from './account.ts';
 import { registerAccountAdmin, warnOfInnerUser } from './account-admin.ts';
 import { AccountStore } from './account-store.ts';
-import { authConfigOf, credentialsIn, hasOldSwitch, innerCredentials } from './auth-config.ts';
+import { credentialsIn, hasOldSwitch, innerCredentials } from './auth-config.ts';
 import { RemotingGuard } from './remoting-guard.ts';
+import type { SecurityPolicy } from './security-policy.ts';
 
 export interface BrokerAccessOptions extends DiskDependencies {
   readonly settings: Settings | undefined;
+  readonly policy: SecurityPolicy;
   readonly cluster: string;
   /** The store's folder `config`. */
   readonly folder: string;
@@ -29,19 +31,34 @@ export interface BrokerAccessOptions extends DiskDependencies {
  */
 export async function protectBroker(server: RemotingServer, options: BrokerAccessOptions): Promise<AccessControl> {
   const { cluster, logger, settings } = options;
-  const config = authConfigOf(settings);
+  const { auth: config, inner } = options.policy;
   const { authentication, authorization } = config;
-  const store = settings && (await openAccounts(settings, authentication.enabled || authorization.enabled, options));
+  const store = settings && (await openAccounts(settings, config.enabled, options));
   const access = new AccessControl(config, store ?? new Map(), options);
   if (authorization.enabled && !authentication.enabled) {
     logger.warn('clients can claim to be any user, because passwords are not checked: set authenticationEnabled=true');
   }
+  if (store !== undefined && authorization.enabled && !authorization.isGiven) authorizeFromFirstRule(access, store);
   if (access.enabled) server.setGuard(new RemotingGuard(access, cluster));
-  const inner = innerCredentials(settings);
   const innerAccount = inner && store?.get(inner.accessKey);
   if (inner !== undefined && innerAccount !== undefined) warnOfInnerUser(innerAccount.user, inner, logger);
   registerAccountAdmin(options.registry, access, store, inner);
   return access;
+}
+
+/**
+ * With authentication alone, RocketMQ lets every user do everything, so such a cluster has no rules, and authorization
+ * would refuse all its clients. The implied authorization therefore waits until somebody has a rule.
+ */
+function authorizeFromFirstRule(access: AccessControl, store: AccountStore): void {
+  if (store.list().some(({ entries }) => entries.length > 0)) return;
+  const { config } = access;
+  access.config = { ...config, authorization: { ...config.authorization, enabled: false } };
+  store.whenChanged((username) => {
+    if (access.config === config || !store.get(username)?.entries.length) return;
+    access.config = config;
+    access.logger.warn('the first rule has turned authorization on: users may now do only what their rules allow');
+  });
 }
 
 /** @throws GantryError CONFIG_FILE or CONFIG_VALUE */

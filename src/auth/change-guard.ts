@@ -2,7 +2,6 @@
 // that changes something. The inner user and the brokers' super users (super-users.ts) may change everything, and anyone
 // may read.
 
-import type { Settings } from '../common/config/index.ts';
 import { type BaseDependencies, listText, toJsonBytes } from '../common/index.ts';
 import {
   type RemotingServer,
@@ -14,43 +13,44 @@ import {
   withBodyLimit,
 } from '../remoting/index.ts';
 import { AuditLog, quoted } from './audit-log.ts';
-import { credentialsIn, innerCredentials, notAllowed } from './auth-config.ts';
 import { changeExposureWarning } from './exposure.ts';
+import { MemberAddresses, type MemberSources } from './member-addresses.ts';
 import { ReplicaTrust } from './replica-trust.ts';
+import type { SecurityPolicy } from './security-policy.ts';
 import { Signers } from './signature.ts';
 import { FollowedUsers, openUsers, type SuperUsersAnswer, type UsersPlace } from './super-users.ts';
 
 export interface ChangeGuardOptions extends BaseDependencies {
-  readonly settings: Settings;
+  readonly policy: SecurityPolicy;
   /** The address that the server listens on. */
   readonly host: string;
   /** The name of the server in a warning, if it is neither a name server nor a controller. */
   readonly name?: string;
-  /** On a controller, this is the request code of the Raft messages that the other controllers send. */
-  readonly raftCode?: number;
+  /** A controller names the other controllers, and the request code of the Raft messages that they send. */
+  readonly raft?: { readonly code: number; readonly members: MemberSources };
   /** Without it, the server knows only the two users of its settings. */
   readonly users?: UsersPlace;
 }
 
-const REQUIRED = 'gantrySignatureRequired';
 const UNSIGNED =
-  `${REQUIRED} is on: sign this request as a super user of the brokers, or with the ` +
-  'innerClientAuthenticationCredentials of this server';
+  'this server takes only signed changes: sign as a super user of the brokers, give a server the same ' +
+  'innerClientAuthenticationCredentials as this one, or write gantrySignatureRequired=false here';
 
 /**
- * Guards the server as its settings say, and warns if it stays open. It must be called before the server listens.
- * @throws GantryError CONFIG_VALUE or CONFIG_FILE
+ * Guards the server as the policy says, and warns if it stays open. It must be called before the server listens.
+ * @throws GantryError CONFIG_FILE
  */
 export function guardChanges(server: RemotingServer, options: ChangeGuardOptions): void {
-  const { clock, host, logger, raftCode, settings } = options;
-  const isRequired = settings.value(REQUIRED) === true;
-  const admin = isRequired ? credentialsIn(settings, 'initAuthenticationUser', 'username', 'password') : undefined;
-  const users = new FollowedUsers(isRequired ? options.users : undefined, { inner: innerCredentials(settings), admin });
-  const trust = new ReplicaTrust(settings, server.tls, () => users.told);
-  if (isRequired && trust.credentials === undefined) {
-    throw notAllowed(settings, REQUIRED, 'set innerClientAuthenticationCredentials as on the brokers, too');
-  }
-  const name = options.name ?? (raftCode === undefined ? 'name server' : 'controller');
+  const { clock, host, logger, policy, raft } = options;
+  const isRequired = policy.requiresSignatures;
+  const users = new FollowedUsers(isRequired ? options.users : undefined, policy);
+  const members = raft && new MemberAddresses(raft.members, options);
+  const trust = new ReplicaTrust(
+    policy,
+    () => users.told,
+    (ip) => members?.has(ip) === true,
+  );
+  const name = options.name ?? (raft === undefined ? 'name server' : 'controller');
   const exposure = changeExposureWarning(host, name, isRequired);
   if (exposure !== undefined) logger.warn(exposure);
   const signers = new Signers((username) => users.passwordsOf(username));
@@ -71,11 +71,12 @@ export function guardChanges(server: RemotingServer, options: ChangeGuardOptions
       withBodyLimit(answer, requestRow(RequestCode.GANTRY_SUPER_USERS).maxBodyBytes),
     );
   }
-  if (!isRequired && !trust.namesCertificates) return;
+  if (!isRequired && policy.replicas.gate === 'anybody') return;
 
   const refusalOf = (request: Request): string | undefined => {
     const { channel, code } = request;
-    if (code === raftCode) return trust.sent(request) ? undefined : quoted(trust.refusal(channel.peerCertificate), 600);
+    if (code === raft?.code)
+      return trust.sent(request) ? undefined : quoted(trust.refusal(channel.peerCertificate), 600);
     return !isRequired || requestRow(code).kind === 'lookup' || signers.passwordIn(request) !== undefined
       ? undefined
       : UNSIGNED;

@@ -30,7 +30,8 @@ export function explainAccess(question: AccessQuestion, clock: Clock): AccessExp
   const { actions, name, type } = question.need;
   const need = type === 'Topic' && holdsOtherTopics(name) ? topicNeed(name, actions) : question.need;
   const account = user && new Account({ ...user, password: 'unused' }, entries);
-  const config = { ...authConfigOf(undefined), authorization: { enabled: true, whitelist: new Set<string>() } };
+  const off = authConfigOf(undefined);
+  const config = { ...off, enabled: true, authorization: { ...off.authorization, enabled: true } };
   const access = new AccessControl(config, { get: () => account }, { clock, logger: silentLogger });
   const usesEntries = account !== undefined && !account.isSuper && account.user.userStatus === 'enable';
   return {

@@ -10,6 +10,8 @@ export { guardChanges } from './change-guard.ts';
 export { type AccessExplanation, explainAccess } from './explain-access.ts';
 export { exposureWarning, reportExposure } from './exposure.ts';
 export { GrpcGuard, grpcCallers } from './grpc-guard.ts';
+export { defaultListenHost } from './listen-host.ts';
+export { listedMembers, type MemberSources } from './member-addresses.ts';
 export { messageNeeds } from './message-needs.ts';
 export {
   type Action,
@@ -26,5 +28,6 @@ export { RemotingGuard } from './remoting-guard.ts';
 export { ReplicaAccess } from './replica-access.ts';
 export { ReplicaLogin } from './replica-login.ts';
 export { CHANGE_JOBS, consumingNeeds, groupNeed, topicNeed } from './request-needs.ts';
+export { requiresSignatures, type SecurityPolicy, securityPolicy } from './security-policy.ts';
 export { type SuperUser, type SuperUsersAnswer, sealUsers } from './super-users.ts';
 export { tlsOf } from './tls-settings.ts';

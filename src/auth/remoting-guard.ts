@@ -18,6 +18,7 @@ import {
 } from '../remoting/index.ts';
 import { type AccessControl, isChange } from './access-control.ts';
 import type { Account } from './account.ts';
+import type { AuthConfig } from './auth-config.ts';
 import { CALLER_FIELDS, namedCaller } from './caller.ts';
 import { type Fields, parseObject, refuse } from './fields.ts';
 import type { Need } from './model.ts';
@@ -48,13 +49,18 @@ interface Grants {
 interface Connection {
   readonly sourceIp: string;
   readonly counted: CountedConnection;
-  readonly grants: WeakMap<HeaderLayout, Grants>;
+  /** The checks under which the grants were made. */
+  config: AuthConfig;
+  grants: WeakMap<HeaderLayout, Grants>;
   /** The key of the last good signature, and the wall time of that check. */
   provenKey: SigningKey | undefined;
   provenAt: number;
   /** It is set once the connection has been refused. */
   closing: Timer | undefined;
 }
+
+/** A slave asks its master for these, and a Java slave signs them if it has inner credentials. */
+const REPLICA_REQUESTS: readonly number[] = [RequestCode.EXCHANGE_BROKER_HA_INFO, RequestCode.GET_ALL_DELAY_OFFSET];
 
 const GRANTS_PER_LAYOUT = 16;
 /** No handler parses a longer body. */
@@ -82,6 +88,10 @@ export class RemotingGuard implements RequestGuard {
   admits(request: Request): boolean {
     if (this.#access.accounts.load !== undefined && this.#waitsForRebuild(request)) return false;
     const connection = this.#connections.get(request.channel) ?? this.#open(request.channel);
+    if (connection.config !== this.#access.config) {
+      connection.config = this.#access.config;
+      connection.grants = new WeakMap();
+    }
     const { header } = request;
     const grants = header.layout === undefined ? undefined : connection.grants.get(header.layout);
     if (grants !== undefined) {
@@ -100,6 +110,7 @@ export class RemotingGuard implements RequestGuard {
     const connection = {
       sourceIp,
       counted,
+      config: this.#access.config,
       grants: new WeakMap(),
       provenKey: undefined,
       provenAt: 0,
@@ -146,6 +157,7 @@ export class RemotingGuard implements RequestGuard {
     const { accounts } = this.#access;
     const account = accounts.get(username);
     if (account === undefined) return true;
+    if (account.isSuper && REPLICA_REQUESTS.includes(code)) this.#noteReplica(request);
     if (!account.isSuper && !this.#admitsConnection(request, connection)) return false;
     // If a proxy passes on a send, its client is checked too. So a revocation works before the proxy has learnt of it.
     // The path of delivery does the same for the requests that fetch messages.
@@ -160,6 +172,13 @@ export class RemotingGuard implements RequestGuard {
       addGrant(connection, header, { account, client }, [...fieldsRead, ...CALLER_FIELDS]);
     }
     return true;
+  }
+
+  #noteReplica(request: Request): void {
+    const { channel } = request;
+    const { replicaChannels } = this.#access;
+    if (!replicaChannels.has(channel)) channel.onClose(() => replicaChannels.delete(channel));
+    replicaChannels.set(channel, this.#access.signerOf(request));
   }
 
   #admitsConnection(request: Request, connection: Connection): boolean {

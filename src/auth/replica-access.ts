@@ -2,82 +2,93 @@
 // have no notion of users.
 
 import type { Socket } from 'node:net';
-import type { Settings } from '../common/config/index.ts';
 import { type Clock, type Logger, RateLimitedWarning } from '../common/index.ts';
+import type { LookupNetwork } from '../remoting/discovery/index.ts';
 import {
   type Credentials,
   peerCertificateOf,
+  plainIp,
   type Request,
   type RequestGuard,
   ResponseCode,
+  splitAddress,
   type Tls,
 } from '../remoting/index.ts';
+import type { AccessControl } from './access-control.ts';
 import type { Accounts } from './account.ts';
 import { AccountStore } from './account-store.ts';
 import { addressMatcher } from './address-ranges.ts';
 import { quoted } from './audit-log.ts';
-import { authConfigOf, notAllowed, rangesIn } from './auth-config.ts';
+import { MemberAddresses, type MemberSources } from './member-addresses.ts';
 import { askLogin } from './replica-login.ts';
 import { ReplicaTrust } from './replica-trust.ts';
+import type { SecurityPolicy } from './security-policy.ts';
 
-const LOGIN_REQUIRED = 'gantryHaLoginRequired';
 const LOGIN_MS = 5000;
+
+export interface ReplicaAccessDependencies {
+  readonly access: Pick<AccessControl, 'accounts' | 'replicaChannels'>;
+  readonly members: MemberSources;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly lookupNetwork?: LookupNetwork | undefined;
+}
 
 export class ReplicaAccess implements RequestGuard {
   /** These TLS settings are for connections to the master's haListenPort. */
   readonly tls: Tls | undefined;
   /** With these credentials, this broker proves to others that it is a replica. */
   readonly credentials: Credentials | undefined;
-  /** Whether the port is closed to peers that are not replicas, by address, certificate or login. */
-  readonly isRestricted: boolean;
   readonly #serverTls: Tls;
   readonly #clock: Clock;
   readonly #warnings: RateLimitedWarning;
   readonly #isAllowed: (ip: string) => boolean;
   /** Undefined if peers need not prove that they are replicas. */
   readonly #trust: ReplicaTrust | undefined;
+  /** Undefined unless the address of a member is enough. */
+  readonly #members: MemberAddresses | undefined;
+  readonly #replicaChannels: AccessControl['replicaChannels'];
 
-  /** `serverTls` is that of the broker's main port. @throws GantryError CONFIG_VALUE or CONFIG_FILE */
-  constructor(
-    settings: Settings | undefined,
-    serverTls: Tls,
-    { accounts, clock, logger }: { accounts?: Accounts; clock: Clock; logger: Logger },
-  ) {
-    const ranges = settings === undefined ? [] : rangesIn(settings, 'gantryHaAllowedAddresses');
-    const encrypts = settings?.value('gantryHaTlsEnable') ?? serverTls.mode === 'enforcing';
-    const trust = new ReplicaTrust(settings, serverTls, () => superUsersIn(accounts));
-    const { credentials } = trust;
-    // An operator who has set up both mutual TLS and users does not expect that an application's certificate is enough
-    // to copy the log.
-    const isExpected =
-      encrypts && serverTls.config.clientAuth === 'require' && authConfigOf(settings).authentication.enabled;
-    const needsLogin = settings?.value(LOGIN_REQUIRED) ?? (isExpected && credentials !== undefined);
-    if (needsLogin && credentials === undefined) {
-      throw notAllowed(settings!, LOGIN_REQUIRED, 'set innerClientAuthenticationCredentials, too');
-    }
-    this.tls = encrypts ? serverTls.with({ mode: 'enforcing', outgoing: true }) : undefined;
-    this.credentials = credentials;
-    this.#serverTls = serverTls;
+  /** @throws GantryError CONFIG_FILE */
+  constructor(policy: SecurityPolicy, deps: ReplicaAccessDependencies) {
+    const { access, clock, logger } = deps;
+    const { addresses, encrypts, gate } = policy.replicas;
+    const isMember = (ip: string): boolean => this.#hasSignedFrom(ip) || this.#members!.has(ip);
+    this.tls = encrypts ? policy.tls.with({ mode: 'enforcing', outgoing: true }) : undefined;
+    this.credentials = policy.inner;
+    this.#serverTls = policy.tls;
     this.#clock = clock;
     this.#warnings = new RateLimitedWarning(clock, logger);
-    this.#isAllowed = ranges.length === 0 ? () => true : addressMatcher(ranges);
-    this.#trust = needsLogin || trust.namesCertificates ? trust : undefined;
-    this.isRestricted = ranges.length > 0 || this.#trust !== undefined;
+    this.#isAllowed = addresses.length === 0 ? () => true : addressMatcher(addresses);
+    this.#trust =
+      gate === 'anybody' ? undefined : new ReplicaTrust(policy, () => superUsersIn(access.accounts), isMember);
+    this.#members = gate === 'members' ? new MemberAddresses(deps.members, deps) : undefined;
+    this.#replicaChannels = access.replicaChannels;
   }
 
   /** Closes a connection from an address that is not allowed, and returns false then. */
   readonly admit = (socket: Socket): boolean => {
-    if (this.#isAllowed(socket.remoteAddress ?? '')) return true;
-    this.#serverTls.refuse(socket, 'gantryHaAllowedAddresses does not name it');
-    return false;
+    if (!this.#allows(socket)) return false;
+    // On DLedger's port, the answer is then known by the time of the first request.
+    void this.#members?.find(socket.remoteAddress ?? '');
+    return true;
   };
 
   /** Checks a new connection on haListenPort, and either passes it to `ready` or closes it. */
   accept(socket: Socket, ready: (socket: Socket) => void): void {
-    if (!this.admit(socket)) return;
-    const check = (opened: Socket): void => this.#check(opened, ready);
-    if (this.tls === undefined) check(socket);
-    else this.tls.accept(socket, check, 'replicas must use TLS; for a Java slave, set gantryHaTlsEnable=false');
+    if (!this.#allows(socket)) return;
+    const open = (isMember: boolean): void => {
+      if (socket.destroyed) return;
+      const check = isMember ? ready : (opened: Socket): void => this.#check(opened, ready);
+      if (this.tls === undefined) check(socket);
+      else this.tls.accept(socket, check, 'replicas must use TLS; for a Java slave, set gantryHaTlsEnable=false');
+    };
+    if (this.#members === undefined) return open(false);
+    const ip = plainIp(socket.remoteAddress ?? '');
+    if (this.#hasSignedFrom(ip)) return open(true);
+    // A Java slave can't skip a challenge, so it must be known before one is sent whether the peer is a member.
+    socket.on('error', () => socket.destroy());
+    void this.#members.find(ip).then(open);
   }
 
   /** Guards the requests on DLedger's port. */
@@ -93,6 +104,23 @@ export class ReplicaAccess implements RequestGuard {
   /** Replicas connect to each other directly. */
   trustsProxy(): boolean {
     return false;
+  }
+
+  #allows(socket: Socket): boolean {
+    if (this.#isAllowed(socket.remoteAddress ?? '')) return true;
+    this.#serverTls.refuse(socket, 'gantryHaAllowedAddresses does not name it');
+    return false;
+  }
+
+  /**
+   * Returns whether a replica is logged in on the main port from this address. That covers a Java slave that registers
+   * only after it has replicated, or that connects from another address than it registers.
+   */
+  #hasSignedFrom(ip: string): boolean {
+    const names = this.#trust!.logins.map(({ accessKey }) => accessKey);
+    return [...this.#replicaChannels].some(
+      ([{ remoteAddress }, username]) => names.includes(username) && splitAddress(remoteAddress).host === ip,
+    );
   }
 
   #check(socket: Socket, ready: (socket: Socket) => void): void {
@@ -112,7 +140,7 @@ export class ReplicaAccess implements RequestGuard {
   }
 }
 
-function superUsersIn(accounts: Accounts | undefined): Credentials[] {
+function superUsersIn(accounts: Accounts): Credentials[] {
   const supers = accounts instanceof AccountStore ? accounts.list().filter(({ isActiveSuper }) => isActiveSuper) : [];
   return supers.map(({ user }) => ({ accessKey: user.username, secretKey: user.password }));
 }

@@ -31,17 +31,24 @@ export function tlsOf(settings: Settings | undefined, { clock, fs, logger }: Dis
   for (const warning of tls.warnings) logger.warn(warning);
   const config = configOf(tls, settings.knows('useTLS') && settings.value('useTLS') === true);
   if (config.clientAuth === 'require' && config.mode !== 'enforcing') {
-    logger.warn('clients without TLS need no certificate: set tls.server.mode=enforcing to keep them out');
+    logger.warn(
+      'clients without TLS need no certificate: remove tls.server.mode, or set it to enforcing, to keep them out',
+    );
   }
   return new Tls(config, { clock, logger, read });
 }
 
 function configOf(tls: Settings, useTls: boolean): TlsConfig {
   const flag = (key: string, fallback: boolean): boolean => (tls.isGiven(key) ? tls.value(key) === true : fallback);
-  const mode = tls.value('tls.server.mode') as TlsMode;
-  const server = pathsOf(tls, 'tls.server');
-  const client = pathsOf(tls, 'tls.client');
   const clientAuth = tls.value('tls.server.need.client.auth') as NonNullable<TlsConfig['clientAuth']>;
+  // A client without TLS shows no certificate.
+  const impliesTls = clientAuth === 'require' && !tls.isGiven('tls.server.mode');
+  const mode = impliesTls ? 'enforcing' : (tls.value('tls.server.mode') as TlsMode);
+  const server = pathsOf(tls, 'tls.server');
+  const named = pathsOf(tls, 'tls.client');
+  // Outgoing connections trust what the server trusts. Servers without a key make up their certificates, which no
+  // authority has signed.
+  const client = { ...named, trustCertPath: named.trustCertPath ?? (server.keyPath && server.trustCertPath) };
   const checksClients = flag('tls.server.authClient', true) && server.trustCertPath !== undefined;
   if (clientAuth === 'require' && !checksClients) {
     const advice = 'any certificate would pass; set tls.server.trustCertPath and tls.server.authClient=true';

@@ -7,11 +7,11 @@
 import {
   type AccessControl,
   AccountStore,
-  innerCredentials,
+  defaultListenHost,
   protectBroker,
   ReplicaAccess,
   reportExposure,
-  tlsOf,
+  securityPolicy,
 } from '../auth/index.ts';
 import { readBrokerSettings } from '../common/config/index.ts';
 import { memoryLimit, withWallTime } from '../common/index.ts';
@@ -46,6 +46,7 @@ import type { Departure } from './cluster/replication/handover/departure.ts';
 import { LogCopies } from './cluster/replication/repair/log-copies.ts';
 import type { Elector } from './cluster/replication/role/elector.ts';
 import type { LedgerRole } from './cluster/replication/role/ledger-role.ts';
+import { replicaMembers } from './cluster/replication/role/replica-members.ts';
 import type { Replication } from './cluster/replication/role/replication.ts';
 import { takeBackProgress } from './cluster/replication/state/take-back.ts';
 import { loadTables, openStore, takeBrokerStore, versionedUsers } from './open-store.ts';
@@ -76,7 +77,7 @@ export interface BrokerParts {
   readonly replication: Replication | undefined;
   readonly ledger: LedgerRole | undefined;
   readonly spread: TopicSpread;
-  /** Only a broker with users and inner credentials has one. */
+  /** Only a broker with users and credentials has one. */
   readonly superUsers: SuperUserPush | undefined;
   readonly tier: { close(): void } | undefined;
   readonly routes: TopicRoutes;
@@ -100,9 +101,11 @@ export async function assembleBroker(
   const { options, release } = takeBrokerStore(unchecked, deps.fs);
   undo.push(async () => release(true));
   const config: BrokerConfig = { ...defaultBrokerConfig(), ...options.config };
-  const host = options.host ?? '0.0.0.0';
+  const host = options.host ?? defaultHostOf(options);
   const { settings } = options;
-  const tls = tlsOf(settings, { ...deps, clock: peerClock });
+  const policy = securityPolicy(settings, { ...deps, clock: peerClock });
+  const { tls } = policy;
+  const credentials = policy.inner ?? options.ownNamesrvKey;
   const budgetBytes = config.gantryConnectionMemoryBytes || budgetFor(deps.memoryBytes ?? memoryLimit());
   // The time of a request becomes the store time of its message.
   const server = new RemotingServer({
@@ -123,7 +126,7 @@ export async function assembleBroker(
     tls,
     // A Java master sends its slave all consumer offsets in one answer, however many there are.
     ...clientOptionsOf(settings, { frameLimit: MAX_TABLE_FRAME_BYTES }),
-    credentials: innerCredentials(settings),
+    credentials,
     network: deps.network,
   });
   undo.push(() => client.close());
@@ -138,16 +141,14 @@ export async function assembleBroker(
     ...deps,
     clock: peerClock,
     settings,
+    policy,
     cluster: config.brokerClusterName,
     folder: `${options.storeConfig.storePathRootDir}/config`,
     decidedUsers: () => versionedUsers(deps, options.storeConfig.storePathRootDir),
     registry: withGuards(server, () => context),
   });
-  const replicaAccess = new ReplicaAccess(settings, tls, { accounts: access.accounts, clock: peerClock, logger });
   const hasReplicaPort = options.haPort !== undefined || options.storeConfig.enableDLegerCommitLog === true;
-  const hasOpenReplicaPort = hasReplicaPort && !replicaAccess.isRestricted;
-  const authenticates = access.config.authentication.enabled;
-  const exposure = reportExposure({ host, authenticates, hasOpenReplicaPort }, logger, findings);
+  const exposure = reportExposure(policy, { host, hasReplicaPort }, logger, findings);
   // Stored messages contain the broker's port. With port 0 the system chooses it, so the server must listen first.
   const early = config.listenPort === 0 ? await server.listen(host, 0) : undefined;
   const port = early ?? config.listenPort;
@@ -237,6 +238,8 @@ export async function assembleBroker(
   undo.push(async () => nameServerList.stop());
   await nameServerList.refresh();
   registration = createRegistration(context, client, nameServerList, options, () => replication?.haAddress);
+  const members = replicaMembers(context, registration);
+  const replicaAccess = new ReplicaAccess(policy, { ...deps, access, members, clock: peerClock });
   if (store.ledger !== undefined) {
     const { LedgerRole } = await import('./cluster/replication/role/ledger-role.ts');
     ledger = new LedgerRole(context, registration, { tls, access: replicaAccess, network: deps.network });
@@ -294,11 +297,15 @@ export async function assembleBroker(
     replication,
     ledger,
     spread,
-    superUsers: createSuperUserPush(context, innerCredentials(settings), registration, replication?.elector),
+    superUsers: createSuperUserPush(context, policy.inner, credentials, registration, replication?.elector),
     tier,
     follower: deduplication?.follower,
     ...serving,
   };
+}
+
+function defaultHostOf({ config = {}, namesrvAddrs }: BrokerOptions): string {
+  return defaultListenHost(config.brokerIP1, [config.brokerIP2, namesrvAddrs, config.controllerAddr]);
 }
 
 function givenIn({ config = {}, settings, storeConfig }: BrokerOptions): IsGiven {
@@ -308,17 +315,19 @@ function givenIn({ config = {}, settings, storeConfig }: BrokerOptions): IsGiven
 function createSuperUserPush(
   { access, logger, findings, peerClock, reach, role, state }: BrokerContext,
   inner: Credentials | undefined,
+  signer: Credentials | undefined,
   registration: NameServerRegistration,
   elector: Elector | undefined,
 ): SuperUserPush | undefined {
   const accounts = access?.accounts;
-  if (!(accounts instanceof AccountStore) || inner === undefined) return undefined;
+  if (!(accounts instanceof AccountStore) || signer === undefined) return undefined;
   return new SuperUserPush({
     peerClock,
     logger,
     findings,
     accounts,
     inner,
+    signer,
     entries: state.registry.kinds.find(({ name }) => name === 'accounts')!.entries!,
     invoke: reach.invoke,
     isMaster: () => !role.isSlave,

@@ -427,6 +427,10 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       nowMs: clock.now(),
       settings,
       tables: [config, store.config],
+      implied: () => ({
+        authenticationEnabled: options.access?.config.authentication.enabled ?? false,
+        authorizationEnabled: options.access?.config.authorization.enabled ?? false,
+      }),
       blackList: config.configBlackList,
       isWritten: store.isGiven,
       isSlave: () => isSlaveRole(store.config.brokerRole),

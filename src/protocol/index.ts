@@ -1,3 +1,4 @@
+export { type Checks, checksIn } from './access-checks.ts';
 export * from './broadcast-names.ts';
 export type * from './drain.ts';
 export * from './error-kinds.ts';

@@ -1,10 +1,12 @@
 export { GrpcProxy, type ProxyOptions, proxyConfigOf, type RunningProxy } from './proxy.ts';
 export { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 
+import { authConfigOf } from '../auth/index.ts';
 import type { Broker, EmbeddedBroker } from '../broker/index.ts';
 import { silentLogger, systemClock, systemRandom } from '../common/index.ts';
 import type { ServedBrokers } from './brokers/brokers.ts';
 import type { ClusterOptions, OpenRelay } from './brokers/proxy-brokers.ts';
+import { defaultProxyConfig } from './proxy-config.ts';
 
 /** Routes are refreshed at this interval. RocketMQ calls it topicRouteServiceCacheRefreshSeconds. */
 const REFRESH_MS = 20_000;
@@ -46,12 +48,13 @@ export async function localBrokers(
     failStop,
     ...others,
   };
-  return new ProxyBrokers(options, openRelay, new OwnBroker(broker, createTopics));
+  return new ProxyBrokers(options, openRelay, { own: new OwnBroker(broker, createTopics) });
 }
 
 /**
  * Returns all brokers that the name servers know, for a proxy that has no broker in its process. By default, it serves
- * the cluster DefaultCluster with the real clock, and logs nothing.
+ * the cluster DefaultCluster with the real clock, and logs nothing. With `credentials`, it checks its clients if the
+ * brokers have access control.
  */
 export async function clusterBrokers(
   given: Pick<ClusterOptions, 'namesrvAddr'> & Partial<ClusterOptions>,
@@ -65,6 +68,11 @@ export async function clusterBrokers(
     random: systemRandom,
     ...given,
   };
-  const { ProxyBrokers } = await import('./brokers/proxy-brokers.ts');
-  return new ProxyBrokers(options, openRelay);
+  const [{ ProxyBrokers }, { BrokerChecks }] = await Promise.all([
+    import('./brokers/proxy-brokers.ts'),
+    import('./brokers/broker-checks.ts'),
+  ]);
+  const { gantryBrokerTimeoutMillis } = { ...defaultProxyConfig(), ...options.config };
+  const checks = await BrokerChecks.learn(options, options.auth ?? authConfigOf(undefined), gantryBrokerTimeoutMillis);
+  return new ProxyBrokers(options, openRelay, { checks });
 }

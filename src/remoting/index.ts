@@ -70,6 +70,7 @@ export { clientOptionsOf, serverOptionsOf } from './socket-settings.ts';
 export { peerCertificateOf, TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
 export { earlyCloseText, failureText } from './tls-failures.ts';
 export type { TlsPaths } from './tls-files.ts';
+export { certificatesIn, nodeTls } from './tls-files.ts';
 export type {
   AnswerWriter,
   Channel,

@@ -10,7 +10,10 @@ const CAUSES: ReadonlyArray<readonly [RegExp, string]> = [
   ],
   [/^CERT_HAS_EXPIRED/, "the server's certificate has expired"],
   [/^CERT_NOT_YET_VALID/, "the server's certificate is not valid yet; check the clocks"],
-  [/^ERR_TLS_CERT_ALTNAME_INVALID/, "the server's certificate is made out to another host name"],
+  [
+    /^ERR_TLS_CERT_ALTNAME_INVALID/,
+    "the server's certificate is made out to another host name; add this host to it, or name what it has in GANTRY_TLS_SERVER_NAME or tls.servername",
+  ],
   [/^(CERT_|INVALID_PURPOSE)/, "the server's certificate is refused"],
   [
     /ALERT_CERTIFICATE_REQUIRED/,

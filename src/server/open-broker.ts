@@ -6,6 +6,7 @@ import { attempt, type FailStop, type Logger, memoryLimit, systemClock, systemRa
 import { nodeFileSystem } from '../io/index.ts';
 import type { Monitoring } from '../monitoring/metrics/index.ts';
 import { zoneIn } from '../protocol/index.ts';
+import type { Credentials } from '../remoting/index.ts';
 import {
   brokerNameInTopics,
   defaultStoreConfig,
@@ -64,6 +65,8 @@ export interface BrokerPlan {
   readonly name: string;
   readonly store: string;
   readonly address: AdvertisedAddress;
+  /** See `BrokerOptions.ownNamesrvKey`. */
+  readonly ownNamesrvKey?: Credentials | undefined;
 }
 
 export async function planBroker(
@@ -183,6 +186,7 @@ export async function openBroker(
     settings,
     namesrvAddrs: settings.text('namesrvAddr') ?? '',
     ownNamesrvAddr,
+    ownNamesrvKey: plan.ownNamesrvKey,
     zone: zoneIn(environment).zone,
     host,
     ...(advertisedPort !== 0 && { advertisedPort }),

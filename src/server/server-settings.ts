@@ -120,8 +120,12 @@ export function brokerOverrides(options: BrokerOptions, environment: Environment
 }
 
 /** Reads the settings of a name server. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
-export function namesrvSettings(options: SettingsOptions, portOption = '--port'): Settings {
-  const overrides: Override[] = [];
+export function namesrvSettings(
+  options: SettingsOptions,
+  portOption = '--port',
+  more: readonly Override[] = [],
+): Settings {
+  const overrides = [...more];
   add(overrides, 'bindAddress', options.host, '--host');
   add(overrides, 'listenPort', options.port, portOption);
   return withJvmOptions(readNamesrvSettings)(settingsInput(options, overrides));

@@ -57,7 +57,7 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
   checkMemory(count);
   checkStoreDirectory(store, options.store === undefined ? 'storePathRootDir' : '--store');
   const define = await planDefinitions(options.definitions, settings, environment);
-  const front = await planFront(options, environment, host, store);
+  const front = await planFront(options, environment, settings, host, store);
   const { replicas } = layout;
   const plan = replicas > 1 ? await planReplicas(groups, { ...front, replicas, settings, store }) : undefined;
   wish.settings.warnings.push(...(plan?.warnings ?? []));

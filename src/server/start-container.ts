@@ -1,7 +1,7 @@
 // Runs `gantry container`: RocketMQ's broker container. Each broker has its own configuration file, and mqadmin adds
 // and removes brokers while the others run.
 
-import { guardChanges, tlsOf } from '../auth/index.ts';
+import { guardChanges, securityPolicy } from '../auth/index.ts';
 import { systemClock } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import { RemotingServer, serverOptionsOf } from '../remoting/index.ts';
@@ -17,14 +17,14 @@ const STOP_GRACE_MS = 1_000;
 export async function startContainer(options: ContainerOptions, environment: EnvironmentVariables): Promise<number> {
   const settings = containerSettings(options);
   if (printed(settings, options)) return ExitCode.OK;
-  // Without a file, listen only locally, like gantry start: there is no access control.
+  // Without a file, listen only locally: there is no access control.
   const host = settings.file === undefined && options.host === undefined ? '127.0.0.1' : listenHost(settings);
   await checkListening(settings, host, '--port');
   return run(options, [settings], async (running, logger) => {
     const deps = { clock: systemClock, logger };
-    const tls = tlsOf(settings, { ...deps, fs: nodeFileSystem });
-    const server = new RemotingServer({ ...deps, tls, ...serverOptionsOf(settings) });
-    guardChanges(server, { settings, host, name: 'container', ...deps });
+    const policy = securityPolicy(settings, { ...deps, fs: nodeFileSystem });
+    const server = new RemotingServer({ ...deps, tls: policy.tls, ...serverOptionsOf(settings) });
+    guardChanges(server, { policy, host, name: 'container', ...deps });
     const supervisor = new Supervisor({ logLevel: options.logLevel }, deps);
     const container = new BrokerContainer(settings, {
       supervisor,

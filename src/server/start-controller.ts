@@ -49,11 +49,13 @@ export function controllerSettings(options: ControllerCommandOptions): Settings 
   return withJvmOptions(readNamesrvSettings)(settingsInput(options, overrides));
 }
 
+/** `tlsSettings` are those of the brokers beside a controller that has none of its own. */
 export async function openController(
   settings: Settings,
   running: StopSteps,
   logger: Logger,
   failStop: FailStop,
+  tlsSettings?: Settings,
 ): Promise<Controller> {
   const { Controller, folderOf, planGroup } = await import('../cluster/controller/index.ts');
   const fallback = defaultFolder(`${homedir()}/${settings.text('controllerType')}Controller`, 'controller');
@@ -67,6 +69,7 @@ export async function openController(
   const metrics = settings.value('metricsExporterType') === 'DISABLE' ? undefined : new ControllerMetrics();
   const controller = await Controller.start({
     settings,
+    tlsSettings,
     storePath,
     host,
     events: metrics,

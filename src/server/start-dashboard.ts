@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { authConfigOf, innerCredentials, tlsOf } from '../auth/index.ts';
+import { securityPolicy } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
@@ -52,12 +52,13 @@ export async function openClusterDashboard(
   const list = new NameServerList(splitEntries(namesrvAddr), deps);
   running.push(async () => list.stop());
   await list.refresh();
+  const { auth, inner, tls } = securityPolicy(settings, { ...deps, fs: nodeFileSystem });
   const cluster = {
     clusterName: String(settings.value('brokerClusterName')),
     nameServers: () => list.addresses,
-    auth: authConfigOf(settings),
-    credentials: innerCredentials(settings),
-    tls: tlsOf(settings, { ...deps, fs: nodeFileSystem }),
+    auth,
+    credentials: inner,
+    tls,
     clock: systemClock,
   };
   return openDashboard(spec, { cluster }, running, logger, failStop);

@@ -1,6 +1,13 @@
 // Starts the proxy, beside one broker, for several brokers in child processes, or alone.
 
-import { type AuthConfig, authConfigOf, exposureWarning, innerCredentials, tlsOf } from '../auth/index.ts';
+import {
+  type AuthConfig,
+  authConfigOf,
+  exposureWarning,
+  innerCredentials,
+  securityPolicy,
+  tlsOf,
+} from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
@@ -57,8 +64,7 @@ export async function openProxyOfMembers(
 ): Promise<string | undefined> {
   const { clusterBrokers } = await import('../proxy/index.ts');
   const deps = { clock: systemClock, random: systemRandom, ...reportersOf({ logger, failStop }) };
-  const auth = authConfigOf(brokerSettings);
-  const tls = tlsOf(brokerSettings, { ...deps, fs: nodeFileSystem });
+  const { auth, tls } = securityPolicy(brokerSettings, { ...deps, fs: nodeFileSystem });
   const nameServers = new NameServerList(splitEntries(namesrvAddr), deps);
   running.push(async () => nameServers.stop());
   const brokers = async (): ReturnType<typeof clusterBrokers> => {
@@ -138,7 +144,9 @@ async function openBeside(
 function expectBrokerChecks(settings: Settings, ofBroker: AuthConfig): void {
   const wanted = authConfigOf(settings);
   for (const stage of ['authentication', 'authorization'] as const) {
-    if (!wanted[stage].enabled || ofBroker[stage].enabled) continue;
+    // An implied authorization waits for the first rule.
+    const isOn = ofBroker[stage].enabled && (ofBroker[stage].isGiven || stage === 'authentication');
+    if (!wanted[stage].isGiven || !wanted[stage].enabled || isOn) continue;
     const advice = `set ${stage}Enabled=true in the broker's file, which counts for both`;
     throw new GantryError('CONFIG_VALUE', `${settings.file?.path} turns on ${stage} for the proxy alone: ${advice}`);
   }
@@ -175,10 +183,10 @@ export async function openClusterProxy(
   const nameServers = new NameServerList(splitEntries(namesrvAddr), deps);
   running.push(async () => nameServers.stop());
   await nameServers.refresh();
-  const auth = authConfigOf(settings);
-  const credentials = innerCredentials(settings);
-  const tls = tlsOf(settings, { ...deps, fs: nodeFileSystem });
-  const exposure = exposureWarning(host, auth.authentication.enabled);
+  const { auth, inner: credentials, tls } = securityPolicy(settings, { ...deps, fs: nodeFileSystem });
+  // A broker without access control has a warning of its own.
+  const followsBrokers = credentials !== undefined && !auth.authentication.isGiven;
+  const exposure = exposureWarning(host, auth.authentication.enabled || followsBrokers);
   if (exposure !== undefined) logger.warn(exposure);
   const brokers = (): ReturnType<typeof clusterBrokers> =>
     clusterBrokers({

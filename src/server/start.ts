@@ -3,7 +3,8 @@
 
 import { homedir } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Settings } from '../common/config/index.ts';
+import { defaultListenHost } from '../auth/index.ts';
+import { parsePeers, type Settings } from '../common/config/index.ts';
 import { systemClock } from '../common/index.ts';
 import { listenAddress } from './advertised-address.ts';
 import { checkLayout, planLayout, warningsOfLoneBroker } from './container/index.ts';
@@ -38,8 +39,7 @@ const LOOPBACK = '127.0.0.1';
 export async function start(options: StartOptions, environment: EnvironmentVariables): Promise<number> {
   const settings = brokerSettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
-  const local = isLocalOnly(settings, options);
-  const host = local ? LOOPBACK : listenHost(settings);
+  const host = hostOfStart(settings, environment);
   const store = storeDirectory(settings);
   const name = brokerNameOf(settings, store, settings.file === undefined ? 'broker-a' : undefined);
   const layout = planLayout(store, name, options);
@@ -50,12 +50,13 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
   }
   const plan = await planBroker(settings, host, options, name);
   const define = await planDefinitions(options.definitions, settings, environment);
-  const front = await planFront(options, environment, plan.host, plan.store);
+  const front = await planFront(options, environment, settings, plan.host, plan.store);
   return run(options, [settings, front.namesrv, front.proxy], async (running, logger, failStop) => {
     const undoStore = takeStoreOf(plan, running, logger);
     const names = await openNames(front, settings, running, logger, failStop);
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
-    const { broker, facts } = await openBroker(plan, names.namesrv, environment, running, logger, failStop);
+    const keyed = { ...plan, ownNamesrvKey: front.namesrvKey };
+    const { broker, facts } = await openBroker(keyed, names.namesrv, environment, running, logger, failStop);
     undoStore.keep();
     await define?.(names.namesrv, [broker.internals.config.brokerName], logger);
     const grpc = await openLocalProxy(front.proxy, plan.host, broker, settings, running, logger, failStop);
@@ -147,7 +148,7 @@ export async function startProxy(options: ProxyCommandOptions, environment: Envi
     return runBroker({ ...host, ...shared, ...(configFile && { configFile }) }, environment, own);
   }
   if (options.brokerConfigPath !== undefined) settings.warnings.push('-bc has no effect without -pm local');
-  // Without a file, listen only locally, like gantry start: there is no access control.
+  // Without a file, listen only locally: there is no access control.
   const host = listenAddress(options.host ?? (isPublicProxy(settings) ? '0.0.0.0' : LOOPBACK));
   return run(options, [settings], async (running, logger, failStop) => {
     const grpc = await openClusterProxy(settings, host, running, logger, failStop);
@@ -156,7 +157,20 @@ export async function startProxy(options: ProxyCommandOptions, environment: Envi
   });
 }
 
-/** Without a file or an address, the server listens only locally: there is no access control. */
-function isLocalOnly(settings: Settings, options: StartOptions): boolean {
-  return settings.file === undefined && options.host === undefined && !settings.isGiven('brokerIP1');
+/**
+ * `gantry start` listens on the loopback until the user names an outside address. In the images, which set
+ * GANTRY_START_PUBLIC, any file or advertised address is enough, since a published port does not lead to the loopback.
+ */
+function hostOfStart(settings: Settings, environment: EnvironmentVariables): string {
+  const { file } = settings;
+  const isPublic =
+    environment['GANTRY_START_PUBLIC'] === 'true' && (file !== undefined || settings.isGiven('brokerIP1'));
+  if (isPublic || settings.isGiven('bindAddress')) return listenHost(settings);
+  // NAMESRV_ADDR may be set for the commands of this shell, so only the file makes the broker part of a wider cluster.
+  const inFile = (key: string) => (file && settings.origin(key).startsWith(file.path) ? settings.text(key) : undefined);
+  const others = ['brokerIP2', 'namesrvAddr', 'controllerAddr', 'haMasterAddress'].map(inFile);
+  const isLedger = settings.value('enableDLegerCommitLog') === true;
+  const peers = isLedger ? Object.values(parsePeers(settings.text('dLegerPeers') ?? '', 'dLegerPeers')) : [];
+  const advertised = settings.text('brokerIP1');
+  return listenAddress(defaultListenHost(advertised, [...others, ...peers]), advertised);
 }

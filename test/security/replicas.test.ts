@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import { guardChanges, ReplicaAccess, reportExposure, tlsOf } from '../../src/auth/index.ts';
+import { guardChanges, listedMembers, ReplicaAccess, reportExposure, securityPolicy } from '../../src/auth/index.ts';
 import { ledgerPeers } from '../../src/broker/cluster/replication/role/ledger-peers.test.support.ts';
 import type { Broker } from '../../src/broker/index.ts';
 import { Controller } from '../../src/cluster/controller/index.ts';
@@ -148,9 +148,10 @@ test("DLedger's port serves only the allowed addresses, certificates and signatu
     [named, SHOP, 'app.pem', REFUSED],
   ] as const) {
     const settings = settingsOf({ ...mutualTls(world, 'broker-0.pem'), ...conf });
-    const tls = tlsOf(settings, world.deps);
-    const access = new ReplicaAccess(settings, tls, world.deps);
-    const server = new RemotingServer({ ...world.deps, tls, admit: access.admit });
+    const policy = securityPolicy(settings, world.deps);
+    const users = { accounts: new Map(), replicaChannels: new Map() };
+    const access = new ReplicaAccess(policy, { ...world.deps, access: users, members: listedMembers({}, '') });
+    const server = new RemotingServer({ ...world.deps, tls: policy.tls, admit: access.admit });
     server.setGuard(access);
     world.atEnd.push(() => server.close(0));
     const ask = world.asker(`127.0.0.1:${await server.listen('127.0.0.1', 0)}`, credentials, showing(own));
@@ -224,26 +225,33 @@ test('a controller takes changes from its users, and Raft messages only from rep
   }
 });
 
-test('ports that bypass access control are named at the start', (t) => {
+test('ports that the settings leave open are named at the start', (t) => {
   const world = new ConfiguredCluster(t);
   const idsOf = (host: string, conf: Record<string, string>): string[] => {
     const settings = settingsOf(conf);
     const logger = world.logger;
     const findings = new StandingFindings(logger, world.clock);
-    const { isRestricted } = new ReplicaAccess(settings, tlsOf(settings, world.deps), world.deps);
-    reportExposure({ host, authenticates: true, hasOpenReplicaPort: !isRestricted }, logger, findings);
+    reportExposure(securityPolicy(settings, world.deps), { host, hasReplicaPort: true }, logger, findings);
     return findings.list().map(({ id }) => id);
   };
   const mutual = { ...ACL_CONF, ...mutualTls(world, 'broker-0.pem') };
-  assert.deepEqual(idsOf('192.0.2.1', ACL_CONF), ['replica-port-open']);
+  const opened = { ...ACL_CONF, gantryHaLoginRequired: 'false' };
+  assert.deepEqual(idsOf('192.0.2.1', opened), ['replica-port-open']);
   assert.deepEqual(idsOf('192.0.2.1', { ...mutual, gantryHaLoginRequired: 'false' }), ['replica-port-open']);
-  assert.deepEqual([...idsOf('192.0.2.1', mutual), ...idsOf('127.0.0.1', ACL_CONF)], []);
+  assert.deepEqual([...idsOf('192.0.2.1', mutual), ...idsOf('192.0.2.1', ACL_CONF), ...idsOf('127.0.0.1', opened)], []);
   assert.throws(() => idsOf('192.0.2.1', { gantryHaTrustedSubjects: 'CN=a' }), /no peer is asked for a certificate/);
   assert.throws(() => idsOf('192.0.2.1', { ...mutual, gantryHaTrustedSubjects: 'a' }), /use subjects such as/);
 
   const server = new RemotingServer(world.deps);
-  guardChanges(server, { ...world.deps, host: '192.0.2.1', settings: namesrvSettings(SIGNED) });
+  guardChanges(server, {
+    ...world.deps,
+    host: '192.0.2.1',
+    policy: securityPolicy(namesrvSettings(SIGNED), world.deps),
+  });
   assert.doesNotMatch(world.logger.texts('warn').join(), /gantrySignatureRequired/);
-  guardChanges(server, { ...world.deps, host: '192.0.2.1', settings: namesrvSettings({}) });
-  assert.match(world.logger.texts('warn').join(), /the name server listens on .* set gantrySignatureRequired=true/);
+  guardChanges(server, { ...world.deps, host: '192.0.2.1', policy: securityPolicy(namesrvSettings({}), world.deps) });
+  assert.match(
+    world.logger.texts('warn').join(),
+    /the name server listens on .* set innerClientAuthenticationCredentials/,
+  );
 });

@@ -121,7 +121,8 @@ spec:
         {{- end }}
         {{- if $values.tls.existingSecret }}
         - { name: GANTRY_TLS, value: "true" }
-        - { name: GANTRY_TLS_CA, value: /etc/gantry-tls/ca.crt }
+        # Brokers are reached by their pods' addresses, which no certificate names. So the very certificate is trusted.
+        - { name: GANTRY_TLS_CA, value: /etc/gantry-tls/tls.crt }
         {{- end }}
         {{- with $extra.extraEnv }}
         {{- toYaml . | nindent 8 }}

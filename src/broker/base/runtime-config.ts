@@ -48,6 +48,8 @@ export interface RuntimeConfigOptions {
    */
   readonly isLive?: (key: string, value: SettingValue) => boolean;
   readonly isSlave?: () => boolean;
+  /** Returns the values in force of those settings that other settings imply. */
+  readonly implied?: () => object;
   /** Also knows the settings that a program has passed as keys, which `settings` lacks. */
   readonly isWritten?: (name: string) => boolean;
 }
@@ -109,7 +111,7 @@ export class RuntimeConfig {
     const { settings } = this.#options;
     const isHidden = (name: string): boolean => settings.knows(name) && settings.setting(name).isHidden;
     const values = new Map(settings.entries());
-    for (const table of this.#options.tables) {
+    for (const table of [...this.#options.tables, this.#options.implied?.() ?? {}]) {
       for (const [name, value] of Object.entries(table)) {
         if (value !== null && !isHidden(name)) values.set(name, String(shownValue(name, value)));
       }

@@ -212,7 +212,9 @@ function clientEnvironment({ namesrvAddr }: ClusterPlan, { secrets, tls }: Clust
 function nextSteps({ namesrvAddr }: ClusterPlan, { secrets, store, tls }: ClusterSpec): string {
   const notes = [
     ...(store === '/var/lib/gantry' ? [] : [`The user gantry must be able to write to ${store}.`]),
-    ...(tls === undefined ? [] : [`Each machine needs tls.crt, tls.key and ca.crt in ${tls}.`]),
+    ...(tls === undefined
+      ? []
+      : [`Each machine needs tls.crt, tls.key and ca.crt in ${tls}. Its certificate must name the machine.`]),
     ...(secrets === undefined ? [] : [`The password of the user ${ADMIN_USER} is in ${CLIENT_FILE}.`]),
   ];
   return `

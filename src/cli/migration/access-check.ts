@@ -18,9 +18,9 @@ export async function checkAccess(root: string, settings: Settings | undefined):
   };
   const errors: Remark[] = [];
   try {
-    const { authentication, authorization } = authConfigOf(settings);
+    const { enabled } = authConfigOf(settings);
     const fs = withCopyInMemory(folder);
-    await openAccounts(settings, authentication.enabled || authorization.enabled, { folder, fs, logger });
+    await openAccounts(settings, enabled, { folder, fs, logger });
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;
     errors.push(remark('error', `A start is refused: ${errorText(error)}`));

@@ -1,7 +1,7 @@
 // Judges the configuration file of a Java broker for `gantry migrate --check`. The verdicts come from the tables of
 // settings, through the same code that a start uses.
 
-import { authConfigOf, innerCredentials, tlsOf } from '../../auth/index.ts';
+import { securityPolicy } from '../../auth/index.ts';
 import { BROKER_TABLES, Settings, type Verdict } from '../../common/config/index.ts';
 import { GantryError, silentLogger, systemClock } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
@@ -24,9 +24,7 @@ export interface SettingsCheck {
  * changes anything.
  */
 const START_CHECKS: ReadonlyArray<(settings: Settings) => unknown> = [
-  authConfigOf,
-  innerCredentials,
-  (settings) => tlsOf(settings, { fs: nodeFileSystem, clock: systemClock, logger: silentLogger }),
+  (settings) => securityPolicy(settings, { fs: nodeFileSystem, clock: systemClock, logger: silentLogger }),
   clientOptionsOf,
   checkRocksDb,
 ];

@@ -1,9 +1,9 @@
 // Decides how a client signs and encrypts its requests, from its options or else from the environment.
 
 import type { ConnectionOptions } from 'node:tls';
-import { checkArgument, GantryError, is, isRecord, type Rules } from '../../common/index.ts';
+import { attempt, checkArgument, GantryError, is, isRecord, type Rules } from '../../common/index.ts';
 import { type Disk, type FileSystem, nodeFileSystem, readWhole } from '../../io/index.ts';
-import type { Credentials, TlsDialer } from '../../remoting/index.ts';
+import { type Credentials, certificatesIn, nodeTls, type TlsDialer } from '../../remoting/index.ts';
 
 /** These options say how a client signs and encrypts its requests. */
 export interface SecurityOptions {
@@ -14,7 +14,8 @@ export interface SecurityOptions {
   credentials?: Credentials | null | undefined;
   /**
    * Encrypts all connections. `true` checks servers as Node does; an object is passed to `tls.connect`.
-   * The default comes from the environment variables GANTRY_TLS, GANTRY_TLS_CA, GANTRY_TLS_CERT and GANTRY_TLS_KEY.
+   * The default comes from the environment variables GANTRY_TLS, GANTRY_TLS_CA, GANTRY_TLS_SERVER_NAME, GANTRY_TLS_CERT
+   * and GANTRY_TLS_KEY.
    */
   tls?: boolean | ConnectionOptions | TlsDialer | undefined;
 }
@@ -69,8 +70,8 @@ function credentialsIn(environment: Environment): Credentials | undefined {
 }
 
 function tlsIn(environment: Environment, fs: FileSystem): ConnectionOptions | false {
-  const mode =
-    environment['GANTRY_TLS'] || String(Boolean(environment['GANTRY_TLS_CA'] || environment['GANTRY_TLS_CERT']));
+  const isImplied = ['GANTRY_TLS_CA', 'GANTRY_TLS_CERT', 'GANTRY_TLS_SERVER_NAME'].some((name) => environment[name]);
+  const mode = environment['GANTRY_TLS'] || String(isImplied);
   if (mode === 'false') return false;
   if (mode !== 'true' && mode !== 'insecure') {
     throw new GantryError('CONFIG_VALUE', `GANTRY_TLS=${mode} is not allowed: use true, false or insecure`);
@@ -83,7 +84,13 @@ function tlsIn(environment: Environment, fs: FileSystem): ConnectionOptions | fa
     return Buffer.from(bytes);
   });
   const options = { ca, cert, key, rejectUnauthorized: mode === 'true' };
-  // Like tls.client.trustCertPath: any server certificate that this authority has signed is accepted, whatever its host
-  // name.
-  return ca === undefined ? options : { ...options, checkServerIdentity: () => undefined };
+  const name = environment['GANTRY_TLS_SERVER_NAME'];
+  if (ca === undefined && !name) return options;
+  const pinned = attempt(() => certificatesIn(String(ca))) ?? [];
+  return {
+    ...options,
+    // A certificate that is itself in the file identifies its server better than any name.
+    checkServerIdentity: (host, shown) =>
+      pinned.some(({ raw }) => raw.equals(shown.raw)) ? undefined : nodeTls().checkServerIdentity(name || host, shown),
+  };
 }

@@ -2,7 +2,7 @@
 // `doctor`, `definitions apply` and `topics move`.
 
 import { isDeepStrictEqual } from 'node:util';
-import { KEEP_ATTRIBUTE, parseKeep } from '../../protocol/index.ts';
+import { checksIn, KEEP_ATTRIBUTE, parseKeep } from '../../protocol/index.ts';
 import type { Product } from '../index.ts';
 
 export type Kind = 'topics' | 'groups' | 'users' | 'quotas';
@@ -85,7 +85,7 @@ export function aclField({ actions, decision, policyType, resource, sourceIps }:
 }
 
 export function checksUsers(settings: ReadonlyMap<string, string>): boolean {
-  return ['authenticationEnabled', 'aclEnable'].some((key) => settings.get(key) === 'true');
+  return checksIn(settings).authentication;
 }
 
 export function isTrial({ settings }: BrokerDefinitions): boolean {

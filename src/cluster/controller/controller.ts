@@ -1,6 +1,6 @@
 // Runs a controller, with one port for brokers, mqadmin and the other controllers of its group.
 
-import { guardChanges, innerCredentials, tlsOf } from '../../auth/index.ts';
+import { guardChanges, listedMembers, securityPolicy } from '../../auth/index.ts';
 import type { Settings } from '../../common/config/index.ts';
 import {
   type Clock,
@@ -54,6 +54,8 @@ import type { ControllerEvents, ControllerStatistics, ElectionResult } from './s
 export interface ControllerOptions {
   /** These come from `readNamesrvSettings`, because a controller has the same file as a name server. */
   readonly settings: Settings;
+  /** The tls.* settings are read from here. The default is `settings`. */
+  readonly tlsSettings?: Settings | undefined;
   readonly storePath: string;
   /** The address to listen on. The default is the controller's own address in the list of peers. */
   readonly host?: string | undefined;
@@ -112,20 +114,21 @@ export class Controller {
     const plan = planGroup(options.settings);
     const folder = folderOf(options.storePath, plan);
     const { host, port } = splitAddress(plan.peers[plan.selfId]!);
+    const policy = securityPolicy(options.settings, options.deps, options.tlsSettings);
     const server = new RemotingServer({
       clock,
       logger,
       findings,
       failStop,
       network: options.network,
-      tls: tlsOf(options.settings, options.deps),
+      tls: policy.tls,
       ...serverOptionsOf(options.settings),
     });
     const listenHost = options.host ?? host;
     guardChanges(server, {
-      settings: options.settings,
+      policy,
       host: listenHost,
-      raftCode: CONTROLLER_RAFT_MESSAGE,
+      raft: { code: CONTROLLER_RAFT_MESSAGE, members: listedMembers(plan.peers, plan.selfId) },
       users: { fs, folder },
       clock,
       logger,
@@ -138,7 +141,7 @@ export class Controller {
       connectTimeoutMs: 1_000,
       network: options.network,
       tls: server.tls,
-      credentials: innerCredentials(options.settings),
+      credentials: policy.inner,
       ...clientOptionsOf(options.settings),
     });
     const bound = await server.listen(listenHost, port);

@@ -2,6 +2,7 @@
 // UPDATE_NAMESRV_CONFIG). These are the keys of RocketMQ's NamesrvConfig that have an effect here; common/config has
 // the whole table.
 
+import { requiresSignatures } from '../../auth/index.ts';
 import {
   type Change,
   type ConfigOf,
@@ -87,6 +88,9 @@ export class NamesrvSettings {
     const own = new Set<string>(tables.flatMap((table) => table.settings.map(({ key }) => key)));
     const entries = this.#settings.entries().filter(([key]) => own.has(key) || this.#settings.isGiven(key));
     const all = { ...Object.fromEntries(entries), ...this.#shown };
+    if ('gantrySignatureRequired' in all || parts.includes('signatures')) {
+      all['gantrySignatureRequired'] = String(requiresSignatures(this.#settings));
+    }
     return Object.entries(all)
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([key, value]) => `${key}=${value}\n`)

@@ -23,8 +23,8 @@ const REPLICA_CERTIFICATES = {
 export const SIGNATURE_SETTINGS: SettingTable = table('signatures', {
   gantrySignatureRequired: {
     type: 'bool',
-    default: false,
-    text: 'Whether every request that changes something must be signed by one of the two users below.',
+    default: null,
+    text: 'Whether every request that changes something must be signed by a super user. Default: if innerClientAuthenticationCredentials is set.',
   },
   innerClientAuthenticationCredentials: {
     type: 'text',
@@ -42,11 +42,15 @@ export const SIGNATURE_SETTINGS: SettingTable = table('signatures', {
 });
 
 export const AUTH_SETTINGS: SettingTable = table('access control', JAVA_ONLY_AUTH, {
-  authenticationEnabled: { type: 'bool', default: false, text: 'Whether clients must prove who they are.' },
+  authenticationEnabled: {
+    type: 'bool',
+    default: false,
+    text: 'Whether clients must prove who they are. If unset, authorizationEnabled turns it on, and a separate proxy follows its brokers.',
+  },
   authorizationEnabled: {
     type: 'bool',
     default: false,
-    text: 'Whether clients may do only what they were allowed to.',
+    text: 'Whether clients may do only what they were allowed to. If unset, authenticationEnabled turns it on once a rule exists, and a separate proxy follows its brokers.',
   },
   initAuthenticationUser: {
     type: 'text',
@@ -120,12 +124,12 @@ export const AUTH_SETTINGS: SettingTable = table('access control', JAVA_ONLY_AUT
     type: 'text',
     public: true,
     default: null,
-    text: 'Addresses or ranges that may connect to haListenPort and to the port of DLedger. Default: all.',
+    text: 'Addresses or ranges that may connect to haListenPort and to the port of DLedger. Default: under access control the members of the group, and otherwise all.',
   },
   gantryHaLoginRequired: {
     type: 'bool',
     default: null,
-    text: 'Whether replicas must prove that they have innerClientAuthenticationCredentials, which Java brokers cannot do. Default: with both access control and mutual TLS.',
+    text: 'Whether replicas must prove that they have innerClientAuthenticationCredentials, which Java brokers cannot do. false opens the ports to all. If unset, access control admits a login or the address of a member, and with mutual TLS only a login.',
   },
   ...REPLICA_CERTIFICATES,
   gantryHaTlsEnable: {

@@ -10,7 +10,7 @@ export const SERVER_SETTINGS: SettingTable = table('listening side', JAVA_ONLY_S
     type: 'text',
     public: true,
     default: '0.0.0.0',
-    text: 'Address that this server listens on. 0.0.0.0 means every address of this machine. Use 127.0.0.1 if only clients on this machine may connect.',
+    text: 'Address that this server listens on. 0.0.0.0 means every address of this machine. Use 127.0.0.1 if only clients on this machine may connect. If unset, gantry start listens on the loopback until an outside address is named.',
   },
   serverChannelMaxIdleTimeSeconds: {
     type: 'int',
@@ -160,7 +160,7 @@ export const TLS_SETTINGS: SettingTable = table('TLS', {
   'tls.server.mode': {
     type: ['disabled', 'permissive', 'enforcing'],
     default: 'permissive',
-    text: 'Whether clients may or must use TLS. disabled refuses TLS, permissive allows it, enforcing requires it.',
+    text: 'Whether clients may or must use TLS. disabled refuses TLS, permissive allows it, enforcing requires it. If unset, tls.server.need.client.auth=require enforces it.',
   },
   'tls.server.need.client.auth': {
     type: ['none', 'optional', 'require'],
@@ -223,13 +223,13 @@ export const TLS_SETTINGS: SettingTable = table('TLS', {
   'tls.client.authServer': {
     type: 'bool',
     default: false,
-    text: 'Whether the certificates of other servers are checked. If unset, tls.client.trustCertPath turns it on.',
+    text: 'Whether the certificates of other servers are checked. If unset, a file of trusted authorities turns it on.',
   },
   'tls.client.trustCertPath': {
     type: 'text',
     public: true,
     default: null,
-    text: 'PEM file of the authorities that sign other servers.',
+    text: 'PEM file of the authorities that sign other servers. If unset, a server with a key takes tls.server.trustCertPath.',
   },
   'tls.ciphers': {
     type: 'text',

@@ -10,6 +10,7 @@ import {
   NOT_READ_MS,
   shellWord,
 } from '../../common/index.ts';
+import { checksIn } from '../../protocol/index.ts';
 import { expiryFinding } from '../../remoting/index.ts';
 import { byKey, mergeGroups } from './cluster-lag.ts';
 import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
@@ -298,7 +299,7 @@ function* unsigned(
   kind: string,
   servers: ReadonlyArray<{ address: string; settings?: ReadonlyMap<string, string> | undefined }>,
 ): Iterable<Finding> {
-  if (!members.some(({ settings }) => settings.get('authenticationEnabled') === 'true')) return;
+  if (!members.some(({ settings }) => checksIn(settings).authentication)) return;
   for (const { address, settings } of servers) {
     if (settings?.get('gantrySignatureRequired') !== 'false') continue;
     // A controller without a bindAddress listens on its own address in the list of peers.
@@ -308,7 +309,8 @@ function* unsigned(
       severity: 'warning',
       figures: { address },
       text: `The brokers require authentication, but the ${kind} ${address} accepts changes from anybody.`,
-      advice: 'Set gantrySignatureRequired=true there, as docs/operate/security.md says.',
+      advice:
+        "Give it the brokers' innerClientAuthenticationCredentials and gantrySignatureRequired=true (docs/operate/security.md).",
     };
   }
 }

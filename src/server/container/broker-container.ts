@@ -2,7 +2,7 @@
 // add and remove them. RocketMQ calls this BrokerContainer and BrokerContainerProcessor.
 
 import { statSync } from 'node:fs';
-import { authConfigOf } from '../../auth/index.ts';
+import { authConfigOf, requiresSignatures } from '../../auth/index.ts';
 import type { Override, Settings } from '../../common/config/index.ts';
 import { errorText, GantryError, type Logger } from '../../common/index.ts';
 import { type RemotingServer, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -130,16 +130,16 @@ export class BrokerContainer {
   }
 
   /**
-   * Refuses a request if a broker of the container has access control and the container's file does not mention
-   * gantrySignatureRequired. Otherwise anybody who reaches the container's port could stop that broker. An operator who
-   * accepts that risk sets gantrySignatureRequired=false.
+   * Refuses a request if a broker of the container has access control and the container's file has no inner user.
+   * Otherwise anybody who reaches the container's port could stop that broker. An operator who accepts that risk
+   * sets gantrySignatureRequired=false.
    */
   #expectGuard(): void {
-    if (this.#settings.isGiven('gantrySignatureRequired')) return;
-    if (![...this.#brokers.values()].some((settings) => authConfigOf(settings).authentication.enabled)) return;
+    if (this.#settings.isGiven('gantrySignatureRequired') || requiresSignatures(this.#settings)) return;
+    if (![...this.#brokers.values()].some((settings) => authConfigOf(settings).enabled)) return;
     throw new GantryError(
       'CONFIG_VALUE',
-      "a broker of this container has access control, but the container has none: set gantrySignatureRequired in the container's file",
+      "a broker of this container has access control, but the container has none: set innerClientAuthenticationCredentials or gantrySignatureRequired=false in the container's file",
       { responseCode: ResponseCode.NO_PERMISSION },
     );
   }

@@ -95,8 +95,7 @@ export function brokerSpecs(
  * @throws GantryError CONFIG_VALUE
  */
 export function innerUser(settings: Settings): Override[] {
-  const { authentication, authorization } = authConfigOf(settings);
-  if (!(authentication.enabled || authorization.enabled) || innerCredentials(settings) !== undefined) return [];
+  if (!authConfigOf(settings).enabled || innerCredentials(settings) !== undefined) return [];
   const key = 'innerClientAuthenticationCredentials';
   const admin = credentialsIn(settings, 'initAuthenticationUser', 'username', 'password');
   if (admin !== undefined) return [{ key, value: JSON.stringify(admin), from: 'initAuthenticationUser' }];

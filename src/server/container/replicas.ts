@@ -4,7 +4,7 @@
 
 import { existsSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { authConfigOf, innerCredentials, tlsOf } from '../../auth/index.ts';
+import { authConfigOf, securityPolicy } from '../../auth/index.ts';
 import { AdminRequests } from '../../client/index.ts';
 import {
   type Override,
@@ -13,7 +13,6 @@ import {
   SAFE_DEFAULTS,
   type Settings,
   type SettingTexts,
-  TLS_SETTINGS,
   weakenedSettings,
 } from '../../common/config/index.ts';
 import { type FailStop, GantryError, type Logger, silentLogger, systemClock } from '../../common/index.ts';
@@ -22,6 +21,7 @@ import type { ControllerGroup } from '../../monitoring/survey/index.ts';
 import { MASTER_ID, parseClusterInfo, parseJson, RemotingClient, ResponseCode } from '../../remoting/index.ts';
 import { checkPort } from '../preflight.ts';
 import type { Running } from '../running.ts';
+import { usersOfBroker } from '../shared-users.ts';
 import { openController } from '../start-controller.ts';
 import type { Layout } from './layout.ts';
 import type { MemberSpec } from './messages.ts';
@@ -173,9 +173,10 @@ interface Elected {
 export async function startReplicas(plan: ReplicaPlan, deps: Dependencies): Promise<Elected> {
   const { groups, replicas, settings } = plan;
   const { before, logger, failStop, running, supervisor } = deps;
-  const { address: controller } = await openController(controllerSettings(plan), running, logger, failStop);
+  const { address: controller } = await openController(controllerSettings(plan), running, logger, failStop, settings);
   const safe = Object.entries(replicaSettings({ controllers: [controller], replicas }).broker);
-  const isClosed = authConfigOf(settings).authentication.enabled && !settings.isGiven('gantryHaLoginRequired');
+  // All members are Gantry's, and their address is that of every other program on this machine.
+  const isClosed = authConfigOf(settings).enabled && !settings.isGiven('gantryHaLoginRequired');
   const shared: SettingTexts = {
     ...Object.fromEntries(safe.filter(([key]) => !(isChoice(key) && settings.isGiven(key)))),
     // People often try a failover right after creating a topic. With this short interval, the new master has the topic.
@@ -222,22 +223,13 @@ function hasJoined(spec: MemberSpec): boolean {
   return existsSync(fileOf(spec, IDENTITY_FILE));
 }
 
-/** The controller has the users and the certificates of the brokers, so that each accepts the other. */
+/** The controller has the users of the brokers, so that each accepts the other. */
 function controllerSettings({ controllerPort, replicas, settings, store }: ReplicaPlan): Settings {
   const [own] = replicaSettings({ controllers: [`${CONTROLLER_HOST}:${controllerPort}`], replicas }).controllers;
-  const keys = [
-    'innerClientAuthenticationCredentials',
-    'initAuthenticationUser',
-    ...TLS_SETTINGS.settings.map(({ key }) => key),
+  const overrides = [
+    ...usersOfBroker(settings),
+    ...overridesOf({ ...own, controllerStorePath: `${store}/controllers` }),
   ];
-  const tlsFile = settings.file === undefined ? undefined : settings.text('tls.config.file');
-  const overrides = overridesOf({
-    ...Object.fromEntries(keys.filter((key) => settings.isGiven(key)).map((key) => [key, settings.text(key) ?? ''])),
-    ...(tlsFile !== undefined && existsSync(tlsFile) && { 'tls.config.file': tlsFile }),
-    ...own,
-    gantrySignatureRequired: String(authConfigOf(settings).authentication.enabled),
-    controllerStorePath: `${store}/controllers`,
-  });
   return readNamesrvSettings({ file: undefined, overrides });
 }
 
@@ -250,10 +242,10 @@ class GroupWatch {
 
   constructor(controller: string, settings: Settings, deps: Pick<Dependencies, 'namesrvAddr' | 'logger'>) {
     const quiet = { clock: systemClock, logger: silentLogger };
-    const tls = tlsOf(settings, { ...quiet, fs: nodeFileSystem });
+    const { inner, tls } = securityPolicy(settings, { ...quiet, fs: nodeFileSystem });
     this.#controller = controller;
     this.#deps = deps;
-    this.#client = new RemotingClient({ ...quiet, tls, credentials: innerCredentials(settings) });
+    this.#client = new RemotingClient({ ...quiet, tls, credentials: inner });
     this.#requests = new AdminRequests((...request) => this.#client.invoke(...request));
   }
 

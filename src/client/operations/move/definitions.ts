@@ -1,6 +1,7 @@
 // Works out which definitions the targets of a move get. On the way there, they get those of the sources. On the way
 // back, they get only what has changed since, and keep their own where both sides have changed.
 
+import { checksIn } from '../../../protocol/index.ts';
 import {
   ACL,
   type AclEntry,
@@ -168,7 +169,7 @@ export function usersOf({ readers, sources, topic }: Parties): string[] {
     resources.some((one) => (resource.endsWith('*') ? one.startsWith(resource.slice(0, -1)) : one === resource));
   const names = new Set<string>();
   for (const { settings, users } of sources) {
-    const allowsAll = settings.get('authorizationEnabled') !== 'true' && settings.get('aclEnable') !== 'true';
+    const allowsAll = !checksIn(settings).authorization;
     for (const [name, user] of users) {
       if (allowsAll || user['super'] || prefixed(user, ACL).some(([, entry]) => matches(entry as AclEntry))) {
         names.add(name);
