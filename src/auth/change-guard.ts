@@ -45,6 +45,8 @@ export function guardChanges(server: RemotingServer, options: ChangeGuardOptions
   const isRequired = policy.requiresSignatures;
   const users = new FollowedUsers(isRequired ? options.users : undefined, policy);
   const members = raft && new MemberAddresses(raft.members, options);
+  // The first message of a peer must not find the list empty.
+  if (policy.replicas.gate === 'members') members?.refresh();
   const trust = new ReplicaTrust(
     policy,
     () => users.told,

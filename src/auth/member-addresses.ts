@@ -30,9 +30,14 @@ export class MemberAddresses {
     this.#network = deps.lookupNetwork ?? nodeLookupNetwork;
   }
 
+  /** Looks the members up in the background. */
+  refresh(): void {
+    this.#lookUp();
+  }
+
   /** Answers from what is known, and looks the members up again for the next question. */
   has(ip: string): boolean {
-    this.#lookUp();
+    this.refresh();
     return this.#isKnown(ip);
   }
 

@@ -70,7 +70,7 @@ export class ReplicaAccess implements RequestGuard {
   readonly admit = (socket: Socket): boolean => {
     if (!this.#allows(socket)) return false;
     // On DLedger's port, the answer is then known by the time of the first request.
-    void this.#members?.find(socket.remoteAddress ?? '');
+    this.#members?.refresh();
     return true;
   };
 

@@ -94,6 +94,28 @@ test('Secrets, volumes and a service account reach the brokers, and no other pod
   });
 });
 
+test('network policies open the ports for replicas and controllers to their peers alone', needs('helm'), async () => {
+  type Rule = { ports: Array<{ port: number }>; from?: Array<{ podSelector: { matchLabels: object } }> };
+  const find = await render('--set brokers=2 --set-json networkPolicy.extraPorts=[15090]');
+  const rulesOf = (name: string) =>
+    find('NetworkPolicy', name).spec.ingress.map(({ from, ports }: Rule) => [
+      ports.map(({ port }) => port),
+      from?.map(({ podSelector }) => podSelector.matchLabels),
+    ]);
+  const group = find('StatefulSet', 'mq-broker-b').spec.selector.matchLabels;
+  const { 'app.kubernetes.io/component': _, ...release } = group;
+  assert.deepEqual(find('NetworkPolicy', 'mq-broker-b').spec.podSelector.matchLabels, group);
+  assert.deepEqual(rulesOf('mq-broker-b'), [
+    [[10911, 10909, 5557, 8082, 15090], undefined],
+    [[10912], [group]],
+  ]);
+  assert.deepEqual(rulesOf('mq-namesrv'), [
+    [[9876, 5558, 15090], undefined],
+    [[9878], [release]],
+  ]);
+  assert.equal((await render('--set networkPolicy.enabled=false'))('NetworkPolicy', 'mq-namesrv'), undefined);
+});
+
 test("a name server's hook waits only while the quorum depends on its controller", async (t) => {
   let asked = 0;
   let ready = 1;

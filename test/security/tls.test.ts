@@ -197,3 +197,25 @@ test('a broker registers over mutual TLS, and a client finds it with settings fr
   await ok(world.asker(world.namesrvAddr, undefined, tls)('GET_ROUTEINFO_BY_TOPIC', { topic: 'TBW102' }));
   await assert.rejects(world.asker(world.namesrvAddr, undefined, ANY)('GET_BROKER_CLUSTER_INFO'));
 });
+
+test('required client certificates enforce TLS, and outgoing connections trust what the server trusts', () => {
+  const { deps } = install(new ConfiguredCluster(), { ...OURS, ca: OURS.cert });
+  const conf = { ...FILES, 'tls.server.need.client.auth': 'require', 'tls.server.trustCertPath': '/conf/ca' };
+  const { authServer, client, mode, outgoing } = tlsOf(settingsOf(conf), deps).config;
+  assert.deepEqual([mode, outgoing, authServer, client?.trustCertPath], ['enforcing', true, true, '/conf/ca']);
+  const opened = { ...conf, 'tls.server.mode': 'permissive', 'tls.client.authServer': 'false' };
+  const { config } = tlsOf(settingsOf(opened), deps);
+  assert.deepEqual([config.mode, config.authServer], ['permissive', false]);
+});
+
+test("settings from the environment check a certificate's names, unless that very certificate is trusted", async (t) => {
+  const world = new ConfiguredCluster(t);
+  const { client } = await echo(world, { ...mutualTls(world, 'broker-0.pem'), 'tls.server.need.client.auth': 'none' });
+  const connect = (environment: Record<string, string>) =>
+    client(clientSecurity(world.deps, environment).tls!.clientOptions())(1);
+  const authority = { GANTRY_TLS_CA: '/conf/replicas.pem' };
+  await assert.rejects(connect(authority), /another host name.*GANTRY_TLS_SERVER_NAME/);
+  await assert.rejects(connect({ ...authority, GANTRY_TLS_SERVER_NAME: 'broker-1' }), /another host name/);
+  await connect({ ...authority, GANTRY_TLS_SERVER_NAME: 'broker-0' });
+  await connect({ GANTRY_TLS_CA: '/conf/broker-0.pem' });
+});

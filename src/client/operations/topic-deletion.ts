@@ -1,6 +1,6 @@
 // Deletes a topic from brokers, and those brokers from its route. Name servers keep a route until they are told.
 
-import { errorText } from '../../common/index.ts';
+import { errorText, GantryError } from '../../common/index.ts';
 import { MASTER_ID, NOT_REPLICATED, ResponseCode, type TopicRoute } from '../../remoting/index.ts';
 import { type AdminRequests, ANSWER_MS } from './admin-requests.ts';
 import { onEvery } from './cluster-access.ts';
@@ -111,7 +111,13 @@ export async function deleteRouteAt(
   topic: string,
   clusterName?: string,
 ): Promise<void> {
-  await requests.ask(nameServer, 'DELETE_TOPIC_IN_NAMESRV', { topic, clusterName }, { what: `deleting ${topic}` });
+  try {
+    await requests.ask(nameServer, 'DELETE_TOPIC_IN_NAMESRV', { topic, clusterName }, { what: `deleting ${topic}` });
+  } catch (error) {
+    // For a user whom the name server does not know, the broker has removed the route already.
+    const isRefused = error instanceof GantryError && error.responseCode === ResponseCode.NO_PERMISSION;
+    if (!isRefused || (await topicRouteAt(requests, nameServer, topic)) !== undefined) throw error;
+  }
 }
 
 /** RocketMQ's name server can only delete the whole route, so there the rest is put back. */

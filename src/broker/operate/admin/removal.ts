@@ -234,7 +234,10 @@ function countMessages({ offsets, store, topics }: TopicRemovalContext, topic: s
  * Removes a deleted topic from the name servers, which would otherwise keep it. They can only delete a topic for a
  * whole cluster, so nothing is done while another broker still has the topic.
  */
-async function unregister({ config, logger, reach }: GroupRemovalContext, topic: string): Promise<void> {
+export async function unregister(
+  { config, logger, reach }: Pick<BrokerContext, 'config' | 'logger' | 'reach'>,
+  topic: string,
+): Promise<void> {
   const hasTopic = async (address: string): Promise<boolean> => {
     const { code } = await reach.invoke(address, RequestCode.GET_TOPIC_CONFIG, { topic }, null, MAX_ASK_MS);
     return code !== ResponseCode.TOPIC_NOT_EXIST;

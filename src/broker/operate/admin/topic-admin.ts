@@ -13,6 +13,7 @@ import {
   NO_REMARK_SET,
   refuse,
 } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
 import { bodyObject, objectsOf } from '../../state/client/request-bodies.ts';
 import { detailFields, type TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import { queueNumsFault, TopicConfig, type TopicConfigFields } from '../../state/topic/topic-config.ts';
@@ -20,11 +21,11 @@ import type { TopicSpec } from '../../state/topic/topic-config-manager.ts';
 import { readTopicConfig, topicFields } from '../../state/topic/topic-json.ts';
 import { keepFault } from '../../state/topic/topic-keeping.ts';
 import { CreationLists, type ListRules } from './creation-lists.ts';
-import { journalRemoval, removeTopic, type TopicRemovalContext } from './removal.ts';
+import { journalRemoval, removeTopic, type TopicRemovalContext, unregister } from './removal.ts';
 import { discardStranded, type QueueRemovalContext, refuseIfStranding } from './removed-queues.ts';
 import { TablePages } from './table-pages.ts';
 
-type Context = TopicRemovalContext & QueueRemovalContext;
+type Context = TopicRemovalContext & QueueRemovalContext & Pick<BrokerContext, 'access' | 'reach'>;
 
 export function registerTopicAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC, (request) => updateTopic(context, request));
@@ -153,9 +154,14 @@ export function deletionFault(context: Pick<Context, 'config' | 'topics'>, topic
 function deleteTopic(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
   refuseIfInvalid(deletionFault(context, topic));
+  const { access } = context;
+  // A name server that requires signatures knows only super users, so the broker removes the route for all others.
+  const removesRoute = access?.enabled === true && access.accounts.get(access.signerOf(request))?.isSuper === false;
   answerLater(request, async (responder) => {
     await journalRemoval(context, 'topics', [topic]);
-    responder.respond(ResponseCode.SUCCESS, (await removeTopic(context, topic)) ?? null);
+    const whyKept = await removeTopic(context, topic);
+    if (removesRoute && whyKept === undefined) await unregister(context, topic);
+    responder.respond(ResponseCode.SUCCESS, whyKept ?? null);
   });
 }
 
