@@ -22,7 +22,7 @@ export function addStart(program: Command, ends: Ends): void {
     .addHelpText(
       'after',
       `
-Without -c, --host or --advertise both listen on 127.0.0.1, and clients on this machine connect.
+Both listen on 127.0.0.1, until --host, --advertise or the file names an outside address.
 
 Examples:
   gantry start

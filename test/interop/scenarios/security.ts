@@ -18,6 +18,7 @@ import {
 } from '../../security/configured-cluster.ts';
 import type { Child } from '../child.ts';
 import type { Options } from '../clients.ts';
+import type { HaStatus } from '../replicas.ts';
 import { received, sent } from '../rows.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
 import type { RunningBroker } from '../system.ts';
@@ -185,6 +186,23 @@ async function mqadmin(env: Env): Promise<void> {
   await java.close();
 }
 
+/** A Java broker can't log in on the port for slaves, but signs its registration. */
+async function javaSlave(env: Env, world: ConfiguredCluster): Promise<void> {
+  const master = await env.startBroker('gantry', {
+    conf: { ...ACL_CONF, brokerRole: 'ASYNC_MASTER' },
+    smallFiles: true,
+  });
+  const admin = world.asker(master.brokerAddr, ADMIN);
+  await ok(admin('SEND_MESSAGE_V2', sendFields('orders'), 'copied'));
+  const conf = { ...ACL_CONF, brokerRole: 'SLAVE', brokerId: 1 };
+  const { brokerName, namesrvAddr } = master;
+  await env.startBroker('java', { conf, brokerName, namesrvAddr, smallFiles: true });
+  await until('the slave has the log', async () => {
+    const status: HaStatus = JSON.parse(String((await ok(admin('GET_BROKER_HA_STATUS'))).body));
+    return status.haConnectionInfo.some(({ slaveAckOffset }) => slaveAckOffset >= status.masterCommitLogMaxOffset);
+  });
+}
+
 async function mutualTls(env: Env, world: ConfiguredCluster): Promise<void> {
   const pair = selfSignedCertificate(Date.now());
   const [key, cert, file] = ['key.pem', 'cert.pem', 'tls.properties'].map((name) => join(env.dir, name)) as [
@@ -236,6 +254,7 @@ export const security: Suite = {
     scenario('Java and Gantry take turns on the same users and ACLs, and give the same answers', sameFiles),
     scenario('mqadmin manages users and ACLs', mqadmin),
     adminCommands,
+    scenario('a Java slave is admitted under access control', javaSlave),
     scenario("mutual TLS from one tls.properties, with Java's client", mutualTls),
   ],
 };
