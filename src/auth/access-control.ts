@@ -48,7 +48,7 @@ export class AccessControl {
   #signatures: SignatureCheck | undefined;
 
   constructor(config: AuthConfig, accounts: Accounts, deps: { clock: Clock; logger: Logger }) {
-    this.enabled = config.enabled;
+    this.enabled = config.authentication.enabled || config.authorization.enabled;
     this.config = config;
     this.accounts = accounts;
     this.clock = deps.clock;

@@ -52,7 +52,7 @@ test('a container starts the brokers of its file, adds and removes others, and r
   assert.deepEqual([hasEnded(members[0]!.pid), fs.existsSync(`${base}/a/abort`)], [true, false]);
   const user = 'initAuthenticationUser={"username":"admin","password":"secret"}';
   assert.equal(await add(brokerFile('guarded', `storePathRootDir=${base}/a`, 'authenticationEnabled=true', user)), '0');
-  assert.match(await remove('guarded'), /^16 .*set gantrySignatureRequired/);
+  assert.match(await remove('guarded'), /^16 .*set innerClientAuthenticationCredentials/);
   assert.equal(await run.stop(), 0);
 });
 

@@ -27,7 +27,7 @@ test('a proxy with access control tells its health to anybody, and serves once i
   const { address } = await nameServerOf(t);
   const deps = { clock: systemClock, random: systemRandom, ...onlyLogging(silentLogger) };
   const open = authConfigOf(undefined);
-  const auth = { ...open, authentication: { ...open.authentication, enabled: true } };
+  const auth = { ...open, enabled: true, authentication: { ...open.authentication, enabled: true } };
   const options = { namesrvAddr: address, clusterName: 'DefaultCluster', refreshMs: 20_000, heartbeatMs: 20_000, auth };
   const brokers = () => clusterBrokers({ ...options, ...deps });
   const proxy = await GrpcProxy.start({ host: '127.0.0.1', port: 0, brokers, stopGraceMs: 0, ...deps });

@@ -25,7 +25,7 @@ import { backupOf, restore } from '../cluster/backup.ts';
 import { secondMaster } from './added-broker.ts';
 import { forkRandom, Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
 import { leaveJavaStore, mountTier } from './model/java-tier.ts';
-import { BROKER_NAME, INNER_LOGIN, type SetUp, STORE } from './set-up.ts';
+import { BROKER_NAME, LOGINS, type SetUp, STORE } from './set-up.ts';
 import type { Process } from './timeline.ts';
 
 const CONFIG_FILE = '/etc/broker.conf';
@@ -244,7 +244,7 @@ export class Cluster {
     const own = replicaSettings({ controllers: this.controllerAddresses, replicas: this.brokers.length }).controllers;
     const { hasRealTimes, hasUsers, overrides: given } = this.setUp;
     const times = hasRealTimes && FAILOVER_TIMES.controller;
-    const texts = { ...own[at], ...times, ...(hasUsers && INNER_LOGIN), ...given?.controller };
+    const texts = { ...own[at], ...times, ...(hasUsers && LOGINS), ...given?.controller };
     const overrides = Object.entries(texts).map(([key, value]) => ({ key, value, from: 'the set-up' }));
     return Controller.start({ settings: readNamesrvSettings({ overrides }), storePath: '/data/raft', network, deps });
   }

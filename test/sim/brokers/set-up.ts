@@ -155,16 +155,16 @@ export const TIER: SettingTexts = {
   tieredStoreIndexFileMaxHashSlotNum: '50',
 };
 
-/** Brokers and controllers sign their requests with this. */
-export const INNER_LOGIN: SettingTexts = {
+/** Brokers and controllers know these users. With the inner one, a controller requires signatures. */
+export const LOGINS: SettingTexts = {
+  initAuthenticationUser: JSON.stringify({ username: ADMIN.accessKey, password: ADMIN.secretKey }),
   innerClientAuthenticationCredentials: JSON.stringify({ accessKey: 'cluster', secretKey: 'cluster-password' }),
 };
 
 const USERS = {
   authenticationEnabled: true,
   authorizationEnabled: true,
-  initAuthenticationUser: JSON.stringify({ username: ADMIN.accessKey, password: ADMIN.secretKey }),
-  ...INNER_LOGIN,
+  ...LOGINS,
 };
 
 export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}): SetUp {
