@@ -87,8 +87,11 @@ export class ReplicaAccess implements RequestGuard {
     const ip = plainIp(socket.remoteAddress ?? '');
     if (this.#hasSignedFrom(ip)) return open(true);
     // A Java slave can't skip a challenge, so it must be known before one is sent whether the peer is a member.
-    socket.on('error', () => socket.destroy());
-    void this.#members.find(ip).then(open);
+    socket.pause().on('error', () => socket.destroy());
+    void this.#members.find(ip).then((isMember) => {
+      open(isMember);
+      socket.resume();
+    });
   }
 
   /** Guards the requests on DLedger's port. */

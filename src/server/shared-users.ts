@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { authConfigOf, innerCredentials } from '../auth/index.ts';
 import type { Override, Settings } from '../common/config/index.ts';
+import { splitEntries } from '../common/index.ts';
 import type { Credentials } from '../remoting/index.ts';
 
 const INNER = 'innerClientAuthenticationCredentials';
@@ -19,11 +20,12 @@ export function usersOfBroker(broker: Settings, key?: Credentials): Override[] {
 
 /**
  * Makes up credentials for one start, if a broker has access control but no inner user with which it could sign its
- * registration. No other server can know them, so there are none if the settings speak of other servers.
+ * registration. No other server can know them, so there are none with several name servers or a controller.
  */
 export function ownNamesrvKey(broker: Settings, namesrv: Settings): Credentials | undefined {
   const hasInnerUser = (innerCredentials(broker) ?? innerCredentials(namesrv)) !== undefined;
-  const hasOthers = broker.isGiven('namesrvAddr') || namesrv.value('enableControllerInNamesrv') === true;
+  const nameServers = splitEntries(broker.text('namesrvAddr') ?? '');
+  const hasOthers = nameServers.length > 1 || namesrv.value('enableControllerInNamesrv') === true;
   if (!authConfigOf(broker).enabled || hasInnerUser || hasOthers) return undefined;
   return { accessKey: 'gantry-start', secretKey: randomBytes(24).toString('hex') };
 }

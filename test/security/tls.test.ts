@@ -217,5 +217,6 @@ test("settings from the environment check a certificate's names, unless that ver
   await assert.rejects(connect(authority), /another host name.*GANTRY_TLS_SERVER_NAME/);
   await assert.rejects(connect({ ...authority, GANTRY_TLS_SERVER_NAME: 'broker-1' }), /another host name/);
   await connect({ ...authority, GANTRY_TLS_SERVER_NAME: 'broker-0' });
+  await connect({ ...authority, GANTRY_TLS_SERVER_NAME: '*' });
   await connect({ GANTRY_TLS_CA: '/conf/broker-0.pem' });
 });

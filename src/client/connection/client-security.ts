@@ -86,6 +86,7 @@ function tlsIn(environment: Environment, fs: FileSystem): ConnectionOptions | fa
   const options = { ca, cert, key, rejectUnauthorized: mode === 'true' };
   const name = environment['GANTRY_TLS_SERVER_NAME'];
   if (ca === undefined && !name) return options;
+  if (name === '*') return { ...options, checkServerIdentity: () => undefined };
   const pinned = attempt(() => certificatesIn(String(ca))) ?? [];
   return {
     ...options,
