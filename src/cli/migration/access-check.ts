@@ -19,9 +19,9 @@ export async function checkAccess(root: string, settings: Settings | undefined):
   };
   const errors: Remark[] = [];
   try {
-    const { authentication, authorization } = authConfigOf(settings);
+    const { enabled } = authConfigOf(settings);
     const deps = { ...onlyLogging(logger), clock: systemClock, fs: withCopyInMemory(folder) };
-    await openAccounts(settings, authentication.enabled || authorization.enabled, {
+    await openAccounts(settings, enabled, {
       ...deps,
       folder,
       decidedUsers: () => versionedUsers(deps, root),
