@@ -1,7 +1,8 @@
 // Checks what a program hands to a public function. Types can't do that, since many callers are plain JavaScript.
 //
 // A wrong value is refused with the field's name and what is allowed. A mistake whose meaning is clear, such as '3000'
-// for 3000, is corrected with a warning. A field that nobody reads gets a warning, too.
+// for 3000, is corrected with a warning. A field that nobody reads gets a warning, too, unless it resembles a known
+// field.
 
 import { types } from 'node:util';
 import { type ErrorCode, GantryError } from './errors.ts';
@@ -75,7 +76,7 @@ export const is = {
     passes: (value: unknown): boolean => typeof value === 'boolean',
     correct: (value: unknown): unknown =>
       value === 'true' || value === 1 ? true : value === 'false' || value === 0 ? false : value,
-    isHarmless: true,
+    mayBeUnset: true,
   } as Rule,
   /** Fractions and Infinity pass. */
   number: (min: number = Number.NEGATIVE_INFINITY): Rule => ({

@@ -8,6 +8,7 @@ import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES } from '../common/config/in
 import {
   type Clock,
   checkFields,
+  GantryError,
   is,
   isRecord,
   type Logger,
@@ -195,7 +196,10 @@ const CLUSTER: Starter = {
 export function checkStartOptions(given: StartBrokerOptions, warn: Warn): StartBrokerOptions {
   const options = checkOptions(BROKER, given, warn);
   if (options.namesrvAddress !== undefined && (options.namesrvConfig ?? options.namesrvPort) !== undefined) {
-    warn('namesrvConfig and namesrvPort are ignored, since namesrvAddress names a name server that runs already');
+    throw new GantryError(
+      'CONFIG_VALUE',
+      'namesrvAddress names a name server that runs already, so give namesrvConfig and namesrvPort to the broker that starts it',
+    );
   }
   return options;
 }

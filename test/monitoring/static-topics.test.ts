@@ -114,3 +114,19 @@ test('a SimpleConsumer refuses a static topic, and still reads its other topics'
   assert.equal((await consumer.receive())[0]?.text(), 'order');
   assert.match(warnings.join(), refusal.message);
 });
+
+test('the admin client refuses a reset to a time before a move, and so does its preview', async (t) => {
+  const { world, b, gantry, send, place } = await staticTopic(t);
+  await place('--on b');
+  const movedMs = Date.now();
+  await send(b, 'new');
+  await gantry.run('consume s --group g --from-start --count 2');
+  const admin = new AdminClient({ namesrvAddr: world.namesrvAddr, logger: silentLogger });
+  t.after(() => admin.close());
+  await admin.start();
+  for (const dryRun of [true, false]) {
+    await assert.rejects(admin.resetOffset('g', 's', 0, true, dryRun), /has moved from a.*new group/);
+  }
+  await admin.resetOffset('g', 's', movedMs);
+  assert.match(await gantry.run('consume s --group g --count 1'), /new\n/);
+});

@@ -23,7 +23,6 @@ type ClientEvent = { event: string } & Record<'atMs' | 'costMs', number | undefi
 /** RocketMQ's TraceDataEncoder ends each field with the byte 1, and each record with the byte 2. */
 const FIELD_END = '\u0001';
 const RECORD_END = '\u0002';
-const MAX_TRACE_MESSAGES = 64;
 const LAYOUTS = new Map<string, Layout>([
   ['Pub', { event: 'sent', time: 1, group: 3, msgId: 5, costMs: 10, result: 13 }],
   ['SubBefore', { event: 'delivered', time: 1, group: 3, msgId: 5 }],
@@ -101,20 +100,13 @@ async function warnOfMistakes(cluster: Cluster, key: string, topic: string | und
 
 /** Returns what clients with enableMsgTrace have noted. */
 async function clientEvents(cluster: Cluster, msgId: string, traceTopic: string): Promise<ClientEvent[]> {
-  const messages = await cluster.admin
-    .queryMessage(traceTopic, msgId, { maxNum: MAX_TRACE_MESSAGES })
-    .catch((error) => {
-      // The default topic exists only with traceTopicEnable.
-      if (error.code !== 'NO_ROUTE' || traceTopic !== TRACE_TOPIC) {
-        quietLogger.warn(`the trace topic ${traceTopic} could not be read: ${failureLine(error)}`);
-      }
-      return [];
-    });
-  if (messages.length >= MAX_TRACE_MESSAGES) {
-    quietLogger.warn(
-      `a broker returns only the newest ${MAX_TRACE_MESSAGES} trace messages, so early events may be missing`,
-    );
-  }
+  const messages = await cluster.admin.queryMessage(traceTopic, msgId).catch((error) => {
+    // The default topic exists only with traceTopicEnable.
+    if (error.code !== 'NO_ROUTE' || traceTopic !== TRACE_TOPIC) {
+      quietLogger.warn(`the trace topic ${traceTopic} could not be read: ${failureLine(error)}`);
+    }
+    return [];
+  });
   const rows = messages.flatMap(({ body }) =>
     Buffer.from(body)
       .toString()

@@ -40,7 +40,7 @@ import { CLOSABLE_RULES, Closable, checkOptions } from '../connection/closable.t
 import { ReceivedMessage } from '../message/message-types.ts';
 import { jsonField, jsonNumber } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
-import { checkGroup, checkTopic, NAME, QUEUE, TRUTHY } from '../message/validators.ts';
+import { checkGroup, checkTopic, NAME, QUEUE } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
 import { AdminRequests, type Request } from '../operations/admin-requests.ts';
 import { broadcastRisks } from '../operations/broadcast-reset.ts';
@@ -405,7 +405,7 @@ export class AdminClient extends Closable {
    *
    * Retries stay and will still run, which is logged. With `dropsRetries`, a group that pops loses the retries of the
    * jobs that it has popped before the reset.
-   * @throws as `topicQueues`
+   * @throws as `topicQueues`; GantryError RESPONSE if the time is before a queue of a static topic has moved
    */
   async resetOffset(
     group: string,
@@ -417,22 +417,19 @@ export class AdminClient extends Closable {
   ): Promise<Array<[MessageQueue, number]>> {
     checkArgument('group', group, is.text);
     const spec = { group, topic, to: checkArgument('timestamp', timestamp, is.number(), this.instance.warn) };
-    const isForce = checkArgument('force', force ?? true, TRUTHY, this.instance.warn);
-    const isDryRun = checkArgument('dryRun', dryRun, TRUTHY, this.instance.warn);
+    const isForce = checkArgument('force', force ?? true, is.required(is.boolean), this.instance.warn);
+    const isDryRun = checkArgument('dryRun', dryRun ?? false, is.required(is.boolean), this.instance.warn);
+    const drops = checkArgument('dropsRetries', dropsRetries ?? false, is.required(is.boolean), this.instance.warn);
     if (spec.to > this.instance.clock.now() + MAX_CLOCK_SKEW_MS) {
       this.instance.warn(`the reset of ${group} to ${timeText(spec.to)}, which is in the future, skips all that waits`);
     }
-    if ((await this.#finder.route(topic)).logicQueues.length > 0) {
-      this.instance.warn(
-        `${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`,
-      );
-    }
     const masters = await this.#finder.masters(topic);
+    const plan = await planReset(this.#requests, masters, spec, { isLenient: true });
     const warnOfRetries = (steps: readonly QueueReset[]): void =>
       this.#warnOf([retriesText(retryTotals(steps), 'The argument dropsRetries') ?? []].flat());
     if (isDryRun) {
       const steps = await Promise.all(masters.map((address) => previewReset(this.#requests, address, spec)));
-      if (dropsRetries !== true) warnOfRetries(steps.flat());
+      if (!drops) warnOfRetries(steps.flat());
       return steps
         .flat()
         .map(({ brokerName, from, queueId, to }) => [
@@ -440,13 +437,11 @@ export class AdminClient extends Closable {
           isForce ? to : Math.min(from, to),
         ]);
     }
-    const plan = await planReset(this.#requests, masters, spec, { isLenient: true });
     this.#warnOf([...plan.risks, ...broadcastRisks(plan)]);
-    if (dropsRetries !== true) warnOfRetries(plan.moves);
-    const { done, remarks } =
-      dropsRetries === true
-        ? await resetAndDropRetries(this.#requests, plan, isForce)
-        : { done: await resetMasters(this.#requests, plan, isForce), remarks: [] };
+    if (!drops) warnOfRetries(plan.moves);
+    const { done, remarks } = drops
+      ? await resetAndDropRetries(this.#requests, plan, isForce)
+      : { done: await resetMasters(this.#requests, plan, isForce), remarks: [] };
     this.#warnOf(remarks);
     return [...done.values()].flatMap(({ offsets }) => offsets);
   }

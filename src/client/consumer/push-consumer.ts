@@ -116,7 +116,7 @@ export const HANDLER_RULES: Rules<
   ...TRACE_RULES,
   concurrency: is.whole(1),
   maxReconsumeTimes: is.orUnset(is.number()),
-  retryDelayMs: is.harmless({ ...is.number(0), ...is.either(is.number(0), is.function) }),
+  retryDelayMs: is.orUnset({ ...is.number(0), ...is.either(is.number(0), is.function) }),
   stalledAfterMs: is.harmless(is.number(1)),
   closeTimeoutMs: is.harmless(is.number()),
   popInvisibleTime: is.whole(5000, 300_000),

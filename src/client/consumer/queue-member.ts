@@ -29,8 +29,7 @@ export function queueMemberRules(options: unknown): Rules<Omit<QueueMemberOption
       ...is.orUnset(is.oneOf('CLUSTERING', 'BROADCASTING')),
       correct: (value) => (typeof value === 'string' && value.toUpperCase() === 'CLUSTERING' ? 'CLUSTERING' : value),
     },
-    // A wrong value causes only a warning, because a group with saved offsets never uses this option.
-    consumeFromWhere: is.harmless(
+    consumeFromWhere: is.orUnset(
       is.oneOf('CONSUME_FROM_LAST_OFFSET', 'CONSUME_FROM_FIRST_OFFSET', 'CONSUME_FROM_TIMESTAMP'),
     ),
     consumeTimestamp: isTimeUsed ? is.number() : is.harmless(is.number()),

@@ -31,7 +31,7 @@ export interface WorkerOptions extends ClosableOptions, PopLimits, TraceOptions 
   /**
    * With `key`, messages with the same sharding key run one after the other, and with `queue`, those of a queue do. A
    * failed message holds back its successors until it succeeds or becomes a dead letter. A Java broker orders by queue in
-   * both cases. By default, there is no order.
+   * both cases. By default, the Worker keeps the order of its group, if that has one.
    */
   order?: 'key' | 'queue' | undefined;
   /** Where a new group begins. With the default, CONSUME_FROM_FIRST_OFFSET, it gets the messages that already wait. */

@@ -176,7 +176,7 @@ export function checkMessage(given: OutgoingMessage, warn: Warn): Message {
     delete fields[theirs];
   }
   // With spread syntax, V8 would give each message a hidden class of its own, which slows down all that reads it.
-  const message = { topic: fields.topic, body: bodyOf(fields, warn) } as Message & Record<string, unknown>;
+  const message = { topic: fields.topic, body: bodyOf(fields) } as Message & Record<string, unknown>;
   for (const name in fields) if (!CONVERTED_FIELDS.has(name)) message[name] = fields[name];
   const { properties, deliverAt } = fields;
   if (deliverAt !== undefined) message.deliverAt = Number(deliverAt);
@@ -213,9 +213,11 @@ function contentOf(received: object): OutgoingMessage {
   return content as unknown as OutgoingMessage;
 }
 
-function bodyOf({ body, json, bodyBase64 }: MessageContent, warn: Warn): Message['body'] {
+function bodyOf({ body, json, bodyBase64 }: MessageContent): Message['body'] {
   if (body !== undefined) {
-    if (json !== undefined) warn('json in the message is ignored, since it has a body too');
+    if (json !== undefined && json !== null) {
+      throw new GantryError('MESSAGE', 'the message has both body and json; give only one');
+    }
     // Copy the bytes. They are read later, and by then the program may have filled its buffer with the next message.
     return typeof body === 'string' ? body : Buffer.from(body);
   }

@@ -11,9 +11,6 @@ export const NAME: Rule = {
   correct: (value) => (typeof value === 'number' || typeof value === 'bigint' ? String(value) : value),
 };
 
-/** A boolean. Any other value counts as it would in an `if`, except for the string "false". */
-export const TRUTHY: Rule = { ...is.boolean, correct: (value) => value !== 'false' && Boolean(value) };
-
 export const QUEUE: Rule = {
   allowed: 'a queue: { topic: string, brokerName: string, queueId: number }',
   passes: (value) =>

@@ -14,7 +14,7 @@ import type { OffsetStore } from './offset-store.ts';
 export type Boundary = 'LOWER' | 'UPPER';
 
 const BOUNDARY = {
-  ...is.harmless(is.oneOf('LOWER', 'UPPER')),
+  ...is.orUnset(is.oneOf('LOWER', 'UPPER')),
   correct: (value: unknown) => (typeof value === 'string' ? value.toUpperCase() : value),
 };
 

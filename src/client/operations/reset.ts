@@ -50,7 +50,7 @@ export interface ResetPlan {
 }
 
 interface ResetOptions {
-  /** All masters are reset, and what would refuse the plan is only a risk. Programs rely on that. */
+  /** All masters are reset, even those that do not answer the checks, as for a user who has only the right to reset. */
   readonly isLenient?: boolean;
   /** A group without members and offsets is taken for one that may broadcast. */
   readonly suspectsNew?: boolean | undefined;
@@ -92,7 +92,7 @@ export async function planReset(
   for (const address of masters) {
     await planAt(address).catch((error: unknown) => {
       // A broker that is out of reach refuses any plan, since the reset would stop halfway there.
-      if (!isLenient || isNetworkError(error)) throw error;
+      if (!isLenient || isNetworkError(error) || error instanceof Refusal) throw error;
       risks.add(`the reset of ${group} goes ahead without its checks: ${errorText(error)}`);
     });
   }
@@ -280,6 +280,9 @@ export async function expectMasters(requests: AdminRequests, routes: Routes, top
   }
 }
 
+/** A check has found that the reset would not do what is asked. */
+class Refusal extends GantryError {}
+
 function refuse(text: string): never {
-  throw new GantryError('RESPONSE', text);
+  throw new Refusal('RESPONSE', text);
 }
