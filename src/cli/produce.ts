@@ -39,7 +39,7 @@ const UNANSWERED: ReadonlySet<string> = new Set(['REMOTING_TIMEOUT', 'REMOTING_C
 export async function produce(topic: string, body: string | undefined, options: ProduceOptions): Promise<number> {
   if ((options.delayLevel ?? 0) > DEFAULT_DELAY_LEVELS) {
     quietLogger.warn(
-      `unless messageDelayLevel defines a level ${options.delayLevel}, the broker uses its highest level, which by default is ${DEFAULT_DELAY_LEVELS} (2 h); use --delay for a longer time`,
+      `unless messageDelayLevel defines a level ${options.delayLevel}, a Gantry broker refuses the message, and a Java broker uses its highest level, which by default is ${DEFAULT_DELAY_LEVELS} (2 h); use --delay for a longer time`,
     );
   }
   const namesrvAddr = clientAddress(options.namesrvAddr);

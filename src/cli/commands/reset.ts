@@ -97,9 +97,6 @@ export async function resetGroup(
   }
   const warnings = broadcastRisks(plan, hasTable);
   for (const text of new Set([...plan.risks, ...warnings])) warn(text);
-  if (options.isForce === false) {
-    warn('as in RocketMQ, -f false keeps a group from skipping messages only with useServerSideResetOffset=false');
-  }
   const outcome = await (options.dropRetries ? resetAndDrop : resetOffsets)(cluster, plan, options);
   if (!hasTable) for (const remark of outcome.remarks) warn(remark);
   return { warnings, ...outcome };

@@ -92,7 +92,8 @@ If the command is interrupted, run it again. Do not run two of them for one topi
     .option('--discard', 'move the queues anyway, and give up their delayed messages and open transactions')
     .action(onCluster(setStatic));
   clusterCommand(topics, 'delete <topic>', 'Delete a topic with its messages.', {
-    notes: 'Delayed messages and open transactions outlast it, and reach a new topic of the same name.',
+    notes:
+      'Its delayed messages and open transactions are deleted too. On a Java broker they outlast it, and reach a new topic of the same name.',
     examples: ['gantry topics delete orders'],
   })
     .option('--yes', 'changes nothing: this command has no preview, and deletes at once')

@@ -19,7 +19,7 @@ export const STATISTICS = {
     type: 'bool',
     default: true,
     live: true,
-    text: "Whether the counts of lag leave out the messages that a group's filter refuses. Their number is estimated.",
+    text: "Whether the counts of lag leave out the messages that a group's filter refuses. If there are too many to count, the lag is marked as an estimate.",
   },
   metricsOtelCardinalityLimit: {
     type: 'int',

@@ -67,14 +67,14 @@ export const QUEUES = {
     default: 20_000,
     unit: 'units',
     live: true,
-    text: 'How many queue entries are looked at before the number of unread messages is estimated.',
+    text: 'How many queue entries are looked at before the number of unread messages is estimated. For a tag filter, Gantry counts further unless this or sampleCountThreshold is set.',
   },
   sampleCountThreshold: {
     type: 'int',
     default: 5000,
     unit: 'units',
     live: true,
-    text: 'How many matching messages are counted before the number of unread messages is estimated.',
+    text: 'How many matching messages are counted before the number of unread messages is estimated. For a tag filter, Gantry counts further unless this or maxConsumeQueueScan is set.',
   },
 
   // RocksDB.

@@ -187,12 +187,12 @@ test("without the variable, and with --json, the output stays Gantry's", async (
 });
 
 test('the aliases take -f false, and the largest long as the end of a search', async (t) => {
-  const { gantry, output, run } = await withBroker(t, { topics: ['orders'], groups: ['billing'] });
+  const { broker, gantry, output, run } = await withBroker(t, { topics: ['orders'], groups: ['billing'] });
   await gantry('produce orders hello --keys order-17');
   assert.match(await output('queryMsgByKey -t orders -k order-17 -b 0 -e 9223372036854775807'), /hello/);
   const { code, stderr } = await run('skipAccumulatedMessage -g billing -t orders -f false');
   assert.equal(code, 0, stderr);
-  assert.match(stderr, /-f false keeps a group from skipping messages only with/);
+  assert.equal(await broker.lag('billing', 'orders'), 1);
 });
 
 test('with -f false, a broker that resets at its clients skips nothing', async (t) => {
