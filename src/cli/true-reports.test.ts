@@ -65,10 +65,10 @@ test('a consumer that starts after a reset does not warn of an offset that stays
   assert.equal(await remarksOf('consume orders --group billing --count 1'), '');
 });
 
-test('produce warns of a level beyond the default levels, and delays by any time', async (t) => {
+test('produce refuses a level that the broker lacks, and delays by any time', async (t) => {
   const { broker, remarksOf } = await withBroker(t);
   assert.equal(await remarksOf('produce orders x --delay-level 18'), '');
-  assert.match(await remarksOf('produce orders x --delay-level 19'), /level 19, the broker uses its highest level/);
+  assert.match(await remarksOf('produce orders x --delay-level 19', 1), /19.*18/);
   assert.match(await remarksOf('produce orders x --delay 1h --delay-level 1', 2), /cannot be used with/);
   assert.equal(await remarksOf('produce orders x --delay 1h'), '');
   const { timer } = broker.broker.internals;

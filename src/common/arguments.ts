@@ -171,13 +171,16 @@ export function checkFields<T extends object>(given: T, rules: Rules<T>, check: 
   }
   for (const name of Object.keys(fields)) {
     if (Object.hasOwn(table, name) || fields[name] === undefined) continue;
-    const nearest = meantField(name, Object.keys(table));
-    const hint = check.hint?.(name) ?? (nearest === undefined ? undefined : `did you mean ${nearest}?`);
+    const hint = check.hint ? check.hint(name) : didYouMean(meantField(name, Object.keys(table)));
     if (hint !== undefined)
       throw new GantryError(code ?? 'CONFIG_VALUE', `${what} cannot have ${shown(name)}: ${hint}`);
     warn(`${shown(name)} in ${what} is ignored, since there is no such field`);
   }
   return checked as T;
+}
+
+function didYouMean(name: string | undefined): string | undefined {
+  return name === undefined ? undefined : `did you mean ${name}?`;
 }
 
 /** Other clients put a word before the same name, as in `useTLS` and `enableTrace`. */

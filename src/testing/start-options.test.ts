@@ -26,31 +26,22 @@ test('the proxy obeys proxyConfig, also after a restart', async () => {
     .finally(() => producer.shutdown());
 });
 
-test('a setting that is misspelt or misplaced is named, with what helps', async () => {
+test('a setting that is misspelt or misplaced is refused, with what helps', async () => {
+  const mistakes: Array<[object, RegExp]> = [
+    [{ topic: ['T'] }, /the options of startBroker cannot have "topic": did you mean topics\?/],
+    [{ enablePropertyFilter: true }, /cannot have "enablePropertyFilter": it belongs in config/],
+    [{ config: { autoCreateTopicEnabled: false } }, /config cannot have .*: did you mean autoCreateTopicEnable\?/],
+    [{ config: { flushDiskType: 'SYNC_FLUSH' } }, /cannot have "flushDiskType": it belongs in storeConfig/],
+    [{ config: { listenPort: 1 } }, /cannot have "listenPort": use the option port or namesrvPort/],
+    [{ storeConfig: { enablePropertyFiltr: true } }, /did you mean enablePropertyFilter in config\?/],
+    [{ groups: { G: { retryMaxTime: 1 } } }, /cannot have "retryMaxTime": did you mean retryMaxTimes\?/],
+  ];
+  for (const [options, message] of mistakes) await assert.rejects(startBroker(options), message);
+
   const logger = new CollectingLogger();
-  await using broker = await startBroker({
-    logger,
-    topic: ['T'],
-    enablePropertyFilter: true,
-    config: { autoCreateTopicEnabled: false, flushDiskType: 'SYNC_FLUSH', listenPort: 1, sendMessageThreadPoolNums: 1 },
-    storeConfig: { enablePropertyFiltr: true },
-    groups: { G: { retryMaxTime: 1 } },
-  } as never);
-  await broker.publish('T', { body: 'x', delaySecond: 1 } as never);
-  assert.deepEqual(
-    logger.texts('warn').filter((text) => text.includes('is ignored')),
-    [
-      '"topic" in the options of startBroker is ignored: did you mean topics?',
-      '"enablePropertyFilter" in the options of startBroker is ignored: it belongs in config',
-      '"autoCreateTopicEnabled" in config is ignored: did you mean autoCreateTopicEnable?',
-      '"flushDiskType" in config is ignored: it belongs in storeConfig',
-      '"listenPort" in config is ignored: use the option port or namesrvPort',
-      '"sendMessageThreadPoolNums" in config is ignored: a test broker does not read this setting',
-      '"enablePropertyFiltr" in storeConfig is ignored: did you mean enablePropertyFilter in config?',
-      '"retryMaxTime" in the settings of a group is ignored: did you mean retryMaxTimes?',
-      '"delaySecond" in the message is ignored: did you mean delaySeconds?',
-    ],
-  );
+  await using broker = await startBroker({ logger, config: { sendMessageThreadPoolNums: 1 } } as never);
+  assert.match(logger.texts('warn').join(), /"sendMessageThreadPoolNums" in config is ignored/);
+  await assert.rejects(broker.publish('T', { body: 'x', delaySecond: 1 } as never), /did you mean delaySeconds\?/);
   await assert.rejects(
     startBroker({ storeConfig: { flushDiskType: 'sync' as never } }),
     /flushDiskType in storeConfig is "sync"; it must be .*"SYNC_FLUSH"/,

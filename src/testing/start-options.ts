@@ -232,10 +232,10 @@ function checkSection(starter: Starter, section: Section, settings: object, warn
     const type = types.get(name);
     rules[name] = typeof type === 'object' && typeof fallback === 'string' ? is.oneOf(...type) : ruleLike(fallback);
   }
-  const hint = (name: string): string | undefined =>
-    types.has(name) && !starter.chosen.has(name) && sectionOf(name) === undefined
-      ? 'a test broker does not read this setting'
-      : hintFor(starter, name, section);
+  // A real setting that a test broker does not read is no mistake.
+  const isUnread = (name: string): boolean =>
+    types.has(name) && !starter.chosen.has(name) && sectionOf(name) === undefined;
+  const hint = (name: string): string | undefined => (isUnread(name) ? undefined : hintFor(starter, name, section));
   return checkFields(settings, rules, { what: section, warn, hint });
 }
 

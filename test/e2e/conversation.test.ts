@@ -14,8 +14,8 @@ const config = {
   brokerClusterName: 'InteropCluster',
   defaultTopicQueueNums: 4,
   reviveQueueNum: 1,
-  messageDelayLevel: DELAY_LEVELS,
 };
+const storeConfig = { messageDelayLevel: DELAY_LEVELS };
 
 /** Where our answer differs on purpose, and why. */
 const OTHERWISE: Readonly<Record<string, string>> = {
@@ -28,7 +28,7 @@ test('requests that carry messages are answered as Java answers them', async () 
   const java = JSON.parse(readFileSync(`${CHECKOUT}/test/fixtures/conversation.json`, 'utf8')) as Record<string, Said>;
   const logger = new CollectingLogger();
   // The clock stands still, so no timer, invisible time or background round changes an answer on a slow machine.
-  const server = await startBroker({ clock: new FakeClock(Date.now()), logger, config });
+  const server = await startBroker({ clock: new FakeClock(Date.now()), logger, config, storeConfig });
   const said = await converse(server.address);
   await server.stop();
   const wrong: string[] = [];

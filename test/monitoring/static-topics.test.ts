@@ -71,7 +71,7 @@ test('a reset by time covers a static topic on two brokers', async (t) => {
 });
 
 test('reset and lag say what they do not cover after a move', async (t) => {
-  const { world, b, gantry, send, place } = await staticTopic(t);
+  const { b, gantry, send, place } = await staticTopic(t);
   await place('--on b');
   const moved = new Date().toISOString();
   await send(b, 'new');
@@ -84,13 +84,6 @@ test('reset and lag say what they do not cover after a move', async (t) => {
     assert.match(gantry.stderr, /each broker's own.*nothing more from the former one/);
   }
   assert.match(await gantry.run('consume s --group g --count 1'), /new\n/);
-
-  const warn = t.mock.fn((_text: string) => {});
-  const admin = new AdminClient({ namesrvAddr: world.namesrvAddr, logger: { ...silentLogger, warn } });
-  t.after(() => admin.close());
-  await admin.start();
-  await admin.resetOffset('g', 's', 0);
-  assert.match(warn.mock.calls[0]!.arguments[0], /a reset skips what is on its former broker/);
 });
 
 test('a SimpleConsumer refuses a static topic, and still reads its other topics', async (t) => {

@@ -10,6 +10,7 @@ import { checkOptions } from '../connection/closable.ts';
 import { ReceivedMessage, type SendResult } from '../message/message-types.ts';
 import { checkGroup, checkTopic } from '../message/validators.ts';
 import { AdminRequests } from '../operations/admin-requests.ts';
+import { replaySomeLetters } from '../operations/jobs.ts';
 import { AdminClient } from './admin-client.ts';
 import { replayByClient } from './replay-by-client.ts';
 
@@ -142,7 +143,8 @@ class Replay {
     if (topic === undefined) return true;
     const fields = { group, state: 'dead', queueId: 0, queueOffset: 0 };
     const { body, code } = await this.#requests.ask(address, 'GANTRY_LIST_JOBS', fields, UNLESS_JAVA);
-    if (code !== ResponseCode.SUCCESS || partIn(body).letters!.copies === undefined) return false;
+    if (code !== ResponseCode.SUCCESS) return false;
+    if ((parseJson(body) as unknown as BrokerJobs).letters!.copies === undefined) return false;
     return (await this.#requests.topicConfig(address, topic)) !== undefined;
   }
 
@@ -152,10 +154,9 @@ class Replay {
     let resume: string | undefined;
     do {
       const limit = Math.min(this.#room, Number.MAX_SAFE_INTEGER);
-      const fields = { group, state: 'dead', actionV3: 'retry', targetTopic, withCopies: true, limit, resume };
-      const { body, code } = await this.#requests.ask(address, 'GANTRY_CHANGE_JOBS', fields, UNLESS_JAVA);
-      if (code !== ResponseCode.SUCCESS) return false;
-      const part = partIn(body);
+      const fields = { group, targetTopic, withCopies: true, limit, resume };
+      const part = await replaySomeLetters(this.#requests, address, fields);
+      if (part === undefined) return false;
       this.#sent += part.changed;
       this.#left ??= part.left[0];
       for (const copy of part.letters!.copies ?? []) await this.#tell(address, brokerName, copy);
@@ -180,7 +181,3 @@ class Replay {
 }
 
 const UNLESS_JAVA = { what: 'the replay of dead letters', allowed: [ResponseCode.REQUEST_CODE_NOT_SUPPORTED] };
-
-function partIn(body: Uint8Array): BrokerJobs {
-  return parseJson(body) as unknown as BrokerJobs;
-}

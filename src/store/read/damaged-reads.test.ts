@@ -139,10 +139,10 @@ async function damagedInOneRun(memoryBytes: number, then?: 'reopen' | 'fail a sy
   return names;
 }
 
-test('a record of this run that counts as in memory is looked at, but not summed up again', async () => {
+test('a record of this run is summed up, though it is in the page cache', async () => {
   const [body, head] = await damagedInOneRun(1 << 30);
-  assert.equal(body![0], 'm2');
-  assert.equal(head![0], 'm6', 'its head tells');
+  assert.equal(body![0], 'm3');
+  assert.equal(head![0], 'm6');
 });
 
 test('a record that counts as on disk is summed up at each read, though this run wrote it', async () => {

@@ -266,14 +266,13 @@ test('errors of handlers, transactions and checks are logged with their stacks a
   await warned(new RegExp(`checking \\w+ failed${trace}`));
 });
 
-test("the admin client warns of a query at the broker's limit, and of a reset to the future", async (t) => {
+test('the admin client pages through a query by key, and warns of a reset to the future', async (t) => {
   const { admin, base, broker, producer, warned } = await start(t, 1);
   await Promise.all(Array.from({ length: 70 }, () => producer.send({ topic: 'T', body: 'x', keys: 'k' })));
   await broker.messages('T');
   assert.equal((await admin.queryMessage('T', 'k', { maxNum: 64 })).length, 64);
+  assert.equal((await admin.queryMessage('T', 'k', { maxNum: 200 })).length, 70);
   assert.deepEqual(base.logger.texts('warn'), []);
-  await admin.queryMessage('T', 'k', { maxNum: 200 });
-  await warned(/may have more messages of T with this key than the 64/);
   await admin.createSubscriptionGroup('G');
   await admin.resetOffset('G', 'T', Date.now() + 3_600_000);
   await warned(/which is in the future/);

@@ -7,13 +7,13 @@ import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import { answerJson, answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { KeyQueue } from '../../consume/by-key/key-queue.ts';
 import { FilterScan } from '../../state/unconsumed/filter-scan.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { GroupSource } from '../diagnosis/group-snapshots.ts';
 import { stayingRetries } from '../jobs/staying-retries.ts';
 
 export type PreviewContext = GroupSource & Pick<BrokerContext, 'recordEvent'>;
+type ScannedKeys = NonNullable<ReturnType<PreviewContext['pop']['pending']['queries']['scannedKeys']>>;
 
 /** A new master usually has rebuilt its job tables within this time. */
 const MAX_REBUILD_WAIT_MS = 1000;
@@ -103,7 +103,7 @@ async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): P
 async function unfinishedBefore(
   { store, unconsumed }: PreviewContext,
   queue: GroupQueue,
-  keys: Pick<KeyQueue, 'find' | 'nameOf'>,
+  keys: ScannedKeys,
   from: number,
   to: number,
 ): Promise<number | undefined> {

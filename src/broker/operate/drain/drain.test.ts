@@ -123,7 +123,7 @@ for (const [where, config, store] of [
   });
 }
 
-test('a timed message that waits for a deleted topic holds a drain up, and can be traced', async (t) => {
+test('a timed message of a deleted topic neither holds a drain up nor is traced', async (t) => {
   const group = new Group(t);
   const broker = await group.start();
   await group.send(broker, { KEYS: 'key', UNIQ_KEY: 'plain' });
@@ -132,15 +132,8 @@ test('a timed message that waits for a deleted topic holds a drain up, and can b
   await group.ask(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: TOPIC });
   const { remains } = await stateOf(group, broker);
   const { body } = await group.ask(broker, RequestCode.GANTRY_TRACE_MESSAGE, { key: 'key', topic: TOPIC });
-  const { messages } = parseJson(body) as { messages: Array<{ msgId: string; state: string }> };
-  assert.deepEqual(
-    remains.map(({ count, kind }) => [kind, count]),
-    [['timers', 1]],
-  );
-  assert.deepEqual(
-    messages.map(({ msgId, state }) => [msgId, state]),
-    [['timed', 'scheduled']],
-  );
+  assert.deepEqual(remains, []);
+  assert.deepEqual((parseJson(body) as { messages: unknown[] }).messages, []);
 });
 
 async function kindsLeft(group: Group, broker: Broker): Promise<string> {
