@@ -70,7 +70,7 @@ export interface BrokerParts {
   readonly releaseStore: () => void;
   readonly server: RemotingServer;
   readonly client: RemotingClient;
-  readonly follower: WindowFollower | undefined;
+  readonly follower: WindowFollower;
   readonly nameServerList: NameServerList;
   readonly ownNamesrvAddr: string | undefined;
   readonly registration: NameServerRegistration;
@@ -221,7 +221,7 @@ export async function assembleBroker(
   const tier = await openJavaTier(context);
   undo.push(async () => tier?.close());
   const lowered = context.offsets.clampTo(store);
-  context.holds.hideOriginals();
+  context.holds.hideMarked();
   if (lowered > 0) logger.warn(`${lowered} consumer offsets lay beyond their queue's end and were moved to it`);
   if (hasReplicaPort && store.replication.standing.isCopy) store.lostEnd.note('copy');
   if (lowered > 0) store.lostEnd.note('truncation');
@@ -302,7 +302,7 @@ export async function assembleBroker(
     spread,
     superUsers: createSuperUserPush(context, policy.inner, credentials, registration, replication?.elector),
     tier,
-    follower: deduplication?.follower,
+    follower: deduplication.follower,
     ...serving,
   };
 }

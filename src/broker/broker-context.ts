@@ -81,6 +81,7 @@ import { TopicConfigManager, type TopicCreated, type TopicsChanged } from './sta
 import { TopicKeeping } from './state/topic/topic-keeping.ts';
 import { HeldLog } from './state/unconsumed/held-log.ts';
 import { MovedQueues } from './state/unconsumed/moved-queues.ts';
+import { Purges } from './state/unconsumed/purges.ts';
 import { ReturningMembers } from './state/unconsumed/returning-members.ts';
 import { Subscriptions } from './state/unconsumed/subscriptions.ts';
 import { UnconsumedMessages } from './state/unconsumed/unconsumed-messages.ts';
@@ -118,6 +119,7 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly definitions: ClusterDefinitions;
   /** Hides messages that are older than their topic's own retention time. */
   readonly keeping: TopicKeeping;
+  readonly purges: Purges;
   readonly mappings: TopicQueueMappingManager;
   /** Connections to other brokers, which hold the other queues of static topics. */
   readonly peers: BrokerPeers;
@@ -283,6 +285,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     topics,
     groups,
     offsets,
+    purges: new Purges(deps, offsets, store),
     reach,
     stats,
     isGiven: store.isGiven,

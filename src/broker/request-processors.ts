@@ -39,6 +39,7 @@ import { LetterRequests } from './operate/dead-letters/letter-requests.ts';
 import { registerDrain } from './operate/drain/drain-requests.ts';
 import { registerJobs } from './operate/jobs/job-requests.ts';
 import { registerOneMessage } from './operate/one-message/one-message-requests.ts';
+import { registerPurge } from './operate/purge/purge-requests.ts';
 import { registerTraceMessage } from './operate/trace/trace-message.ts';
 import { registerRecallMessage } from './produce/send/recall-message.ts';
 import { ReplyMessageProcessor } from './produce/send/reply-message.ts';
@@ -104,7 +105,7 @@ export function registerProcessors(
   const send = new SendMessageProcessor(context, uniqueIds, heldInput, deduplication);
   const writers = [
     send,
-    new EndTransactionProcessor(context, deduplication),
+    new EndTransactionProcessor(context, deduplication?.coversAll ? deduplication : undefined),
     new AckMessageProcessor(context),
     new ChangeInvisibleTimeProcessor(context),
   ];
@@ -134,6 +135,7 @@ export function registerProcessors(
   registerJobs(registry, context, letters);
   registerPeekMessage(registry, context);
   registerTopicAdmin(registry, context);
+  registerPurge(registry, context);
   registerStaticTopicAdmin(registry, context);
   registerSubscriptionAdmin(registry, context);
   registerListRemoval(registry, context);

@@ -1,9 +1,16 @@
-// gantry produce TOPIC [BODY|-] sends each line as a message. Sends are pipelined; results are printed in input order.
+// Runs `gantry produce`. Sends are pipelined; results are printed in input order.
 
-import { isUtf8 } from 'node:buffer';
-import { type Message, NotDurableError, Producer, type SendResult } from '../client/index.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import {
+  ASYNC_COMPRESSION_BYTES,
+  type Message,
+  type MessageQueue,
+  NotDurableError,
+  Producer,
+  type SendResult,
+} from '../client/index.ts';
 import { countOf, GantryError } from '../common/index.ts';
-import { CommandFailure, ExitCode, failureLine, inputLines, print } from '../server/terminal/index.ts';
+import { CommandFailure, ExitCode, failureLine, Progress, print, usage } from '../server/terminal/index.ts';
 import {
   type ClientSideOptions,
   clientAddress,
@@ -12,6 +19,7 @@ import {
   withHint,
   withHints,
 } from './client-side.ts';
+import { bodyLines, fileBody, LineFault, RefusedInput } from './produce-input.ts';
 
 export interface ProduceOptions extends ClientSideOptions {
   tags?: string;
@@ -21,6 +29,11 @@ export interface ProduceOptions extends ClientSideOptions {
   delay?: number;
   delayLevel?: number;
   shardingKey?: string;
+  deduplicationId?: string;
+  file?: string;
+  lines?: boolean;
+  messages?: boolean;
+  fromLine?: number;
   group: string;
   json?: boolean;
   quiet?: boolean;
@@ -28,15 +41,36 @@ export interface ProduceOptions extends ClientSideOptions {
 
 /** At most this many sends are under way at a time. */
 const WINDOW = 64;
-/** The producer's default maxMessageSize. */
-const MAX_LINE_BYTES = 4_194_304;
+/** The producer's default compressMsgBodyOverHowmuch. */
+const COMPRESSED_BYTES = 4096;
 /** The default of messageDelayLevel has this many levels. A producer cannot ask a broker for its own number. */
 const DEFAULT_DELAY_LEVELS = 18;
 /** After these failures nobody knows whether the broker has stored the message. */
 const UNANSWERED: ReadonlySet<string> = new Set(['REMOTING_TIMEOUT', 'REMOTING_CLOSED']);
 
+interface Outgoing {
+  readonly line: number;
+  readonly message: Message;
+  readonly queue?: MessageQueue | undefined;
+}
+
+/** What has become of the lines. */
+interface Outcome {
+  readonly failures: LineFault[];
+  stored: number;
+  lastSent: number;
+  /** The first line that was not sent, if `isStopped` has ended the work. */
+  stoppedAt?: number;
+}
+
 /** @throws CommandFailure if a message was not stored as asked. All that were stored are printed. */
 export async function produce(topic: string, body: string | undefined, options: ProduceOptions): Promise<number> {
+  const { deduplicationId, file, fromLine, messages } = options;
+  const given = body === '-' ? undefined : body;
+  if (given !== undefined && (file !== undefined || messages)) usage('give only one of BODY, --file and --messages');
+  if (deduplicationId !== undefined && (given ?? file) === undefined) usage('--deduplication-id needs BODY or --file');
+  if (fromLine !== undefined && !messages) usage('--from-line needs --messages');
+  const single = file === undefined ? given : await fileBody(file);
   if ((options.delayLevel ?? 0) > DEFAULT_DELAY_LEVELS) {
     quietLogger.warn(
       `unless messageDelayLevel defines a level ${options.delayLevel}, a Gantry broker refuses the message, and a Java broker uses its highest level, which by default is ${DEFAULT_DELAY_LEVELS} (2 h); use --delay for a longer time`,
@@ -48,8 +82,8 @@ export async function produce(topic: string, body: string | undefined, options: 
   await producer.start();
   try {
     await withHints(namesrvAddr, async () => {
-      if (body === undefined || body === '-') await sendLines(producer, topic, options);
-      else await sendOne(producer, message(topic, body, options), options);
+      if (single !== undefined) await sendOne(producer, message(topic, single, options), options);
+      else await (messages ? resend : sendLines)(producer, topic, options);
     });
   } finally {
     await producer.close();
@@ -64,79 +98,124 @@ async function sendOne(producer: Producer, one: Message, options: ProduceOptions
 }
 
 /** A message that could still be lost fails the command, but is printed first, since consumers may get it. */
-async function storedResult(producer: Producer, one: Message): Promise<SendResult> {
+async function storedResult(producer: Producer, one: Message, queue?: MessageQueue): Promise<SendResult> {
   try {
-    return await producer.send(one);
+    return await (queue === undefined ? producer.send(one) : producer.send(one, { queue }));
   } catch (error) {
     if (error instanceof NotDurableError) return error.result;
     throw error;
   }
 }
 
+async function sendLines(producer: Producer, topic: string, options: ProduceOptions): Promise<void> {
+  async function* outgoing(): AsyncGenerator<Outgoing> {
+    for await (const { body, line } of bodyLines(options.lines === true))
+      yield { line, message: message(topic, body, options) };
+  }
+  // Closing stdin ends the input immediately. Otherwise a failure would be reported only after the next line.
+  const outcome = await sendAll(producer, outgoing(), options, { onFailure: () => process.stdin.destroy() });
+  if (outcome.failures.length > 0) throw new CommandFailure(failureText(outcome, options));
+}
+
+async function resend(producer: Producer, topic: string, options: ProduceOptions): Promise<void> {
+  const { queueChooser, ResentMessages } = await import('./resent-messages.ts');
+  const queueOf = queueChooser(await producer.publishQueues(topic));
+  await using input = new ResentMessages(topic, options.fromLine ?? 1);
+  const total = await input.check().catch((error: unknown) => {
+    throw error instanceof CommandFailure ? new CommandFailure(`${error.message}. Nothing was sent`) : error;
+  });
+  if (total === 0) process.stderr.write('gantry: the input has no message, so nothing was sent\n');
+  // On a terminal, the results show the progress.
+  const bar = options.quiet || !process.stdout.isTTY ? new Progress('sending') : undefined;
+  async function* outgoing(): AsyncGenerator<Outgoing> {
+    let count = 0;
+    for await (const { line, message: one, queueId } of input.all()) {
+      bar?.update(count++, total);
+      yield {
+        line,
+        message: withDelay(one, options),
+        queue: one.shardingKey === undefined ? queueOf(queueId) : undefined,
+      };
+    }
+  }
+  let isStopped = false;
+  const stop = (): void => {
+    isStopped = true;
+  };
+  process.once('SIGINT', stop).once('SIGTERM', stop);
+  const outcome = await sendAll(producer, outgoing(), options, { isStopped: () => isStopped }).finally(() => {
+    process.off('SIGINT', stop).off('SIGTERM', stop);
+    bar?.end();
+  });
+  const { failures, lastSent, stoppedAt, stored } = outcome;
+  const next = failures[0]?.line ?? stoppedAt;
+  if (next === undefined) return;
+  const what =
+    failures.length > 0 ? failureText(outcome, options) : `interrupted. Stored: ${countOf(stored, 'message')}`;
+  const repeats = next <= lastSent ? `, which repeats those of the lines up to ${lastSent} that are stored` : '';
+  throw new CommandFailure(`${what}. To go on, add --from-line ${next}${repeats}`);
+}
+
 /**
  * After a failure no further line is sent. Sends that are under way are awaited, so that every stored message is
- * printed.
+ * printed. The failures are sorted by line.
  */
-async function sendLines(producer: Producer, topic: string, options: ProduceOptions): Promise<void> {
-  if (process.stdin.isTTY === true) process.stderr.write('Type a message a line; Ctrl-D ends.\n');
+async function sendAll(
+  producer: Producer,
+  source: AsyncIterable<Outgoing>,
+  options: ProduceOptions,
+  { isStopped, onFailure }: { isStopped?: () => boolean; onFailure?: () => void },
+): Promise<Outcome> {
   /** Each line under way has a promise here, which resolves when that line and all before it are printed. */
   const pending: Array<Promise<void>> = [];
-  const failures: LineFailure[] = [];
-  let stored = 0;
-  let lastSent = 0;
-  let number = 0;
-  let empty = 0;
-  let foreign: number | undefined;
+  const outcome: Outcome = { failures: [], stored: 0, lastSent: 0 };
+  const { failures } = outcome;
   const fail = (line: number, error: unknown): void => {
-    failures.push({ line, error });
-    // Closing stdin ends the loop below immediately. Otherwise the failure would be reported only after the next line.
-    process.stdin.destroy();
+    failures.push(new LineFault(line, error));
+    onFailure?.();
   };
-  const sendLine = async (line: number, body: Buffer, before: Promise<void> | undefined): Promise<void> => {
-    const result = await storedResult(producer, message(topic, body, options)).catch((error) => fail(line, error));
+  const send = async ({ line, message: one, queue }: Outgoing, before: Promise<void> | undefined): Promise<void> => {
+    const result = await storedResult(producer, one, queue).catch((error) => fail(line, error));
     await before;
     if (result === undefined) return;
-    stored++;
+    outcome.stored++;
     printResult(result, options, line);
     if (result.status !== 'SEND_OK') fail(line, unsafe(result));
   };
   try {
-    for await (const line of inputLines(process.stdin, MAX_LINE_BYTES)) {
+    for await (const next of source) {
       if (failures.length > 0) break;
-      number++;
-      if (line.length === 0) {
-        empty++;
-        continue;
+      // A line with a batch has several messages.
+      if (isStopped?.() && next.line > outcome.lastSent) {
+        outcome.stoppedAt = next.line;
+        break;
       }
-      if (foreign === undefined && !isUtf8(line)) {
-        foreign = number;
-        process.stderr.write(`gantry: line ${number} is not UTF-8: such lines are sent byte for byte\n`);
+      outcome.lastSent = next.line;
+      pending.push(send(next, pending.at(-1)));
+      // The next message must not overtake one that is still being compressed.
+      const { body, shardingKey } = next.message;
+      if ((next.queue ?? shardingKey) !== undefined && body.length >= COMPRESSED_BYTES) {
+        await (body.length >= ASYNC_COMPRESSION_BYTES ? pending.at(-1) : nextTurn());
       }
-      lastSent = number;
-      pending.push(sendLine(number, line, pending.at(-1)));
       if (pending.length >= WINDOW) await pending.shift();
     }
   } catch (error) {
-    // After a failure, the input ends with an error because it was closed above.
-    if (failures.length === 0) fail(number + 1, error);
+    if (error instanceof RefusedInput) throw error;
+    // After a failure, the input may end with an error because it was closed.
+    if (failures.length === 0)
+      failures.push(error instanceof LineFault ? error : new LineFault(outcome.lastSent + 1, error));
   }
   await pending.at(-1);
-  if (number === 0) process.stderr.write('gantry: the input has no line, so nothing was sent\n');
-  if (empty > 0) process.stderr.write(`gantry: left out empty lines (${empty}): a message has at least one byte\n`);
-  if (failures.length > 0) throw new CommandFailure(failureText(failures, stored, lastSent, options));
+  failures.sort((a, b) => a.line - b.line);
+  return outcome;
 }
 
-interface LineFailure {
-  readonly line: number;
-  readonly error: unknown;
-}
-
-function failureText(failures: LineFailure[], stored: number, lastSent: number, options: ProduceOptions): string {
-  const [first, ...others] = failures.sort((a, b) => a.line - b.line);
-  const unanswered = failures.filter(({ error }) => error instanceof GantryError && UNANSWERED.has(error.code));
-  const lines = (some: LineFailure[]): string => `${some.length === 1 ? 'line' : 'lines'} ${rangesText(some)}`;
+function failureText({ failures, lastSent, stored }: Outcome, options: ProduceOptions): string {
+  const [first, ...others] = failures;
+  const unanswered = failures.filter(({ cause }) => cause instanceof GantryError && UNANSWERED.has(cause.code));
+  const lines = (some: LineFault[]): string => `${some.length === 1 ? 'line' : 'lines'} ${rangesText(some)}`;
   return [
-    `line ${first!.line}: ${failureLine(withHint(clientAddress(options.namesrvAddr), first!.error))}`,
+    `line ${first!.line}: ${failureLine(withHint(clientAddress(options.namesrvAddr), first!.cause))}`,
     ...(others.length > 0 ? [`Also failed: ${lines(others)}`] : []),
     ...(unanswered.length > 0 ? [`Not answered, and perhaps stored: ${lines(unanswered)}`] : []),
     `Stored: ${countOf(stored, 'message')}`,
@@ -145,7 +224,7 @@ function failureText(failures: LineFailure[], stored: number, lastSent: number, 
 }
 
 /** Gives sorted line numbers as "3-5, 9". */
-function rangesText(failures: readonly LineFailure[]): string {
+function rangesText(failures: readonly LineFault[]): string {
   const ranges: Array<[from: number, to: number]> = [];
   for (const { line } of failures) {
     const last = ranges.at(-1);
@@ -159,24 +238,30 @@ function message(topic: string, body: Uint8Array | string, options: ProduceOptio
   const result: Message = { topic, body };
   if (options.tags !== undefined) result.tags = options.tags;
   if (options.keys !== undefined) result.keys = options.keys.split(/\s+/).filter((key) => key !== '');
-  if (options.delay) result.delayMs = options.delay;
-  if (options.delayLevel !== undefined) result.delayLevel = options.delayLevel;
+  if (options.deduplicationId !== undefined) result.deduplicationId = options.deduplicationId;
   if (options.shardingKey !== undefined) result.shardingKey = options.shardingKey;
   if (options.property.length > 0) {
     result.properties = Object.fromEntries(
       options.property.map((text) => [text.slice(0, text.indexOf('=')), text.slice(text.indexOf('=') + 1)]),
     );
   }
-  return result;
+  return withDelay(result, options);
+}
+
+function withDelay(one: Message, { delay, delayLevel }: ProduceOptions): Message {
+  if (delay) one.delayMs = delay;
+  if (delayLevel !== undefined) one.delayLevel = delayLevel;
+  return one;
 }
 
 function printResult(result: SendResult, options: ProduceOptions, line?: number): void {
-  const { status, msgId, offsetMsgId, queue, queueOffset } = result;
+  const { status, msgId, offsetMsgId, queue, queueOffset, isDuplicate } = result;
   if (options.json === true) {
     const { topic, brokerName, queueId } = queue;
-    print(JSON.stringify({ status, msgId, offsetMsgId, topic, brokerName, queueId, queueOffset, line }));
+    print(JSON.stringify({ status, msgId, offsetMsgId, topic, brokerName, queueId, queueOffset, isDuplicate, line }));
   } else if (options.quiet !== true) {
-    print(`${msgId}  ${queue.brokerName} queue ${queue.queueId} offset ${queueOffset}`);
+    const note = isDuplicate ? '  duplicate, not stored again' : '';
+    print(`${msgId}  ${queue.brokerName} queue ${queue.queueId} offset ${queueOffset}${note}`);
   }
 }
 

@@ -308,7 +308,7 @@ export const nodeFileSystem: FileSystem = {
   partitionBytes(path) {
     const s = attempt(() => fs.statfsSync(path));
     // Blocks count in frsize. bsize is usually the same, but 1 MiB on a folder that Docker Desktop shares.
-    return s === undefined ? -1 : s.blocks * s.frsize;
+    return s === undefined ? -1 : (s.blocks - s.bfree + s.bavail) * s.frsize;
   },
 
   nameRules: probeNameRules,

@@ -12,6 +12,7 @@ export const DELIVERY_PROPERTIES: readonly string[] = [
   PropertyName.FAILED_POP,
   PropertyName.FIRST_QUEUE_ID,
   PropertyName.FIRST_STORED_MS,
+  PropertyName.DEDUPLICATION_ID,
   PropertyName.MAX_RECONSUME_TIMES,
   PropertyName.TRAN_MSG,
   PropertyName.WAIT,

@@ -60,7 +60,7 @@ export {
 } from './properties.ts';
 export { PropertyBytes } from './property-bytes.ts';
 export { resemblesCrcProperty } from './property-crc.ts';
-export { PropertyName, RESERVED_PROPERTIES } from './property-names.ts';
+export { isSystemProperty, PropertyName, RESERVED_PROPERTIES } from './property-names.ts';
 export { decodeRecallHandle, encodeRecallHandle, type RecallHandle, recallHandleOf } from './recall-handle.ts';
 export { describeRecord } from './record-fields.ts';
 export { RecordOutcome, RecordView, readRecord, Verify } from './record-reader.ts';
@@ -74,5 +74,6 @@ export {
   sysFlagWithHosts,
   writeRecord,
 } from './record-writer.ts';
+export * from './selection.ts';
 export { type LetterPlace, SettledLetters } from './settled-letters.ts';
 export { setTimerId, withRealId } from './timer-id.ts';

@@ -65,6 +65,8 @@ export const PropertyName = {
   FIRST_QUEUE_ID: 'GANTRY_FIRST_QUEUE_ID',
   /** Gantry's own: when the original of a copy was stored, if retention has made the copy to free an old file. */
   FIRST_STORED_MS: 'GANTRY_FIRST_STORED_MS',
+  /** Gantry's own: a second send with this id is not stored while the broker remembers the first. */
+  DEDUPLICATION_ID: 'GANTRY_DEDUPLICATION_ID',
 } as const;
 
 /** Users may not set these names, because brokers or clients set them themselves. */
@@ -75,6 +77,14 @@ export const RESERVED_PROPERTIES: ReadonlySet<string> = new Set(
     'MAX_RECONSUME_TIMES CONSUME_START_TIME POP_CK POP_CK_OFFSET 1ST_POP_TIME TRAN_PREPARED_QUEUE_OFFSET DUP_INFO INSTANCE_ID ' +
     'CORRELATION_ID REPLY_TO_CLIENT TTL ARRIVE_TIME PUSH_REPLY_TIME CLUSTER MSG_TYPE INNER_MULTI_QUEUE_OFFSET TIMER_DELAY_MS ' +
     'TIMER_DELAY_SEC TIMER_DELIVER_MS TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS TIMER_ROLL_TIMES TIMER_OUT_MS TIMER_DEL_UNIQKEY ' +
-    'TIMER_DELAY_LEVEL __BORNHOST BORN_TIMESTAMP DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32# _SYS_MSG_PRIORITY_ __LITE_TOPIC'
+    'TIMER_DELAY_LEVEL __BORNHOST BORN_TIMESTAMP DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32# _SYS_MSG_PRIORITY_ __LITE_TOPIC ' +
+    'GANTRY_DEDUPLICATION_ID'
   ).split(' '),
 );
+
+const SYSTEM_PROPERTIES: ReadonlySet<string> = new Set([...RESERVED_PROPERTIES, ...Object.values(PropertyName)]);
+
+/** Such a property is not the application's own, so it is dropped when a received message is sent again. */
+export function isSystemProperty(name: string): boolean {
+  return SYSTEM_PROPERTIES.has(name);
+}

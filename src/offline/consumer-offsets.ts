@@ -2,7 +2,7 @@
 
 import { GantryError, innerMap } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
-import { isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetryPrefix } from '../protocol/index.ts';
+import { HIDING_MARKS, isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetryPrefix } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
 import { groupAt } from '../store/tables/index.ts';
 import { withTable } from './config-files.ts';
@@ -38,6 +38,16 @@ export function savedOffsets(store: StoreDirectory): GroupOffset[] {
       offset: Number(offset),
     })),
   );
+}
+
+/** Returns a function that gives the offset before which a broker hides the messages of a queue, or 0. */
+export function hiddenEnds(store: StoreDirectory): (topic: string, queueId: number) => number {
+  const ends = new Map<string, Map<number, number>>();
+  for (const { group, offset, queueId, topic } of savedOffsets(store)) {
+    if (!HIDING_MARKS.includes(group)) continue;
+    innerMap(ends, topic).set(queueId, Math.max(offset, ends.get(topic)?.get(queueId) ?? 0));
+  }
+  return (topic, queueId) => ends.get(topic)?.get(queueId) ?? 0;
 }
 
 function splitReader(key: string): { topic: string; group: string } {

@@ -1,28 +1,18 @@
-// Describes what a store holds. It reads only the ends of files, so a long log takes no longer than a short one.
+// Describes what a store holds. It reads the queues, but only the ends of the log.
 
 import { dirname } from 'node:path';
 import { HOUR_MS } from '../common/index.ts';
 import type { FileStat } from '../io/index.ts';
-import { isSystemGroup } from '../protocol/index.ts';
+import { isSystemGroup, MARKS } from '../protocol/index.ts';
 import { closedAt, type FolderUsage, firstStoreTime, usageOfFolders } from '../store/index.ts';
 import { BROADCAST_SUFFIX, type TableLayout } from '../store/tables/index.ts';
 import { fileFaults } from './check.ts';
-import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
+import { hiddenEnds, queuesByTopic, savedOffsets } from './consumer-offsets.ts';
 import { otherDatabases } from './other-databases.ts';
+import { type QueueSummary, summarizeQueues } from './queue-summaries.ts';
 import { defaultSettings } from './settings.ts';
-import type { StoreDirectory } from './store-directory.ts';
-import { type Fault, FileBytes, LogCursor, listIndexFiles, type QueueFiles, type QueueKind } from './verify/index.ts';
-
-const SAMPLED_UNITS = 32;
-
-export interface QueueSummary {
-  readonly topic: string;
-  readonly queueId: number;
-  readonly minOffset: number;
-  readonly maxOffset: number;
-  /** The size of the queue's records in the log. For a long queue it is estimated from the newest ones. */
-  readonly bytes: number;
-}
+import type { Progress, StoreDirectory } from './store-directory.ts';
+import { type Fault, FileBytes, LogCursor, listIndexFiles, type QueueKind } from './verify/index.ts';
 
 export interface Inspection {
   readonly root: string;
@@ -67,7 +57,7 @@ export interface Inspection {
   readonly problems: readonly Fault[];
 }
 
-export function inspectStore(store: StoreDirectory): Inspection {
+export function inspectStore(store: StoreDirectory, progress?: Progress): Inspection {
   const { root, log, marks } = store;
   const { kinds, main } = store.savedQueues;
   const { end, time: lastTime } = store.logEnd();
@@ -88,7 +78,7 @@ export function inspectStore(store: StoreDirectory): Inspection {
     watermarks: watermarksOf(store, end),
     checkpoint: marks.checkpoint.isAbsent ? undefined : Object.fromEntries(numbers),
     parts: partsOf(store),
-    queues: store.queues.map((queue) => summaryOf(queue, log.start)),
+    queues: summarizeQueues(store, progress),
     groups: groupsOf(store),
     timerReadTime: marks.timer.lastReadTimeMs || undefined,
     diskUsed,
@@ -152,23 +142,16 @@ function partsOf(store: StoreDirectory): Inspection['parts'] {
   }));
 }
 
-function summaryOf(queue: QueueFiles, logStart: number): QueueSummary {
-  const { topic, queueId, maxOffset, end } = queue;
-  const first = queue.firstFrom(logStart);
-  const minOffset = queue.unit(first)?.queueOffset ?? maxOffset;
-  const sampled = Math.min(end - first, SAMPLED_UNITS);
-  let bytes = 0;
-  for (let n = end - sampled; n < end; n++) bytes += queue.unit(n)?.size ?? 0;
-  return { topic, queueId, minOffset, maxOffset, bytes: Math.round((bytes * (end - first)) / Math.max(1, sampled)) };
-}
-
 function groupsOf(store: StoreDirectory): Inspection['groups'] {
   const queues = queuesByTopic(store);
+  const firstShown = hiddenEnds(store);
   const groups = new Map<string, { group: string; topic: string; lag: number }>();
   for (const { topic, group, queueId, offset } of savedOffsets(store)) {
     const queue = queues.get(topic)?.get(queueId);
-    if (queue === undefined || isSystemGroup(group) || group.endsWith(BROADCAST_SUFFIX)) continue;
-    const lag = offset >= queue.maxOffset ? 0 : queue.maxOffset - Math.max(offset, queue.minOffset(store.log.start));
+    if (queue === undefined || isSystemGroup(group) || MARKS.includes(group) || group.endsWith(BROADCAST_SUFFIX))
+      continue;
+    const from = Math.max(offset, firstShown(topic, queueId));
+    const lag = from >= queue.maxOffset ? 0 : queue.maxOffset - Math.max(from, queue.minOffset(store.log.start));
     const key = `${topic}@${group}`;
     groups.set(key, { group, topic, lag: lag + (groups.get(key)?.lag ?? 0) });
   }

@@ -47,12 +47,12 @@ export function messageToJson(message: StoredMessage): JsonObject {
   );
 }
 
-/** Only topic and body are needed. @throws GantryError MESSAGE, ADDRESS. */
-export function messageFromJson(line: string, now: number): CopiedMessage {
+/** Only topic and body are needed, and with `defaultTopic` only the body. @throws GantryError MESSAGE, ADDRESS. */
+export function messageFromJson(line: string, now: number, defaultTopic?: string): CopiedMessage {
   const json = parseLine(line);
   const unknown = Object.keys(json).find((name) => !FIELDS.has(name));
   if (unknown !== undefined) refuse(`the field ${JSON.stringify(unknown.slice(0, 50))} is unknown`);
-  const topic = textOf(json, 'topic');
+  const topic = textOf(json, 'topic', defaultTopic);
   if (!/^[\w%|$+.@-]+$/.test(topic) || !canBeFolder(topic)) {
     refuse('"topic" is not a valid name: use ASCII letters, digits, _ and -');
   }

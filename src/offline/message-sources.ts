@@ -4,13 +4,14 @@ import { ENCODING_BYTES, errorText, GantryError, type JsonObject, textEncoding }
 import type { FileSystem } from '../io/index.ts';
 import { isCounted, type StoredMessage } from '../message/index.ts';
 import { isInternalTopic } from '../protocol/index.ts';
+import { hiddenEnds } from './consumer-offsets.ts';
 import { type CopiedMessage, messageFromJson } from './message-json.ts';
 import { type FinderOptions, MessageFinder, type Selection } from './select.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { readAt } from './verify/index.ts';
 
 const BLOCK_BYTES = 256 * 1024;
-const MAX_LINE_CHARS = 64 * 1024 * 1024;
+export const MAX_LINE_CHARS: number = 64 * 1024 * 1024;
 
 export interface MessageSource {
   /** Called twice: first all messages are checked, then they are written. */
@@ -28,9 +29,11 @@ export function* exportedMessages(
   wanted: Selection,
   options: FinderOptions,
 ): Generator<StoredMessage> {
+  const firstShown = hiddenEnds(store);
   for (const message of new MessageFinder(store, { ...wanted, scan: true }, options).all()) {
     const { topic, sysFlag, physicalOffset } = message;
     if (!isCounted(sysFlag) || physicalOffset < store.marks.deleted.endOf(topic)) continue;
+    if (message.queueOffset < firstShown(topic, message.queueId)) continue;
     if (topic === wanted.topic || (!isInternalTopic(topic) && store.hasTopic(topic))) yield message;
   }
 }

@@ -1,7 +1,16 @@
 // Finds messages in a store, in the order of the log.
 
 import { errorText } from '../common/index.ts';
-import { innerMessages, isInnerBatch, PropertyName, type StoredMessage, SysFlag, toMessage } from '../message/index.ts';
+import {
+  type Decompress,
+  hasContent,
+  isInRange,
+  type MessageSelection,
+  type StoredMessage,
+  SysFlag,
+  toMessage,
+  unpacked,
+} from '../message/index.ts';
 import { furtherPlaces, isLightQueue } from '../store/index.ts';
 import { type Range, SearchPlan } from './search-plan.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
@@ -10,23 +19,8 @@ import { type Damage, type Fault, LogCursor } from './verify/index.ts';
 const FIRST_TAIL_BYTES = 64 * 1024;
 const MAX_TAIL_BYTES = 16 * 1024 * 1024;
 
-/** A message must meet all conditions that are given. */
-export interface Selection {
+export interface Selection extends MessageSelection {
   topic?: string;
-  queue?: number;
-  /** Selects the queue offsets [offset, endOffset). */
-  offset?: number;
-  endOffset?: number;
-  /** Selects the store times [since, until). */
-  since?: number;
-  until?: number;
-  tag?: string;
-  key?: string;
-  /** Either the id that the producer made, or the id made of the broker's address and the physical offset. */
-  id?: string;
-  /** Without a value, the property only has to exist. */
-  property?: ReadonlyArray<{ name: string; value: string | undefined }>;
-  body?: (body: Buffer) => boolean;
   /** If this is true, the log is read without the help of queues and index. */
   scan?: boolean;
 }
@@ -34,7 +28,7 @@ export interface Selection {
 export interface FinderOptions {
   onFault: (fault: Fault) => void;
   /** Without it, messages stay as they are stored: still compressed, and with each batch as a single message. */
-  decompress?: ((body: Uint8Array, sysFlag: number) => Uint8Array) | undefined;
+  decompress?: Decompress | undefined;
   /** Called with the reason if a message could not be unpacked. The message is then treated as it is stored. */
   onPacked?: (reason: string) => void;
   progress?: Progress | undefined;
@@ -151,13 +145,8 @@ export class MessageFinder {
 
   #unpack(stored: StoredMessage): StoredMessage[] {
     const { decompress, onPacked } = this.#options;
-    if (decompress === undefined || (stored.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) === 0) {
-      return [stored];
-    }
     try {
-      const body = decompress(stored.body, stored.sysFlag);
-      const sysFlag = stored.sysFlag & ~(SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK);
-      return isInnerBatch(stored) ? innerMessages(stored, body) : [{ ...stored, body, sysFlag }];
+      return decompress === undefined ? [stored] : unpacked(stored, decompress);
     } catch (error) {
       if (isInPlace(stored, this.#wanted)) onPacked?.(errorText(error));
       return [stored];
@@ -165,28 +154,13 @@ export class MessageFinder {
   }
 }
 
-function isInPlace(message: StoredMessage, { topic, queue, offset = 0, endOffset, since, until }: Selection): boolean {
-  const place =
-    topic === undefined || topic === message.topic
-      ? { queueId: message.queueId, ordinal: message.queueOffset }
-      : isLightQueue(topic) && furtherPlaces(message.properties, 0)?.places.find(({ name }) => name === topic);
-  if (!place || place.queueId !== (queue ?? place.queueId)) return false;
-  return isWithin(place.ordinal, offset, endOffset) && isWithin(message.storeTimestamp, since, until);
-}
-
-function isWithin(value: number, from = Number.NEGATIVE_INFINITY, to = Number.POSITIVE_INFINITY): boolean {
-  return value >= from && value < to;
-}
-
-function hasContent(message: StoredMessage, { tag, key, id, property = [], body }: Selection): boolean {
-  const { properties } = message;
-  if (tag !== undefined && properties.get(PropertyName.TAGS) !== tag) return false;
-  if (key !== undefined && !properties.get(PropertyName.KEYS)?.split(' ').includes(key)) return false;
-  if (id !== undefined && id !== message.messageId && id !== message.offsetMessageId) return false;
-  if (
-    !property.every(({ name, value }) => (value === undefined ? properties.has(name) : properties.get(name) === value))
-  ) {
-    return false;
-  }
-  return body?.(Buffer.from(message.body)) ?? true;
+function isInPlace(message: StoredMessage, wanted: Selection): boolean {
+  const { topic = message.topic } = wanted;
+  if (topic === message.topic) return isInRange(message, wanted);
+  const place = isLightQueue(topic) && furtherPlaces(message.properties, 0)?.places.find(({ name }) => name === topic);
+  if (!place) return false;
+  return isInRange(
+    { queueId: place.queueId, queueOffset: place.ordinal, storeTimestamp: message.storeTimestamp },
+    wanted,
+  );
 }

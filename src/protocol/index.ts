@@ -1,5 +1,6 @@
 export { type Checks, checksIn } from './access-checks.ts';
 export * from './broadcast-names.ts';
+export * from './deduplication.ts';
 export type * from './drain.ts';
 export * from './error-kinds.ts';
 export * from './group-offsets.ts';
@@ -11,6 +12,7 @@ export * from './names.ts';
 export * as topicNames from './names.ts';
 export type * from './one-message.ts';
 export * from './permissions.ts';
+export * from './purge.ts';
 export * from './queue-sharing.ts';
 export * from './quotas.ts';
 export * from './retention-marks.ts';

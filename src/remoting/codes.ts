@@ -170,6 +170,11 @@ export const RequestCode = {
   GANTRY_CHANGE_JOBS: 32458,
   GANTRY_UNSUBSCRIBE: 32460,
   GANTRY_SET_HANDLER_TIME: 32461,
+  /** Only Gantry has this: SEND_MESSAGE_V2 with a deduplication id. A server that would ignore the id refuses this code. */
+  GANTRY_SEND_ONCE: 32490,
+  /** Only Gantry has these: an operator removes the messages of a topic. */
+  GANTRY_PREVIEW_PURGE: 32491,
+  GANTRY_PURGE_TOPIC: 32492,
   POP_MESSAGE: 200050,
   ACK_MESSAGE: 200051,
   PEEK_MESSAGE: 200052,

@@ -18,9 +18,11 @@ export const PROTOCOL_FIELDS: ExtFields = { [PROTOCOL_FIELD]: BUILD.protocol };
 /** The previous release. Each side of a connection may be this old. */
 const OLDEST = { protocol: 11, version: '0.11.0' };
 
-/** The code of the probe is left out, because producers and consumers send it to brokers of any release. */
+/** The probe and sends are left out, because producers and consumers send them to brokers of any release. */
 const OWN_CODES: ReadonlySet<number> = new Set(
-  requestCodes(() => true).filter((code) => requestName(code)!.startsWith('GANTRY_') && !isProbeCode(code)),
+  requestCodes(({ kind }) => kind !== 'send').filter(
+    (code) => requestName(code)!.startsWith('GANTRY_') && !isProbeCode(code),
+  ),
 );
 
 export function isOwnRequest(code: number): boolean {

@@ -125,6 +125,7 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   SEND_MESSAGE: SEND,
   SEND_MESSAGE_V2: { ...SEND, hasShortHeader: true },
   SEND_BATCH_MESSAGE: { ...SEND, hasShortHeader: true },
+  GANTRY_SEND_ONCE: { ...SEND, hasShortHeader: true },
   SEND_REPLY_MESSAGE: { ...CLIENT, proxy: 'to-broker', maxBodyBytes: ANY_BODY },
   SEND_REPLY_MESSAGE_V2: { ...CLIENT, proxy: 'to-broker', maxBodyBytes: ANY_BODY, hasShortHeader: true },
   END_TRANSACTION: { ...AT_MASTER, role: 'master', maxBodyBytes: ANY_BODY },
@@ -195,6 +196,8 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
 
   // Actions that change no primary state, or only store a message
   GANTRY_CHANGE_JOBS: { ...change('progress', OWN_EVENT), role: 'master', hasLongAnswer: true },
+  GANTRY_PURGE_TOPIC: { ...change('progress', OWN_EVENT), role: 'master' },
+  GANTRY_PREVIEW_PURGE: { ...LONG_QUERY, role: 'master' },
   GANTRY_LIST_JOBS: { ...LONG_QUERY, role: 'master' },
   GANTRY_REPLAY_DEAD_LETTER: { ...ACTION, role: 'master' },
   CONSUME_MESSAGE_DIRECTLY: { ...ACTION, proxy: 'to-client' },

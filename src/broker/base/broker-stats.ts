@@ -62,7 +62,7 @@ export class BrokerStats {
   /** Counts the repeated sends that were recognised and not stored again. */
   putDuplicates = 0;
   /** With send de-duplication, it returns how far back sends are recognised. */
-  deduplicationReachMs: (() => number) | undefined = undefined;
+  deduplicationReachMs: (() => number | undefined) | undefined = undefined;
   /** These count pulls with and without messages, and delivered messages. */
   getFound = 0;
   getMissed = 0;

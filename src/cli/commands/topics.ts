@@ -1,7 +1,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { TopicShape } from '../../client/index.ts';
-import { sumBy, timeText } from '../../common/index.ts';
+import { bytesText, sumBy, timeText } from '../../common/index.ts';
 import {
+  DEDUPLICATION_ATTRIBUTE,
   isRetryOrDeadLetterTopic,
   KEEP_ATTRIBUTE,
   KEEP_FORMS,
@@ -11,7 +12,9 @@ import {
 import { TOPIC_PAGES } from '../../remoting/index.ts';
 import { CommandFailure, Progress } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
+import type { PurgeOptions } from '../purge.ts';
 import type { StaticTopicSpec } from '../static-topic.ts';
+import type { CatOptions } from '../topic-cat.ts';
 import {
   applyPlan,
   type Cluster,
@@ -24,7 +27,8 @@ import {
   printRows,
   trueOrFalse,
 } from './cluster-command.ts';
-import { command, wholeNumber } from './frame.ts';
+import { command, wholeNumber, yesOption } from './frame.ts';
+import { countOption, pointInTime, withSelectionInTopic } from './store/options.ts';
 import { addMove } from './topics-move.ts';
 
 interface SetOptions {
@@ -35,6 +39,7 @@ interface SetOptions {
   order?: boolean;
   attributes?: string;
   keep?: string;
+  deduplication?: boolean;
   discard?: boolean;
 }
 
@@ -42,6 +47,8 @@ interface TopicSize {
   topic: string;
   queues: number;
   messages: number;
+  /** It is undefined if it was not asked for, or a broker does not tell it. */
+  bytes: number | undefined;
   lastMs: number | undefined;
 }
 
@@ -50,14 +57,36 @@ type TopicAnswer = TopicShape & { attributes?: Record<string, string> };
 const REQUESTS_AT_ONCE = 64;
 
 export function addTopics(program: Command): void {
-  const topics = command(program, 'topics', 'List, create, change and delete topics.');
-  clusterCommand(topics, 'list', 'List topics, the fullest first.', { examples: ['gantry topics'] })
+  const topics = command(program, 'topics', 'List, read, create, change, purge and delete topics.');
+  clusterCommand(topics, 'list', 'List topics, the fullest first.', {
+    notes: 'SIZE is what the messages take in the log of one replica. It is unknown on RocketMQ.',
+    examples: ['gantry topics'],
+  })
     .option('--all', 'also system, retry and dead-letter topics')
     .action(onCluster(list));
   clusterCommand(topics, 'show <topic>', 'Print the queues of a topic.', {
     notes: 'The column KEEP appears if "gantry topics set --keep" has given the topic a retention of its own.',
     examples: ['gantry topics show orders'],
   }).action(onCluster(show));
+  const cat = clusterCommand(topics, 'cat <topic>', 'Print the messages of a topic, from all brokers.', {
+    notes: `It reads by store time up to the topic's present end, needs no group, and changes no offset.
+Bodies are decompressed. Finding nothing is no failure. "gantry produce --messages" sends the lines of --json again.`,
+    examples: [
+      'gantry topics cat orders --since 1h --contains "customer 4711"',
+      'gantry topics cat orders --since 2027-01-04 --until 2027-01-05 --json > day.jsonl',
+    ],
+    json: 'print each message as a line of JSON',
+  });
+  withSelectionInTopic(cat)
+    .option('--contains <text>', 'with this text in the body')
+    .option('-i, --ignore-case', 'upper and lower case are the same in that text')
+    .addOption(countOption('stop after so many messages').argParser(wholeNumber))
+    .addOption(new Option('--raw', 'print only the bodies, each followed by a line break').conflicts('json'))
+    .action(
+      onCluster(async (cluster, topic: string, options: CatOptions) =>
+        (await import('../topic-cat.ts')).catTopic(cluster, topic, options),
+      ),
+    );
   clusterCommand(topics, 'route <topic>', 'Print where the name server sends clients.', {
     examples: ['gantry topics route orders'],
   }).action(onCluster(route));
@@ -73,6 +102,7 @@ export function addTopics(program: Command): void {
     .addOption(new Option('--perm <bits>', '2 write, 4 read, 6 both').choices(['0', '2', '4', '6']))
     .option('--order <boolean>', 'mark it as ordered', trueOrFalse)
     .option('--keep <duration>', 'how long its messages are kept, as in 12h or 30d; or default', keepTime)
+    .option('--deduplication <boolean>', 'accept deduplication ids, which its present brokers then share', trueOrFalse)
     .option('--attributes <changes>', 'as in +name=value,-name')
     .option('--discard', 'give up the messages that wait in the removed queues')
     .action(onCluster(set));
@@ -91,6 +121,22 @@ If the command is interrupted, run it again. Do not run two of them for one topi
     .option('--force', 'create again the queues that no running broker has')
     .option('--discard', 'move the queues anyway, and give up their delayed messages and open transactions')
     .action(onCluster(setStatic));
+  clusterCommand(topics, 'purge <topic>', 'Remove the messages of a topic, and keep its settings and groups.', {
+    notes: `Their waiting retries and the topic's delayed messages are dropped too. Dead letters and open transactions stay.
+The disk is freed when retention deletes the files of the log that nothing else holds.`,
+    examples: ['gantry topics purge orders', 'gantry topics purge orders --before 2027-01-01 --yes'],
+  })
+    .option(
+      '--before <time>',
+      'only those stored before then: 2026-01-31T08:15Z, 3d (ago), or milliseconds',
+      pointInTime,
+    )
+    .addOption(yesOption())
+    .action(
+      onCluster(async (cluster, topic: string, options: PurgeOptions) =>
+        (await import('../purge.ts')).purge(cluster, topic, options),
+      ),
+    );
   clusterCommand(topics, 'delete <topic>', 'Delete a topic with its messages.', {
     notes:
       'Its delayed messages and open transactions are deleted too. On a Java broker they outlast it, and reach a new topic of the same name.',
@@ -108,6 +154,7 @@ export async function topicsAt(cluster: Cluster, address: string): Promise<strin
 export async function topicSizes(
   cluster: Cluster,
   namesAt: (address: string) => Promise<string[]>,
+  withBytes = false,
 ): Promise<TopicSize[]> {
   const places = await cluster.fromMasters(async (address) =>
     (await namesAt(address)).map((topic) => ({ address, topic })),
@@ -117,7 +164,7 @@ export async function topicSizes(
   for (let at = 0; at < places.length; at += REQUESTS_AT_ONCE) {
     progress.update(at, places.length);
     const some = places.slice(at, at + REQUESTS_AT_ONCE);
-    queues.push(...(await Promise.all(some.map(({ address, topic }) => cluster.queuesAt(address, topic)))));
+    queues.push(...(await Promise.all(some.map(({ address, topic }) => cluster.queuesAt(address, topic, withBytes)))));
   }
   progress.end();
   return grouped(queues.flat(), ({ topic }) => topic)
@@ -125,24 +172,27 @@ export async function topicSizes(
       topic: rows[0].topic,
       queues: rows.length,
       messages: sumBy(rows, (row) => row.maxOffset - row.minOffset),
+      bytes: rows.every((row) => row.bytes !== undefined) ? sumBy(rows, (row) => row.bytes!) : undefined,
       lastMs: rows.reduce((last, row) => Math.max(last, row.lastMs ?? 0), 0) || undefined,
     }))
-    .sort((a, b) => b.messages - a.messages);
+    .sort((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0) || b.messages - a.messages);
 }
 
 async function list(cluster: Cluster, { all }: { all?: boolean }): Promise<void> {
-  const rows = await topicSizes(cluster, async (address) => {
+  const namesAt = async (address: string): Promise<string[]> => {
     const system = await cluster.json<{ topicList: string[] }>(address, 'GET_SYSTEM_TOPIC_LIST_FROM_BROKER');
     return (await topicsAt(cluster, address)).filter(
       (name) =>
         all ||
         !(isRetryOrDeadLetterTopic(name) || name.startsWith(SYSTEM_TOPIC_PREFIX) || system?.topicList.includes(name)),
     );
-  });
+  };
+  const rows = await topicSizes(cluster, namesAt, true);
   printRows(cluster, rows, 'No topics yet. "gantry topics create NAME" makes one.', [
     { title: 'TOPIC', text: (row) => row.topic },
     numberColumn('QUEUES', (row) => row.queues),
     numberColumn('MESSAGES', (row) => row.messages),
+    numberColumn('SIZE', (row) => row.bytes, bytesText),
     { title: 'LAST MESSAGE', text: (row) => timeText(row.lastMs) },
   ]);
 }
@@ -185,6 +235,7 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
 async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
   const { applyTopic, planTopic } = await loadOperations();
   const {
+    deduplication,
     discard,
     keep,
     order,
@@ -194,7 +245,9 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
     writeQueues: writeQueueNums = queues,
   } = options;
   const fields = { readQueueNums, writeQueueNums, order, perm: perm === undefined ? undefined : Number(perm) };
-  const wish = { discard, fields, keep, attributes: (options.attributes ?? '').split(',').filter(Boolean) };
+  const attributes = (options.attributes ?? '').split(',').filter(Boolean);
+  if (deduplication !== undefined) attributes.push(`+${DEDUPLICATION_ATTRIBUTE}=${deduplication}`);
+  const wish = { discard, fields, keep, attributes };
   await applyPlan(
     cluster,
     `topic ${topic}`,

@@ -5,7 +5,7 @@ import { type Inspection, inspectStore, KIND_NAMES } from '../../offline/index.t
 import { folderFacts } from '../../server/log-folders.ts';
 import { type Column, CommandFailure, facts, print, printJson, table } from '../../server/terminal/index.ts';
 import { PLACES } from '../../store/tables/index.ts';
-import { openStore, type StoreOptions } from './open.ts';
+import { openStore, type StoreOptions, withProgress } from './open.ts';
 import { failOnFaults, faultText, printEach } from './output.ts';
 
 const LISTED = 20;
@@ -16,7 +16,7 @@ export async function inspect(
   options: StoreOptions & { topic?: string; all?: boolean },
 ): Promise<void> {
   const store = await openStore(directory, options);
-  const whole = inspectStore(store);
+  const whole = await withProgress('counting', (progress) => inspectStore(store, progress));
   const isWanted = ({ topic }: { topic: string }): boolean => topic === (options.topic ?? topic);
   const found = {
     ...whole,
@@ -119,7 +119,7 @@ function topics(found: Inspection): string {
     { title: 'TOPIC', text: ({ topic }) => topic },
     { title: 'QUEUES', text: ({ count }) => countText(count), right: true },
     { title: 'MESSAGES', text: ({ messages }) => countText(messages), right: true },
-    { title: '~SIZE', text: ({ bytes }) => bytesText(bytes), right: true },
+    { title: 'SIZE', text: ({ bytes }) => bytesText(bytes), right: true },
   ]);
 }
 
@@ -129,7 +129,7 @@ function queues(found: Inspection): string {
     { title: 'QUEUE', text: ({ queueId }) => String(queueId), right: true },
     { title: 'MIN', text: ({ minOffset }) => String(minOffset), right: true },
     { title: 'MAX', text: ({ maxOffset }) => String(maxOffset), right: true },
-    { title: '~SIZE', text: ({ bytes }) => bytesText(bytes), right: true },
+    { title: 'SIZE', text: ({ bytes }) => bytesText(bytes), right: true },
   ]);
 }
 

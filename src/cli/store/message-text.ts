@@ -23,7 +23,11 @@ export function jsonLine(message: StoredMessage): string {
 }
 
 export function messageFormat(format: Format): (message: StoredMessage, store: StoreDirectory) => string | Uint8Array {
-  if (format.hex) return (message, store) => recordText(store, message.physicalOffset, format);
+  return format.hex ? (message, store) => recordText(store, message.physicalOffset, format) : lineFormat(format);
+}
+
+/** These formats need only the message, so they also serve `gantry topics cat`. */
+export function lineFormat(format: Format): (message: StoredMessage) => string | Uint8Array {
   if (format.json) return jsonLine;
   if (!format.raw) return tableRows();
   return ({ body }) =>

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { decompressBody } from '../../client/index.ts';
 import { bytesText, errorText } from '../../common/index.ts';
-import { type StoredMessage, SysFlag } from '../../message/index.ts';
+import { bodyContaining, type StoredMessage, SysFlag } from '../../message/index.ts';
 import { MessageFinder, type Selection, type StoreDirectory } from '../../offline/index.ts';
 import { CommandFailure, Progress, print, usage } from '../../server/terminal/index.ts';
 import { type Format, messageFormat, recordText } from './message-text.ts';
@@ -37,19 +37,17 @@ export async function grep(
   text: string,
   options: Options & { regexp?: boolean; ignoreCase?: boolean },
 ): Promise<void> {
-  const bytes = Buffer.from(text);
-  if (!options.regexp && !options.ignoreCase) {
-    return await cat(directory, { ...options, body: (body) => body.includes(bytes) });
+  // A pattern that backtracks too much is handed to V8's linear-time engine by this flag, if that engine can run it.
+  if (options.regexp) {
+    (await import('node:v8')).setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks');
   }
-  let pattern: RegExp;
+  let body: (body: Buffer) => boolean;
   try {
-    pattern = new RegExp(options.regexp ? text : text.replace(/[^\w\s]/g, '\\$&'), options.ignoreCase ? 'i' : '');
+    body = bodyContaining(text, options);
   } catch (error) {
     usage(errorText(error));
   }
-  // A pattern that backtracks too much is handed to V8's linear-time engine by this flag, if that engine can run it.
-  (await import('node:v8')).setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks');
-  await cat(directory, { ...options, body: (body) => pattern.test(body.toString()) });
+  await cat(directory, { ...options, body });
 }
 
 export async function tail(directory: string, options: Options & { count: number; follow?: boolean }): Promise<void> {

@@ -174,7 +174,7 @@ class Replay {
       return new ReceivedMessage(stored, { queue: { topic: stored.topic, brokerName, queueId: stored.queueId } });
     };
     return this.#onCopy?.(
-      { status: 'SEND_OK', msgId, ...place, transactionId: undefined, recallHandle: undefined },
+      { status: 'SEND_OK', msgId, ...place, transactionId: undefined, recallHandle: undefined, isDuplicate: false },
       letter,
     );
   }

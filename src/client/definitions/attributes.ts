@@ -4,9 +4,12 @@
 
 import { GantryError, javaStringHash } from '../../common/index.ts';
 import {
+  DEDUPLICATION_ATTRIBUTE,
+  DEDUPLICATION_FORMS,
   KEEP_ATTRIBUTE,
   KEEP_FORMS,
   ORDER_ATTRIBUTE,
+  parseIdBrokers,
   parseKeep,
   RESERVE_TIME_ATTRIBUTE,
 } from '../../protocol/index.ts';
@@ -54,12 +57,18 @@ const KEEP: Attribute = {
   verify: (value) => (parseKeep(value) === undefined ? `${KEEP_ATTRIBUTE} must be ${KEEP_FORMS}` : undefined),
 };
 
+const DEDUPLICATION: Attribute = {
+  changeable: true,
+  verify: (value) => (parseIdBrokers(value) ? undefined : `${DEDUPLICATION_ATTRIBUTE} must be ${DEDUPLICATION_FORMS}`),
+};
+
 export const TOPIC_ATTRIBUTES: ReadonlyMap<string, Attribute> = new Map([
   ['queue.type', oneOf(['BatchCQ', 'SimpleCQ'], false)],
   ['cleanup.policy', oneOf(['DELETE', 'COMPACTION'], false)],
   ['message.type', oneOf(['UNSPECIFIED', 'NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'PRIORITY', 'LITE', 'MIXED'], true)],
   [RESERVE_TIME_ATTRIBUTE, inRange(-1n, LONG_MAX)],
   [KEEP_ATTRIBUTE, KEEP],
+  [DEDUPLICATION_ATTRIBUTE, DEDUPLICATION],
   ['lite.topic.expiration', inRange(-1n, 43_200n)],
 ]);
 

@@ -12,7 +12,7 @@ const deflate = promisify(zlib.deflate);
 /** As in RocketMQ, bodies are compressed at this level. */
 const LEVEL = 5;
 /** Smaller bodies are compressed faster on the event loop than in the thread pool. */
-const ASYNC_FROM = 65_536;
+export const ASYNC_COMPRESSION_BYTES = 65_536;
 /** This limits the memory for a body that inflates enormously. By default, a compressed body has at most 4 MiB. */
 const MAX_INFLATED_BYTES = 256 * 1024 * 1024;
 
@@ -20,7 +20,7 @@ const MAX_INFLATED_BYTES = 256 * 1024 * 1024;
 export const COMPRESSED_ZLIB: number = SysFlag.COMPRESSED | SysFlag.COMPRESSION_ZLIB;
 
 export async function compressBody(body: Uint8Array): Promise<Uint8Array> {
-  if (body.length < ASYNC_FROM) return zlib.deflateSync(body, { level: LEVEL });
+  if (body.length < ASYNC_COMPRESSION_BYTES) return zlib.deflateSync(body, { level: LEVEL });
   return await deflate(body, { level: LEVEL });
 }
 

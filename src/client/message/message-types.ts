@@ -40,6 +40,12 @@ export interface Message {
    */
   shardingKey?: string;
   /**
+   * A second send with this id is not stored, if it comes within the broker's window (10 minutes by default) after the
+   * first. It does not matter whether the first message is finished. The topic must accept ids, and with a sharding key,
+   * the id holds only within that key. Batches, transactions, requests and one-way sends cannot have one.
+   */
+  deduplicationId?: string;
+  /**
    * Messages with a higher priority come first, and the lowest is 0. It needs a RocketMQ 5.5 broker, a topic of the
    * type PRIORITY and a group that pops. The priority determines the queue, so it has no effect together with a delay
    * or a sharding key.
@@ -77,6 +83,11 @@ export interface SendResult {
   transactionId: string | undefined;
   /** A timer message has this handle, with which `Producer.recall` takes it back. */
   recallHandle: string | undefined;
+  /**
+   * Whether the broker had the message already, and has not stored it again. The ids and the position are then those of
+   * the first message. For a batch, it says that of at least one message.
+   */
+  isDuplicate: boolean;
 }
 
 export interface ReceivedFrom {

@@ -13,7 +13,7 @@ import {
   shown,
   type Warn,
 } from '../../common/index.ts';
-import { PropertyName, RESERVED_PROPERTIES } from '../../message/index.ts';
+import { isSystemProperty, PropertyName } from '../../message/index.ts';
 import { decompressBody } from './compression.ts';
 import type { Message } from './message-types.ts';
 import { activeTraceContext } from './trace-context.ts';
@@ -117,6 +117,7 @@ const RULES: Rules<OutgoingMessage> = {
   deliverAt: TIME,
   deliveryTimestamp: TIME,
   shardingKey: is.text,
+  deduplicationId: is.text,
   messageGroup: {
     allowed: 'a string that is not empty',
     passes: (value) => is.text.passes(value) && value !== '',
@@ -141,9 +142,6 @@ const CONVERTED_FIELDS: ReadonlySet<string> = new Set([
   'properties',
   'deliverAt',
 ]);
-
-/** These properties describe an earlier delivery, so they are dropped when a received message is sent again. */
-const DELIVERY_PROPERTIES: ReadonlySet<string> = new Set([...RESERVED_PROPERTIES, ...Object.values(PropertyName)]);
 
 /**
  * These fields of a received message, or of its JSON, describe its delivery, so they are dropped when it is sent again.
@@ -279,7 +277,7 @@ function copyProperties(
         `the property ${shown(name)} is ${shown(value)}; names and values must be strings`,
       );
     }
-    if ((isReceived || ofReceived) && DELIVERY_PROPERTIES.has(name)) {
+    if ((isReceived || ofReceived) && isSystemProperty(name)) {
       if (name === PropertyName.SHARDING_KEY) message.shardingKey ??= value;
     } else setOwn(own, name, value);
   }

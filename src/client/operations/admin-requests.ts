@@ -24,6 +24,8 @@ export interface QueueRange extends MessageQueue {
   readonly minOffset: number;
   readonly maxOffset: number;
   readonly lastMs: number | undefined;
+  /** What the messages take in the log. Only Gantry tells this, and only on request. */
+  readonly bytes?: number;
 }
 
 /** A queue in the answer to GET_CONSUME_STATS. */
@@ -40,6 +42,8 @@ export interface Members {
 export type Request = RequestName;
 type Fields = ExtFields | null;
 
+/** A broker tells this number of bytes if its count takes a further request. */
+const STILL_COUNTING = -1;
 export const TIMEOUT_MS = 10_000;
 /** The time for a simple question whose answer is not essential. */
 export const ANSWER_MS = 3000;
@@ -197,16 +201,20 @@ export class AdminRequests extends ServerRequests {
     return { values: settingsIn(body), written: names === undefined ? undefined : new Set(names.split(',')) };
   }
 
-  /** The result is empty if the broker does not have the topic. */
-  async queuesAt(address: string, topic: string): Promise<QueueRange[]> {
-    type Stats = Record<'minOffset' | 'maxOffset' | 'lastUpdateTimestamp', number>;
-    const rows = await this.offsetTable<Stats>(address, 'GET_TOPIC_STATS_INFO', { topic });
-    return rows.map(([queue, { minOffset, maxOffset, lastUpdateTimestamp: ms }]) => ({
+  /** The result is empty if the broker does not have the topic. The first count of its bytes can take long. */
+  async queuesAt(address: string, topic: string, withBytes = false): Promise<QueueRange[]> {
+    type Stats = Record<'minOffset' | 'maxOffset' | 'lastUpdateTimestamp', number> & { gantryBytes?: number };
+    const fields = { topic, ...(withBytes && { gantryBytes: true }) };
+    let rows: Array<[MessageQueue, Stats]>;
+    do rows = await this.offsetTable<Stats>(address, 'GET_TOPIC_STATS_INFO', fields);
+    while (rows.some(([, { gantryBytes }]) => gantryBytes === STILL_COUNTING));
+    return rows.map(([queue, { minOffset, maxOffset, lastUpdateTimestamp: ms, gantryBytes }]) => ({
       ...queue,
       address,
       minOffset,
       maxOffset,
       lastMs: ms > 0 ? ms : undefined,
+      ...(gantryBytes !== undefined && { bytes: gantryBytes }),
     }));
   }
 }

@@ -1,7 +1,7 @@
 // Creates or changes a topic.
 
 import { countText, GantryError, sumBy } from '../../common/index.ts';
-import { KEEP_ATTRIBUTE, Perm } from '../../protocol/index.ts';
+import { DEDUPLICATION_ATTRIBUTE, idBrokersText, KEEP_ATTRIBUTE, Perm } from '../../protocol/index.ts';
 import { BrokerError } from '../../remoting/index.ts';
 import { type AdminRequests, type TopicShape, topicFields } from './admin-requests.ts';
 import { keyRisks, writableIn } from './key-moves.ts';
@@ -19,7 +19,7 @@ export interface DesiredTopic {
   readonly mayBeHidden?: boolean;
   /** Gives up the messages that wait in the queues that the topic loses. Otherwise a Gantry broker refuses. */
   readonly discard?: boolean | undefined;
-  /** Each is `+name=value` or `-name`. */
+  /** Each is `+name=value` or `-name`. `planTopic` also takes `true` and `false` as values of `gantry.deduplication`. */
   readonly attributes?: readonly string[];
   /** A duration, or `default`. */
   readonly keep?: string | undefined;
@@ -34,6 +34,9 @@ export interface TopicChange extends Holder {
   readonly onlyIfAbsent?: boolean;
 }
 
+const ACCEPT_IDS = `+${DEDUPLICATION_ATTRIBUTE}=true`;
+const REFUSE_IDS = `+${DEDUPLICATION_ATTRIBUTE}=false`;
+
 export async function planTopic(
   scope: Scope,
   topic: string,
@@ -46,16 +49,46 @@ export async function planTopic(
       throw error;
     });
   const { all, chosen, risks } = await readStarts(scope, topic, read);
-  const changes: TopicChange[] = [];
+  const takers: Holder[] = [];
   for (const holder of chosen) {
-    if (scope.isNamed || (await takesUnnamed(scope.requests, holder))) {
-      changes.push(topicChange(desired.isWhole ? { ...holder, model: undefined } : holder, topic, desired));
-    }
+    if (scope.isNamed || (await takesUnnamed(scope.requests, holder))) takers.push(holder);
   }
+  const { attributes = [] } = desired;
+  const idBrokers = attributes.includes(ACCEPT_IDS) ? idBrokersOf(scope, topic, takers, all, desired) : '';
+  const changes = takers.map((taker) => {
+    const holder = desired.isWhole ? { ...taker, model: undefined } : taker;
+    const spelledOut = attributes.flatMap((one) =>
+      one === ACCEPT_IDS || one === REFUSE_IDS
+        ? attributeChange(holder, DEDUPLICATION_ATTRIBUTE, one === ACCEPT_IDS ? idBrokers : undefined)
+        : one,
+    );
+    return topicChange(holder, topic, { ...desired, attributes: spelledOut });
+  });
   if (changes.length === 0) {
     throw new GantryError('NO_ROUTE', `only a trial broker could take ${topic}, and it must be named for that`);
   }
   return { changes, risks: [...risks, ...(await topicRisks(scope.requests, changes, all, nowMs))] };
+}
+
+/**
+ * Returns the brokers that take a topic's sends after a change, as the value of `gantry.deduplication`.
+ * @throws GantryError CONFIG_VALUE if some broker would keep another value, and so claim ids that are not its own.
+ */
+function idBrokersOf(
+  { leftOut }: Scope,
+  topic: string,
+  takers: readonly Holder[],
+  all: readonly Holder[],
+  { fields }: DesiredTopic,
+): string {
+  const unchanged = all.filter(({ address, before }) => before && !takers.some((one) => one.address === address));
+  const missing = [...leftOut, ...unchanged.map(({ brokerName }) => brokerName)];
+  if (missing.length > 0) {
+    const text = `deduplication must be turned on for all brokers of ${topic} at once, and this leaves out ${missing.join(', ')}`;
+    throw new GantryError('CONFIG_VALUE', text);
+  }
+  const writable = takers.filter((one) => writableIn(topicChange(one, topic, { fields }).after) > 0);
+  return idBrokersText((writable.length > 0 ? writable : takers).map(({ brokerName }) => brokerName));
 }
 
 /**

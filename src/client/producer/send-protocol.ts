@@ -2,7 +2,7 @@
 // DefaultMQProducerImpl.
 
 import { errorText, GantryError, getOrCreate, pause, withDetail } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, DUPLICATE_FIELD, FIRST_ID_FIELD, isRetryTopic } from '../../protocol/index.ts';
 import {
   cappedRoute,
   MASTER_ID,
@@ -29,6 +29,7 @@ import { type EncodedMessage, sendHeader } from '../message/message-encoder.ts';
 import type { SendResult, SendStatus } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { BrokerFaults } from './broker-faults.ts';
+import { expectIdTaken } from './id-routing.ts';
 import type { MessageTrace } from './message-trace.ts';
 import type { ProducerOptions } from './producer.ts';
 import { isOverQuota, quotaPauseMs } from './quota-pause.ts';
@@ -323,12 +324,13 @@ export class SendProtocol {
     );
     this.#client.noteAnswer(address, response);
     const result = readSendResult(message, queue, address, response);
-    this.#trace?.sent(message, address, response, result, since);
+    if (result.msgId === message.msgId) this.#trace?.sent(message, address, response, result, since);
     return result;
   }
 
   #code(message: EncodedMessage): number {
     if (message.batch) return RequestCode.SEND_BATCH_MESSAGE;
+    if (message.hasId) return RequestCode.GANTRY_SEND_ONCE;
     return message.reply ? RequestCode.SEND_REPLY_MESSAGE_V2 : RequestCode.SEND_MESSAGE_V2;
   }
 
@@ -354,16 +356,21 @@ export function readSendResult(
   response: RemotingResponse,
 ): SendResult {
   const status = STATUS.get(response.code);
+  if (status === undefined && message.hasId) expectIdTaken(`sending to ${queueText(queue)}`, address, response);
   if (status === undefined) throw new BrokerError(`sending to ${queueText(queue)}`, address, response);
   const queueId = Number(response.ext['queueId'] ?? queue.queueId);
+  const msgId = response.ext[FIRST_ID_FIELD] ?? message.msgId;
+  // If an earlier try of this very send has stored the message, its sender is still the first to use the id.
+  const isDuplicate = response.ext[DUPLICATE_FIELD] !== undefined && !(message.hasId && msgId === message.msgId);
   return {
     status,
-    msgId: message.msgId,
+    msgId,
     offsetMsgId: response.ext['msgId'] ?? '',
     queue: { topic: queue.topic, brokerName: queue.brokerName, queueId },
     queueOffset: Number(response.ext['queueOffset'] ?? -1),
     transactionId: response.ext['transactionId'],
     recallHandle: response.ext['recallHandle'],
+    isDuplicate,
   };
 }
 

@@ -43,14 +43,14 @@ const OTHERS = {
   gantrySendDeduplicationKey: {
     type: ['UNIQ_KEY', 'KEYS'],
     default: 'UNIQ_KEY',
-    text: 'How gantrySendDeduplicationEnable recognises a repeated message. UNIQ_KEY compares the id that the client gives each message and keeps when it tries again, and also its body, tag, keys and user properties. KEYS compares the keys that the application sets.',
+    text: 'How gantrySendDeduplicationEnable recognises a repeated message. UNIQ_KEY compares the id that the client gives each message and keeps when it tries again, and also its body, tag, keys and user properties. KEYS compares the keys that the application sets, in all topics, and misses a repeat that is sent to another broker. Prefer a deduplication id to it.',
   },
   gantrySendDeduplicationWindowMs: {
     type: 'long',
     default: 600_000,
     unit: 'ms',
     min: 1,
-    text: 'How long gantrySendDeduplicationEnable remembers a message. A repetition after this time is stored again. For a transactional message, the time counts from its born timestamp, and not from its commit.',
+    text: 'How long a broker remembers a deduplication id, and with gantrySendDeduplicationEnable every message. A repetition after this time is stored again. For a transactional message, the time counts from its born timestamp, and not from its commit.',
   },
   gantryConnectionMemoryBytes: {
     type: 'long',
@@ -71,7 +71,7 @@ const OTHERS = {
     default: 67_108_864,
     unit: 'bytes',
     min: 1_048_576,
-    text: 'Memory for gantrySendDeduplicationEnable. A message takes about 75 bytes. If the memory is full, the oldest messages are forgotten first. Unless it is set, it is at most an eighth of the memory of the machine or container.',
+    text: 'Memory for deduplication ids and gantrySendDeduplicationEnable. A message takes about 75 bytes. If the memory is full, the oldest messages are forgotten first. Unless it is set, it is at most an eighth of the memory of the machine or container.',
   },
 
   // Cold data.

@@ -14,10 +14,12 @@ import {
 import {
   type AnyQueue,
   CQ_UNIT_BYTES,
+  FILLER_SIZE,
   isExtAddress,
   type QueueStore,
   type QueueStores,
   unitOffset,
+  unitSize,
 } from '../derived/consume-queue/index.ts';
 import type { LogParts } from '../derived/dispatch/index.ts';
 import type { IndexService, IndexType, KeySearch } from '../derived/index-file/index.ts';
@@ -165,6 +167,7 @@ export class MessageReader {
 
   *#unitsOf(queue: AnyQueue | undefined, offset: number, count: number, units: QueueUnits): Steps {
     units.count = 0;
+    units.recordBytes = 0;
     if (queue === undefined || queue.isBatch || offset < queue.minOffset) return;
     const end = Math.min(queue.maxOffset, offset + Math.min(count, units.positions.length));
     const { bytes, view } = units;
@@ -179,6 +182,7 @@ export class MessageReader {
       if (got === 0) return;
       for (let at = 0; at < got * CQ_UNIT_BYTES; at += CQ_UNIT_BYTES) {
         units.positions[units.count] = unitOffset(view, at);
+        if (unitSize(view, at) !== FILLER_SIZE) units.recordBytes += unitSize(view, at);
         units.tags[units.count++] = isExtAddress(view, at) ? Number.NaN : peekI64(view, at + 12);
       }
     }

@@ -10,6 +10,8 @@ const STEP_UNITS = 256;
 /** Holds consecutive units. Callers keep one object and use it again. */
 export class QueueUnits {
   count = 0;
+  /** The sum of the sizes of their records, if those are in the log. */
+  recordBytes = 0;
   /** The physical offsets of the records. */
   readonly positions: Float64Array = new Float64Array(MAX_UNITS);
   /** The whole tagsCode, or NaN if the unit has the address of an extended unit instead. */

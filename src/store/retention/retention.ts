@@ -225,6 +225,10 @@ export class Retention {
     await work().finally(() => copying.delete(topic));
   }
 
+  isCopying(topic: string): boolean {
+    return this.#deps.copying.has(topic);
+  }
+
   /** Notifies the listener that a source of older messages is removing messages. */
   announce(removal: Removal): void {
     this.#listener(removal);

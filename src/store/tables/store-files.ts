@@ -32,7 +32,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('primary', 'config/gantryGroupStarts.json config/gantryGroupHistory.json config/gantryColdLimits.json'),
   ...each('primary', 'config/gantryLosses.json config/gantryGroupTopics.json config/gantryTimerCopies.json'),
   ...each('primary', 'config/gantrySettings.json config/consumerFilter.json gantry/state.json gantry/drain.json'),
-  ...each('primary', 'config/gantryUserVersions.json config/gantryQuotas.json'),
+  ...each('primary', 'config/gantryUserVersions.json config/gantryQuotas.json config/gantryPurges.json'),
   ...each('primary', 'config/gantryEvents.json config/gantryCancelled.json config/gantryReplayed.json'),
   ...each('primary', 'config/gantryQueueLocks.json config/gantrySubscriptions.json config/gantryRollbacks.json'),
   // With configManagerVersion=v2 or storeType=defaultRocksDB, tables are in these databases.

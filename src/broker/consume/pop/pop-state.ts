@@ -38,6 +38,7 @@ import type { TrafficStats } from '../../base/traffic-stats.ts';
 import type { ScheduleMessageService } from '../../produce/schedule/schedule-message-service.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
+import type { Purges } from '../../state/unconsumed/purges.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { InheritedKeys } from '../by-key/inherited-keys.ts';
 import { KeyTracker } from '../by-key/key-tracker.ts';
@@ -57,6 +58,7 @@ import { PopLongPolling } from './pop-long-polling.ts';
 export interface PopStateDependencies extends RevivePutDependencies, ConsumptionTables {
   readonly isGiven: (setting: string) => boolean;
   readonly fs: FileSystem;
+  readonly purges: Purges;
   /** The clock that measures how long clients wait. */
   readonly peerClock: Clock;
   readonly logger: Logger;

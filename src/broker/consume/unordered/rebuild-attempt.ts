@@ -29,6 +29,7 @@ import { isRetryTopic, isReviveTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../..
 import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import { deleteKeys } from '../../produce/timer/timer-put.ts';
+import type { Purges } from '../../state/unconsumed/purges.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deliveryKey } from '../popped/tracker.ts';
 import { type DelayServices, delayedEntryOf } from './delayed-retries.ts';
@@ -46,6 +47,7 @@ import { reviveTopicsOf } from './revive-topics.ts';
 
 export interface RebuildDependencies extends BaseDependencies, PopTables, DelayServices {
   readonly failStop: FailStop;
+  readonly purges: Purges;
   readonly queues: PopQueues;
   readonly revive: RevivePut;
   readonly rows: PopRows | undefined;
@@ -217,7 +219,7 @@ export class RebuildAttempt {
         key: recalled,
         slotMs: Number(properties.get(PropertyName.TIMER_OUT_MS)),
       });
-    if (isOfDeletedTopic(store, realTopic, physicalOffset)) return;
+    if (isOfDeletedTopic(store, realTopic, physicalOffset) || this.#deps.purges.drops(record)) return;
     const entry = delayedEntryOf(this.#deps, record);
     if (entry === undefined || !this.covers(entry.queue.group) || this.#isRecalled(realTopic, entry.retry)) return;
     const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);

@@ -9,7 +9,7 @@ import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/h
 import { messageAt } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'logger' | 'rights' | 'store'>;
+type Context = Pick<BrokerContext, 'clock' | 'logger' | 'purges' | 'rights' | 'store'>;
 
 /** Clients take frames of 16 MiB. */
 const MAX_BODY_BYTES = 15 * 1024 * 1024;
@@ -53,7 +53,8 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
     const isReadable = (record: Uint8Array): boolean =>
       decodeMessages(record).every((message) => context.rights.permitsMessage(caller, message, READ));
     const mayMix = caller !== undefined && (holdsOtherTopics(topic) || isRetryTopic(topic));
-    const readable = mayMix ? found.records.filter(isReadable) : found.records;
+    const kept = found.records.filter((record) => !isPurged(context, record));
+    const readable = mayMix ? kept.filter(isReadable) : kept;
     const records = newestThatFit(readable);
     const isCut = records.length < readable.length;
     const isFull =
@@ -80,6 +81,10 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
   });
 }
 
+function isPurged({ purges }: Context, record: Uint8Array): boolean {
+  return purges.hasAny && decodeMessages(record).some((message) => purges.covers(message));
+}
+
 /** `records` has the oldest first. */
 function newestThatFit(records: readonly Uint8Array[]): readonly Uint8Array[] {
   let first = records.length - 1;
@@ -100,7 +105,8 @@ function viewMessage(context: Context, request: Request): void {
   answerLater(request, async (responder) => {
     const { rights, store } = context;
     const record = offset < store.replication.limit ? await store.recordAt(offset) : undefined;
-    if (record === undefined) refuse(ResponseCode.SYSTEM_ERROR, `can not find message by the offset, ${offset}`);
+    if (record === undefined || isPurged(context, record))
+      refuse(ResponseCode.SYSTEM_ERROR, `can not find message by the offset, ${offset}`);
     if (caller !== undefined) await rights.expectAt(caller, RequestCode.VIEW_MESSAGE_BY_ID, offset, 'Get');
     responder.respond(ResponseCode.SUCCESS, null, null, record);
   });

@@ -175,7 +175,7 @@ function poolInfo({ settings }: Context): Lines {
 
 /** Returns Gantry's own keys. */
 function gantryInfo(
-  { config, heldLog, revive, schedule, stats, store, transactions, unread }: Context,
+  { heldLog, revive, schedule, stats, store, transactions, unread }: Context,
   broker: BrokerSnapshot,
 ): Lines {
   const { counts } = store.retention;
@@ -185,8 +185,8 @@ function gantryInfo(
     gantryLogHeldFrom: Number.isFinite(heldFrom) ? String(heldFrom) : undefined,
     gantryRemovedCommitLogFiles: String(broker.retention.removedFiles),
     gantryRemovedCommitLogFilesForced: String(broker.retention.forcedFiles),
-    gantrySendDeduplicationReachMs: stats.deduplicationReachMs?.().toString(),
-    gantrySendDuplicates: config.gantrySendDeduplicationEnable ? String(stats.putDuplicates) : undefined,
+    gantrySendDeduplicationReachMs: stats.deduplicationReachMs?.()?.toString(),
+    gantrySendDuplicates: stats.deduplicationReachMs?.() === undefined ? undefined : String(stats.putDuplicates),
     gantrySendsRefusedNow: broker.unwritableReason,
     gantryDelayedMessagesSetAside: String(schedule.setAside),
   };

@@ -9,11 +9,15 @@ import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../bas
 import type { BrokerContext } from '../../broker-context.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { type GroupSource, snapshotsWithoutJobs } from '../diagnosis/group-snapshots.ts';
+import { QueueSizes } from './queue-sizes.ts';
+
+const MAX_COUNT_MS = 1000;
 
 type Context = GroupSource & Pick<BrokerContext, 'brokerAddress' | 'limits' | 'mappings'>;
 
 export function registerStatsAdmin(registry: HandlerRegistry, context: Context): void {
-  registry.register(RequestCode.GET_TOPIC_STATS_INFO, (request) => getTopicStats(context, request));
+  const sizes = new QueueSizes(context);
+  registry.register(RequestCode.GET_TOPIC_STATS_INFO, (request) => getTopicStats(context, sizes, request));
   registry.register(RequestCode.GET_CONSUME_STATS, (request) => getConsumeStats(context, request));
   registry.register(RequestCode.GET_BROKER_CONSUME_STATS, (request) => getBrokerConsumeStats(context, request));
   registry.register(RequestCode.QUERY_CONSUME_TIME_SPAN, (request) => getConsumeTimeSpan(context, request));
@@ -35,17 +39,23 @@ export function registerStatsAdmin(registry: HandlerRegistry, context: Context):
   });
 }
 
-function getTopicStats(context: Context, request: Request): void {
+/** With Gantry's own field `gantryBytes`, each queue has its size, or -1 if the request must be repeated for that. */
+function getTopicStats(context: Context, sizes: QueueSizes, request: Request): void {
   const name = request.header.required('topic');
   const topic = context.topics.select(name);
   if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist`);
-  const { store, config } = context;
+  const { clock, store, config } = context;
+  const wantsBytes = request.header.bool('gantryBytes', false);
+  const untilMs = clock.monotonic() + MAX_COUNT_MS;
   answerLater(request, async (responder) => {
     const offsetTable = new Map<MessageQueue, object>();
+    let gantryBytes = 0;
     for (let queueId = 0; queueId < Math.max(topic.readQueueNums, topic.writeQueueNums); queueId++) {
       const maxOffset = store.maxOffsetInQueue(name, queueId);
       const lastUpdateTimestamp = maxOffset > 0 ? await timeIfKnown(context, name, queueId, maxOffset - 1) : 0;
+      if (wantsBytes && gantryBytes >= 0) gantryBytes = (await sizes.bytesOf(name, queueId, untilMs)) ?? -1;
       offsetTable.set(messageQueue(name, config.brokerName, queueId), {
+        ...(wantsBytes && { gantryBytes }),
         lastUpdateTimestamp,
         maxOffset,
         minOffset: store.minOffsetInQueue(name, queueId),

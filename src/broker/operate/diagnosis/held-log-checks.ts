@@ -17,17 +17,19 @@ export function holderTexts(holder: Holder, bytes: number, nowMs: number): Pick<
 
 function wordsOf({ count, group, kind, topic }: Holder): [who: string, advice: string] {
   const keep = `"gantry topics set ${shellWord(topic)} --keep 24h"`;
+  const purge = `"gantry topics purge ${shellWord(topic)} --yes"`;
   switch (kind) {
     case 'group':
       return [
         `${countOf(count, 'message')} of ${topic} that the group ${group} has not consumed`,
         `Let the group consume them. To give them up, run "gantry groups delete ${shellWord(group)}", ` +
-          `"gantry reset ${shellWord(group)} ${shellWord(topic)} --to end --yes" or ${keep}.`,
+          `"gantry reset ${shellWord(group)} ${shellWord(topic)} --to end --yes" or ${keep}. ` +
+          `To remove them for all groups, run ${purge}.`,
       ];
     case 'topic':
       return [
         `${countOf(count, 'message')} of the topic ${topic}, which has no group`,
-        `Start a consumer of the topic. To give its old messages up, run ${keep}.`,
+        `Start a consumer of the topic. To give its messages up, run ${purge}, or for all that are old, ${keep}.`,
       ];
     case 'dead-letters':
       return [
@@ -37,7 +39,7 @@ function wordsOf({ count, group, kind, topic }: Holder): [who: string, advice: s
     case 'timers':
       return [
         `${countOf(count, 'timed message')}, of which the first is for ${topic}`,
-        `Add disk space, or give such messages up with "gantry cancel ${shellWord(topic)} ID".`,
+        `Add disk space, or give such messages up with "gantry cancel ${shellWord(topic)} ID". To remove them with all messages of the topic, run ${purge}.`,
       ];
     case 'transactions':
       return [
@@ -65,6 +67,7 @@ export function* logHeld({ atMs, retention: { fullInMs, holders = [] } }: Broker
     severity: 'warning',
     figures: { topic: names, count, bytes, fullInMs },
     text: `Up to ${bytesText(bytes)} of the CommitLog are also kept for ${countOf(count, 'unread message')} of ${names}.`,
-    advice: 'Consume them, or give them up with "gantry groups delete GROUP" or "gantry topics set TOPIC --keep 24h".',
+    advice:
+      'Consume them, or give them up with "gantry groups delete GROUP", "gantry topics purge TOPIC --yes" or "gantry topics set TOPIC --keep 24h".',
   };
 }

@@ -18,7 +18,7 @@ import { topicSnapshots } from '../diagnosis/topic-snapshots.ts';
 import type { GroupSnapshot, TopicSnapshot } from '../diagnosis/types.ts';
 import { delayLevels, transactionState, type WaitingSource } from '../diagnosis/waiting-messages.ts';
 
-export type RemainsSource = GroupSource & WaitingSource & Pick<BrokerContext, 'revive'>;
+export type RemainsSource = GroupSource & WaitingSource & Pick<BrokerContext, 'purges' | 'revive'>;
 
 /** A queue with more deleted retries than this is awaited, because reading them all would delay the answer. */
 const MAX_DELETED_READ = 100_000;
@@ -121,11 +121,12 @@ async function ofDelayLevels(source: RemainsSource): Promise<Remainder> {
 
 /** Returns whether all these messages will be dropped when they fall due, as the retries of a deleted group are. */
 async function hasOnlyDeletedRetries(
-  { store }: RemainsSource,
+  { purges, store }: RemainsSource,
   batches: AsyncIterable<StoredMessage[]>,
 ): Promise<boolean> {
-  const isDeleted = ({ physicalOffset, properties }: StoredMessage): boolean =>
-    isOfDeletedTopic(store, properties.get(PropertyName.REAL_TOPIC) ?? '', physicalOffset);
+  const isDeleted = (message: StoredMessage): boolean =>
+    isOfDeletedTopic(store, message.properties.get(PropertyName.REAL_TOPIC) ?? '', message.physicalOffset) ||
+    purges.drops(message);
   let count = 0;
   try {
     for await (const batch of batches) {

@@ -32,7 +32,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 
 export type SearchContext = Pick<
   BrokerContext,
-  'history' | 'peerClock' | 'pop' | 'schedule' | 'store' | 'timer' | 'topics'
+  'history' | 'peerClock' | 'pop' | 'purges' | 'schedule' | 'store' | 'timer' | 'topics'
 >;
 
 /** A record, with the topic that its message was sent to. A retry or a dead letter also has its group. */
@@ -133,7 +133,8 @@ export class Search {
     );
     const found = new Map<string, Copy>();
     const take = (records: readonly StoredMessage[]): void => {
-      for (const copy of records.map((record) => copyIn(record, topic))) {
+      const kept = records.filter((record) => !this.#context.purges.covers(record));
+      for (const copy of kept.map((record) => copyIn(record, topic))) {
         const isWanted = topic === undefined ? !isInternalTopic(copy.sentTo) : copy.sentTo === topic;
         const isKept = copy.physicalOffset >= store.deletedBelow(copy.sentTo);
         // The members of a batch share their record.

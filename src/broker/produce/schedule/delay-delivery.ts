@@ -13,6 +13,7 @@ import type { OwnLog } from '../../base/own-log.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
 import { type DestinationDependencies, prepareTopic, readableQueue } from '../../state/topic/destination.ts';
+import type { Purges } from '../../state/unconsumed/purges.ts';
 import { CancelledMessages } from './cancelled-messages.ts';
 
 /** `deliver` returns this if the message is left out for good. */
@@ -26,6 +27,7 @@ const MAX_LOGGED = 1000;
 export interface ScheduleDependencies extends PutDependencies, DestinationDependencies {
   readonly stats: BrokerStats;
   readonly traffic: TrafficStats;
+  readonly purges: Purges;
 }
 
 export class DelayDelivery {
@@ -50,7 +52,7 @@ export class DelayDelivery {
 
   /** Delivers the message at `offset` of a level's queue. Returns where its copy ends in the log, DROPPED or RETRY. */
   deliver(level: number, message: StoredMessage, offset: number): number {
-    if (this.cancelled.atMs(message) !== undefined) return DROPPED;
+    if (this.cancelled.atMs(message) !== undefined || this.#deps.purges.drops(message)) return DROPPED;
     const topic = message.properties.get(PropertyName.REAL_TOPIC) ?? '';
     const queueId = parseJavaInt(message.properties.get(PropertyName.REAL_QID) ?? '') ?? -1;
     const name = `delay level ${level}: message ${message.messageId} at ${offset}`;

@@ -27,6 +27,7 @@ type Context = RetryDelayContext &
     | 'logger'
     | 'offsets'
     | 'pop'
+    | 'purges'
     | 'random'
     | 'retryCopies'
     | 'rights'
@@ -128,8 +129,9 @@ function messagesNamed(record: OpenRecord, first: StoredMessage, id: string | un
   return isMoreThanOffset(first, id) ? record.membersWith(id).filter((one) => !namesOtherMessage(one, id)) : [];
 }
 
-/** Refuses the request if the copy is not stored safely. */
+/** Refuses the request if the copy is not stored safely. A purged message gets no copy. */
 async function storeCopy(context: Context, message: StoredMessage, spec: Spec, queueId: number): Promise<void> {
+  if (context.purges.covers(message)) return;
   const { group } = spec;
   const copy = makeCopy(context, message, spec, queueId);
   for (const name of [retryTopic(group), copy.topic]) await context.topics.durable(name);

@@ -1,13 +1,15 @@
-// Send de-duplication (`gantrySendDeduplication...`, off by default): a message whose UNIQ_KEY and content (or whose
-// KEYS) were sent to the same topic within the last minutes is not stored again. The response names the position of the first
-// message, once that is as durable as the request demands. So a producer can safely repeat a send if it got no
-// response. RocketMQ has no such feature.
+// Send de-duplication: a message that was sent to the same topic within the last minutes is not stored again. The response
+// names the position of the first message, once that is as durable as the request demands. So a producer can safely
+// repeat a send if it got no response. RocketMQ has no such feature.
+//
+// A message is recognised by its deduplication id, if it has one (deduplication-ids.ts). With
+// `gantrySendDeduplicationEnable`, all other messages are recognised by their UNIQ_KEY and content, or by their KEYS.
 //
 // What is remembered always matches the log: an append adds an entry, a failed write removes it, and a start rebuilds
 // the entries from the end of the log. Retry and dead-letter topics are excluded, because clients send the same
 // UNIQ_KEY there after each failure.
 //
-// A response never names a message that will not be delivered. So a delayed message is forgotten once it is recalled or
+// A response never names a message that will not be delivered. So a message is forgotten once it is purged, recalled or
 // cancelled (cancelled-sends.ts). A half message may still be rolled back, so a transaction is de-duplicated when it is
 // committed, and not when it is sent. The next round of checks then ends the other half messages with that key.
 
@@ -30,32 +32,36 @@ import {
 } from '../../../message/index.ts';
 import {
   DLQ_GROUP_TOPIC_PREFIX,
+  DUPLICATE_FIELD,
+  FIRST_ID_FIELD,
   isRetryTopic,
   REVIVE_TOPIC_PREFIX,
   SCHEDULE_TOPIC,
   TIMER_TOPIC,
 } from '../../../protocol/index.ts';
-import type { Request, Responder } from '../../../remoting/index.ts';
+import type { ExtFields, Request, Responder } from '../../../remoting/index.ts';
 import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { logicPlaceOf } from '../../state/statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import { CancelledSends } from './cancelled-sends.ts';
+import { hasMemberWithId, ID_IN_BATCH, idRefusal, keyOfId } from './deduplication-ids.ts';
 import { isTransactional } from './half-sends.ts';
 import type { SendHeader } from './send-header.ts';
 import { identityOf } from './send-identity.ts';
-import { answerPut } from './send-outcome.ts';
+import { answerPut, type Refusal, refuse } from './send-outcome.ts';
 import type { SendTopic } from './send-topics.ts';
 import { type FirstSend, SendWindow } from './send-window.ts';
 import { WindowFollower } from './window-follower.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'logger' | 'random' | 'role' | 'schedule' | 'stats' | 'store' | 'storeHost'
+  'clock' | 'config' | 'logger' | 'purges' | 'random' | 'role' | 'schedule' | 'stats' | 'store' | 'storeHost' | 'topics'
 >;
 
 type Decoded = Pick<StoredMessage, 'body' | 'bornTimestamp' | 'properties'>;
 
+const { DEDUPLICATION_ID } = PropertyBytes;
 /** The messages of these system topics wait to be stored in another topic. */
 const WAITING_TOPICS: readonly string[] = [SCHEDULE_TOPIC, TIMER_TOPIC];
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS];
@@ -88,6 +94,8 @@ interface Members extends BatchKeys {
 
 export class SendDeduplication {
   readonly follower: WindowFollower;
+  /** Whether messages without a deduplication id are de-duplicated too. */
+  readonly coversAll: boolean;
   readonly #context: Context;
   readonly #clock: Clock;
   readonly #window: SendWindow;
@@ -99,31 +107,39 @@ export class SendDeduplication {
   /** What to remember once the current send is appended: the single message with these properties, or a batch. */
   #pending: PropertyTable | undefined;
   #batch: BatchKeys | undefined;
+  /** Whether some topic accepted ids at this version of the table of topics. */
+  #ids = { version: -1, areAccepted: false };
 
   private constructor(context: Context) {
     const { config, clock, random } = context;
     this.#context = context;
     this.#clock = clock;
+    this.coversAll = config.gantrySendDeduplicationEnable;
     this.#window = new SendWindow({
       windowMs: config.gantrySendDeduplicationWindowMs,
       maxBytes: config.gantrySendDeduplicationMaxBytes,
-      seed: random.int(0x7fffffff),
+      seed: () => random.int(0x7fffffff),
     });
     this.#cancelled = new CancelledSends(context, this.#window);
     this.#key = nameBytes(config.gantrySendDeduplicationKey === 'KEYS' ? PropertyName.KEYS : PropertyName.UNIQ_KEY);
     const isSend = (bytes: Uint8Array, record: RecordView): boolean => this.#sentTo(bytes, record) !== undefined;
-    this.follower = new WindowFollower(context, this.#window, isSend, (bytes, record) => this.#learn(bytes, record));
-    context.stats.deduplicationReachMs = () => this.#window.reachMs(clock.now());
+    const learn = (bytes: Uint8Array, record: RecordView): void => this.#learn(bytes, record);
+    this.follower = new WindowFollower(context, this.#window, isSend, learn, () => this.#isUsed);
+    context.stats.deduplicationReachMs = () => (this.#isUsed ? this.#window.reachMs(clock.now()) : undefined);
   }
 
   /**
-   * Reads recent messages from the end of the log. Returns undefined if the feature is off. Must run before the first
-   * put.
+   * Reads recent messages from the end of the log, if anything is de-duplicated. Must run before the first put.
    * @throws GantryError IO.
    */
-  static async open(context: Context): Promise<SendDeduplication | undefined> {
-    const { config, role, store } = context;
-    if (!config.gantrySendDeduplicationEnable) return undefined;
+  static async open(context: Context): Promise<SendDeduplication> {
+    const { config, logger, role, store } = context;
+    if (config.gantrySendDeduplicationEnable && config.gantrySendDeduplicationKey === 'KEYS') {
+      logger.warn(
+        'de-duplication by KEYS drops every message whose keys repeat, in all topics, and misses a repeat that is sent ' +
+          'to another broker; a deduplication id has neither limit',
+      );
+    }
     const own = new SendDeduplication(context);
     if (!role.isSlave) await own.#readLog();
     // Producers resend to a new master the messages that the old one did not answer.
@@ -135,7 +151,17 @@ export class SendDeduplication {
     return own;
   }
 
+  get #isUsed(): boolean {
+    const { topics } = this.#context;
+    if (!this.coversAll && this.#ids.version !== topics.version) {
+      const areAccepted = Iterator.from(topics.all()).some(({ idBrokers }) => idBrokers !== undefined);
+      this.#ids = { version: topics.version, areAccepted };
+    }
+    return this.coversAll || this.#ids.areAccepted;
+  }
+
   async #readLog(): Promise<void> {
+    if (!this.#isUsed) return;
     const { clock, logger } = this.#context;
     const began = clock.monotonic();
     await this.follower.catchUp();
@@ -153,13 +179,24 @@ export class SendDeduplication {
   }
 
   /**
-   * Checks a send before it is stored; `table` contains its properties. Returns true if it is a duplicate, which gets
-   * its response here. Otherwise it must be stored, and then remembered with `keep` or `keepBatch`.
+   * Checks a send before it is stored; `table` contains its properties. Returns true if it is a duplicate or has an id that
+   * cannot be honoured, and then gets its response here. Otherwise it must be stored, and then remembered with `keep` or
+   * `keepBatch`.
    */
   begin(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
     this.#pending = undefined;
     this.#batch = undefined;
-    if (isLeftOut(topic.name)) return false;
+    const hasId = table.find(DEDUPLICATION_ID) >= 0;
+    if (header.batch && (hasId || hasMemberWithId(request.buffer, request.bodyStart, request.bodyEnd))) {
+      return this.#refuse(request, ID_IN_BATCH);
+    }
+    if (!(this.coversAll || hasId || (isCancellation(table) && this.#isUsed)) || isLeftOut(topic.name)) return false;
+    if (hasId && !isCancellation(table)) {
+      // A slave that acts as master hands on a delayed message whose id it has checked already.
+      if (table.get(PropertyBytes.REAL_TOPIC) === topic.name) return false;
+      const refusal = idRefusal(this.#context.config.brokerName, topic, table);
+      if (refusal !== undefined) return this.#refuse(request, refusal, refusal.fields);
+    }
     if (header.batch && !(topic.config!.isBatchQueue && table.find(PropertyBytes.UNIQ_KEY) >= 0)) {
       return this.#beginBatch(request, topic, table);
     }
@@ -176,9 +213,15 @@ export class SendDeduplication {
       return false;
     }
     const uniqKey = table.get(PropertyBytes.UNIQ_KEY);
-    if (!header.batch && this.#timers.some((name) => table.find(name) >= 0)) {
-      this.#answerTimer(request.defer(), topic.mapping, first, uniqKey);
+    const hasOtherId = hasId || this.#context.config.gantrySendDeduplicationKey === 'KEYS';
+    if (!header.batch && (hasOtherId || this.#timers.some((name) => table.find(name) >= 0))) {
+      this.#answerFromRecord(request.defer(), topic.mapping, first, uniqKey);
     } else this.#answer(request, topic, table, [first], header.batch ? { batchUniqId: uniqKey } : {});
+    return true;
+  }
+
+  #refuse(request: Request, { code, remark }: Refusal, fields?: ExtFields): true {
+    refuse(this.#context, request, code, remark, fields);
     return true;
   }
 
@@ -240,7 +283,7 @@ export class SendDeduplication {
 
   /** Forgets the timed message that a cancellation names. The broker has just appended it at `physicalOffset`. */
   recalled(slotMs: number, key: string, physicalOffset: number): void {
-    this.#cancelled.keep(slotMs, key, physicalOffset, this.#clock.now());
+    if (this.#isUsed) this.#cancelled.keep(slotMs, key, physicalOffset, this.#clock.now());
   }
 
   /**
@@ -328,26 +371,30 @@ export class SendDeduplication {
     answerPut(this.#context, responder, status, reason, () => ({
       msgId: firsts.map((first) => createOffsetMessageId(storeHost, first.physicalOffset)).join(','),
       ...logicPlaceOf(mapping, head!.queueId, head!.queueOffset),
+      [DUPLICATE_FIELD]: true,
       ...more,
     }));
   }
 
   /**
-   * Does the same as `answerFirsts` for a timer message, and adds its recall handle. The handle is made from the stored
-   * record, because the repeated send may ask for another delivery time.
+   * Does the same as `answerFirsts` for a single message, and adds the id and the recall handle of the stored record.
+   * The repeated send may have another id, or ask for another delivery time.
    */
-  #answerTimer(
+  #answerFromRecord(
     responder: Responder,
     mapping: TopicQueueMappingDetail | undefined,
     first: FirstSend,
     transactionId: string | undefined,
   ): void {
-    const { config, store } = this.#context;
+    const { config, store, storeHost } = this.#context;
     this.#whenDurable([first], (status, reason) => {
       const answer = (record: Uint8Array | undefined): void => {
         const properties = record === undefined ? undefined : decodeMessages(record)[0]?.properties;
         const recallHandle = properties === undefined ? undefined : recallHandleOf(properties, config.brokerName);
-        this.#answerPlace(responder, mapping, [first], status, reason, { transactionId, recallHandle });
+        const firstId =
+          properties?.get(PropertyName.UNIQ_KEY) ?? createOffsetMessageId(storeHost, first.physicalOffset);
+        const more = { transactionId, recallHandle, [FIRST_ID_FIELD]: firstId };
+        this.#answerPlace(responder, mapping, [first], status, reason, more);
       };
       store.recordAt(first.physicalOffset).then(answer, () => answer(undefined));
     });
@@ -366,10 +413,17 @@ export class SendDeduplication {
   #find(topic: string, key: Uint8Array, start: number, end: number, bornMs = 0): FirstSend | undefined {
     const now = this.#clock.now();
     const first = this.#window.find(topic, key, start, end, now, bornMs);
+    if (first !== undefined && this.#isPurged(topic, first)) return undefined;
     if (first?.delayHash === undefined || !this.#cancelled.has(first.delayHash, now)) return first;
     // The window adds an entry for the key of its last lookup, which must be this key again.
     this.#window.find(topic, key, start, end, now, bornMs);
     return undefined;
+  }
+
+  #isPurged(topic: string, { delayHash, physicalOffset, queueId, queueOffset, timeMs = 0 }: FirstSend): boolean {
+    const { purges } = this.#context;
+    if (delayHash === undefined) return queueOffset < purges.endOf(topic, queueId);
+    return purges.dropsFor(topic, { physicalOffset, storeTimestamp: timeMs, bornTimestamp: timeMs });
   }
 
   #beginBatch(request: Request, topic: SendTopic, table: PropertyTable): boolean {
@@ -423,6 +477,7 @@ export class SendDeduplication {
     properties: Uint8Array,
     { propertiesEnd, propertiesStart }: Pick<BatchMember, 'propertiesEnd' | 'propertiesStart'>,
   ): Uint8Array | undefined {
+    if (table.find(DEDUPLICATION_ID) >= 0) return keyOfId(table);
     const index = table.find(this.#key);
     if (index < 0) return undefined;
     const id = table.sourceOf(index).subarray(table.valueStart(index), table.valueEnd(index));
@@ -446,7 +501,10 @@ export class SendDeduplication {
     const topic = waits ? realTopic : stored;
     // A record in its real topic is the broker's own copy of a message that waited in a system topic.
     if (topic === undefined || realTopic === stored || isLeftOut(topic)) return undefined;
-    if (isCancellation(table) ? stored !== TIMER_TOPIC : table.find(this.#key) < 0) return undefined;
+    const hasKey = table.find(DEDUPLICATION_ID) >= 0 || (this.coversAll && table.find(this.#key) >= 0);
+    if (isCancellation(table) ? stored !== TIMER_TOPIC : !hasKey) return undefined;
+    // Retention has copied this record. The window began with its original.
+    if (table.find(PropertyBytes.FIRST_STORED_MS) >= 0) return undefined;
     return { topic, queueId: waits ? Number(table.get(PropertyBytes.REAL_QID)) | 0 : record.queueId };
   }
 
@@ -461,7 +519,9 @@ export class SendDeduplication {
     const bornMs = isTransactional(table) ? record.bornTimestamp : 0;
     const first = this.#window.find(sent.topic, key, 0, key.length, storeTimestamp, bornMs);
     // A delayed message gives way to a later one with its key. It was cancelled, though a slave may not know that yet.
-    if (first !== undefined && first.delayHash === undefined) return;
+    // The same holds for a purged message, and the broker stores an id again for no other reason.
+    const givesWay = first?.delayHash !== undefined || table.find(DEDUPLICATION_ID) >= 0;
+    if (first !== undefined && !givesWay && !this.#isPurged(sent.topic, first)) return;
     const delayHash = this.#cancelled.hashOf(table, queueOffset);
     this.#window.keep(physicalOffset, totalSize, queueOffset, sent.queueId, storeTimestamp, delayHash);
   }

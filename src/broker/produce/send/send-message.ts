@@ -1,5 +1,5 @@
-// Answers SEND_MESSAGE (10), SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320). This is the hot path. RocketMQ calls
-// it SendMessageProcessor.
+// Answers SEND_MESSAGE (10), SEND_MESSAGE_V2 (310), SEND_BATCH_MESSAGE (320) and GANTRY_SEND_ONCE. This is the hot path.
+// RocketMQ calls it SendMessageProcessor.
 //
 //   header ─► topic ─► checks of broker, topic and body ─► properties ─► checks of the properties ─┐
 //                                                                                                  │
@@ -82,7 +82,7 @@ type Context = SendRulesContext &
     | 'transactions'
   >;
 
-const { KEYS, UNIQ_KEY, WAIT, DELAY, REPLY_TO_CLIENT, CORRELATION_ID } = PropertyBytes;
+const { KEYS, UNIQ_KEY, WAIT, DELAY, REPLY_TO_CLIENT, CORRELATION_ID, DEDUPLICATION_ID } = PropertyBytes;
 
 export class SendMessageProcessor {
   readonly #context: Context;
@@ -151,6 +151,7 @@ export class SendMessageProcessor {
     registry.register(RequestCode.SEND_MESSAGE, handle(false));
     registry.register(RequestCode.SEND_MESSAGE_V2, handle(true));
     registry.register(RequestCode.SEND_BATCH_MESSAGE, handle(true));
+    registry.register(RequestCode.GANTRY_SEND_ONCE, handle(true));
   }
 
   #handle(request: Request, v2: boolean): void {
@@ -230,7 +231,8 @@ export class SendMessageProcessor {
     const { uniqKey } = rules;
     const { notes } = header;
     const isPlain = !rules.isSpecial && requester === undefined;
-    if (isPlain && this.#once === undefined && notes !== undefined && notes.pattern !== null) {
+    const isCompared = this.#once?.coversAll === true || table.find(DEDUPLICATION_ID) >= 0;
+    if (isPlain && !isCompared && notes !== undefined && notes.pattern !== null) {
       const version = topic.version + this.#settingChanges;
       notes.pattern = SendPattern.of(header, version, table, uniqKey, rules.ids);
     }

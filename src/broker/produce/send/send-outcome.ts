@@ -68,8 +68,8 @@ function outcomeOf(
   return { code: ResponseCode.SYSTEM_ERROR, remark, fields: { ...fields, ...place(), [UNSAFE_SEND_FIELD]: name } };
 }
 
-export function refuse(context: Context, responder: Responder, code: number, remark: string): void {
-  responder.respond(code, remark, common(context));
+export function refuse(context: Context, responder: Responder, code: number, remark: string, more?: ExtFields): void {
+  responder.respond(code, remark, { ...common(context), ...more });
 }
 
 /** Returns the fields that every answer to a send has. */

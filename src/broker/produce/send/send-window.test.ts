@@ -6,7 +6,7 @@ import { SendWindow } from './send-window.ts';
 const MIB = 1024 * 1024;
 
 function windowOf(options: { windowMs?: number; maxBytes?: number } = {}): SendWindow {
-  return new SendWindow({ windowMs: 600_000, maxBytes: 64 * MIB, seed: 7, ...options });
+  return new SendWindow({ windowMs: 600_000, maxBytes: 64 * MIB, seed: () => 7, ...options });
 }
 
 /**

@@ -33,6 +33,8 @@ export interface FirstSend {
   queueId: number;
   /** Only a delayed message has this hash, by which its cancellation is found (cancelled-sends.ts). */
   delayHash?: number;
+  /** When a delayed message was stored. */
+  timeMs?: number;
 }
 
 interface Chunk {
@@ -60,14 +62,15 @@ export interface SendWindowOptions {
   windowMs: number;
   /** Beyond this much memory, the oldest entries are removed. */
   maxBytes: number;
-  /** Keeps clients from choosing keys with equal hashes. */
-  seed: number;
+  /** Keeps clients from choosing keys with equal hashes. It is called at the first lookup. */
+  seed: () => number;
 }
 
 export class SendWindow {
   readonly #windowMs: number;
   readonly #maxBytes: number;
-  readonly #seed: number;
+  readonly #drawSeed: () => number;
+  #seed: number | undefined;
   readonly #chunks: Chunk[] = [];
   #heads = new Int32Array(MIN_HEADS).fill(-1);
   /** The numbers of the next entry and of the oldest remaining one. */
@@ -91,7 +94,7 @@ export class SendWindow {
   constructor(options: SendWindowOptions) {
     this.#windowMs = options.windowMs;
     this.#maxBytes = options.maxBytes;
-    this.#seed = options.seed;
+    this.#drawSeed = options.seed;
   }
 
   get size(): number {
@@ -144,7 +147,7 @@ export class SendWindow {
           queueId: chunk.queueIds[i]!,
         };
         const delayHash = chunk.delayHashes?.[i] ?? NO_HASH;
-        if (delayHash !== NO_HASH) first.delayHash = delayHash;
+        if (delayHash !== NO_HASH) Object.assign(first, { delayHash, timeMs: chunk.times[i]! });
         return first;
       }
       const before = this.#numberOf(chunk.before[i]!);
@@ -226,6 +229,7 @@ export class SendWindow {
     own[3] = number >>> 24;
     for (let from = start, to = TOPIC_BYTES; from < end; from++, to++) own[to] = key[from]!;
     this.#keyEnd = length;
+    this.#seed ??= this.#drawSeed();
     let hash = this.#seed | 0;
     for (let i = 0; i < length; i++) {
       hash = Math.imul(hash ^ own[i]!, 0x5bd1e995);

@@ -10,6 +10,8 @@ type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'role' | 'sto
 type Visit = (bytes: Uint8Array, record: RecordView) => unknown;
 
 const FOLLOW_MS = 500;
+/** While nothing is de-duplicated, a slave looks this often whether a topic has begun to accept ids. */
+const IDLE_MS = 30_000;
 
 export class WindowFollower {
   readonly #context: Context;
@@ -22,19 +24,19 @@ export class WindowFollower {
   #readTo = 0;
   #truncations = 0;
 
-  constructor(context: Context, window: SendWindow, isSend: Visit, learn: Visit) {
+  constructor(context: Context, window: SendWindow, isSend: Visit, learn: Visit, isUsed: () => boolean) {
     this.#context = context;
     this.#window = window;
     this.#isSend = isSend;
     this.#learn = learn;
     const work = async (): Promise<void> => {
-      if (context.role.isSlave) await this.catchUp();
+      if (context.role.isSlave && isUsed()) await this.catchUp();
     };
     this.#rounds = new Rounds({
       ...context,
       failure: 'send de-duplication cannot read the log',
       work,
-      pauseMs: () => FOLLOW_MS,
+      pauseMs: () => (isUsed() ? FOLLOW_MS : IDLE_MS),
     });
   }
 

@@ -13,7 +13,7 @@ import { DueUnits } from './due-units.ts';
 import { type Fetched, RecordFetch } from './record-fetch.ts';
 import type { SlotDependencies } from './slot-delivery.ts';
 import type { SlotSchedule } from './slot-schedule.ts';
-import { DROPPED, RETRY } from './timer-delivery.ts';
+import { DROPPED, isPurged, RETRY } from './timer-delivery.ts';
 import { countOf, TimerRecord } from './timer-record.ts';
 import type { WaitingRecords } from './waiting-records.ts';
 
@@ -64,6 +64,28 @@ export class TimerCopying {
       bytes += size;
       return bytes <= maxBytes;
     });
+    return bytes > maxBytes && state.purges.table.size > 0 ? await this.#unpurgedBytes(end, maxBytes) : bytes;
+  }
+
+  /** A purged message gets no copy, but only its record shows that it is purged. */
+  async #unpurgedBytes(end: number, maxBytes: number): Promise<number> {
+    const { state } = this.#deps;
+    const fetch = new RecordFetch(state.store, state.clock);
+    const slice = new TimeSlice(state.clock);
+    const message = new TimerRecord();
+    let bytes = 0;
+    for (const places of batchesOf(await this.#stretchesBefore(end))) {
+      const units = new DueUnits();
+      for (const { offset, size } of places) units.pushRow(offset, size);
+      for (let from = 0; from < places.length;) {
+        const fetched = await fetch.read(units, from);
+        for (let k = 0; k < fetched.length; k++, from++) {
+          if (fetched.open(k, message) !== undefined || !isPurged(state, message)) bytes += places[from]!.size;
+        }
+        if (bytes > maxBytes) return bytes;
+        if (slice.step(fetched.length)) await slice.next();
+      }
+    }
     return bytes;
   }
 
@@ -165,7 +187,8 @@ export class TimerCopying {
       counts.push(['', 0]);
       return DROPPED;
     }
-    const isDeleted = !message.isCancellation && isOfDeletedTopic(state.store, realTopic.name, offset);
+    const isDeleted =
+      isPurged(state, message) || (!message.isCancellation && isOfDeletedTopic(state.store, realTopic.name, offset));
     const keepsRow = isRow && !isDeleted && properties.bytes() + LABEL_BYTES <= maxPropertiesBytes(state.store);
     counts.push([realTopic.name, keepsRow ? 0 : countOf(message)]);
     return delivery.deliver(message, keepsRow ? undefined : String(state.writeMs), true);

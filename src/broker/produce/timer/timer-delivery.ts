@@ -8,6 +8,7 @@ import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../.
 import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { maxPropertiesBytes } from '../../base/internal-put.ts';
 import { prepareTopic, readableQueue } from '../../state/topic/destination.ts';
+import { originOfTarget } from '../../state/unconsumed/purges.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -91,6 +92,7 @@ export class TimerDelivery {
       );
       return DROPPED;
     }
+    if (isPurged(state, message)) return DROPPED;
     if (!roll) {
       if (!realTopic.isGood || !hasQueue(message)) {
         const queue = message.properties.get(REAL_QID) ?? '';
@@ -237,4 +239,13 @@ function hasQueue({ properties }: TimerRecord): boolean {
   if (end - start > QUEUE_DIGITS) return false;
   for (let at = start; at < end; at++) if (bytes[at]! < 0x30 || bytes[at]! > 0x39) return false;
   return true;
+}
+
+export function isPurged(
+  { purges }: TimerState,
+  { isCancellation, properties, realTopic, record }: TimerRecord,
+): boolean {
+  if (purges.table.size === 0 || isCancellation) return false;
+  const [group, named] = [properties.get(PropertyBytes.ORIGIN_GROUP), properties.get(PropertyBytes.RETRY_TOPIC)];
+  return purges.dropsFor(originOfTarget(realTopic.name, group, named), record);
 }

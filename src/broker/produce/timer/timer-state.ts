@@ -24,6 +24,7 @@ import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
+import type { Purges } from '../../state/unconsumed/purges.ts';
 import type { CopyMark } from './copy-mark.ts';
 import { Timeline } from './timeline.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
@@ -33,6 +34,7 @@ import type { TimerStatistics } from './timer-statistics.ts';
 export interface TimerDependencies extends PutDependencies {
   readonly stats: BrokerStats;
   readonly topics: TopicConfigManager;
+  readonly purges: Purges;
 }
 
 /**
@@ -53,6 +55,7 @@ export class TimerState {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
+  readonly purges: Purges;
   readonly stats: BrokerStats;
   readonly topics: TopicConfigManager;
   readonly clock: Clock;
@@ -117,7 +120,7 @@ export class TimerState {
 
   constructor(
     { clock, logger, findings, failStop, recordEvent }: Reporters & { readonly clock: Clock },
-    { config, stats, store, storeHost, topics }: TimerDependencies,
+    { config, purges, stats, store, storeHost, topics }: TimerDependencies,
     { metrics, statistics, log, copyMark }: LastingParts,
     recovered: RecoveredTimer,
     queueMax: number,
@@ -126,6 +129,7 @@ export class TimerState {
     this.config = config;
     this.store = store;
     this.storeHost = storeHost;
+    this.purges = purges;
     this.stats = stats;
     this.topics = topics;
     this.clock = clock;

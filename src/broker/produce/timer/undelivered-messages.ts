@@ -10,6 +10,7 @@ import { type DueUnits, dueUnits } from './due-units.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { pagesOfRows } from './row-rolling.ts';
 import type { SlotDependencies } from './slot-delivery.ts';
+import { isPurged } from './timer-delivery.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -23,7 +24,7 @@ export interface TopicChoice {
 /**
  * Yields first the messages in the wheel, roughly by due time, then the messages in RocksDB, and finally the messages
  * that the timer has not read yet. A message may be yielded twice, and a message that is delivered meanwhile may be
- * missing. Cancellations are included. A batch is valid only until the next batch is requested.
+ * missing. Cancellations are included, and purged messages are not. A batch is valid only until the next batch is requested.
  * @throws GantryError IO if a message can't be read now, or the timer stops
  */
 export async function* undeliveredMessages({ queue, state }: SlotDependencies, topics: TopicChoice): Batches {
@@ -36,6 +37,7 @@ export async function* undeliveredMessages({ queue, state }: SlotDependencies, t
   const isPending = (message: StoredMessage): boolean =>
     topics.has(message.properties.get(PropertyName.REAL_TOPIC) ?? '') &&
     message.physicalOffset >= state.copyMark.below &&
+    !state.purges.drops(message) &&
     !queue.wasHandled(message.queueOffset, dueOf(message));
   // The unread part of the timer's queue is read last, so that it includes the long-delayed messages that the timer has
   // stored again in the meantime.
@@ -139,7 +141,8 @@ async function* messagesAt(state: TimerState, places: AsyncIterable<DueUnits>, t
         if (missing?.isLater) {
           throw new GantryError('IO', `offset ${units.offsets[from]} of the log: ${missing.reason}`);
         }
-        if (!missing && topics.has(message.realTopic.name)) found.push(toMessage(message.bytes, message.record));
+        if (missing || !topics.has(message.realTopic.name) || isPurged(state, message)) continue;
+        found.push(toMessage(message.bytes, message.record));
       }
       if (found.length > 0) yield found;
       else if (slice.step()) await slice.next();

@@ -3,7 +3,7 @@
 // by comparing objects, or by the table's `version`.
 
 import { sameEntries } from '../../../common/index.ts';
-import { Perm, permText, TopicSysFlag } from '../../../protocol/index.ts';
+import { DEDUPLICATION_ATTRIBUTE, Perm, parseIdBrokers, permText, TopicSysFlag } from '../../../protocol/index.ts';
 
 export { Perm, TopicSysFlag };
 
@@ -65,6 +65,8 @@ export class TopicConfig {
    * CleanupPolicyUtils#isCompaction.
    */
   readonly isCompacted: boolean;
+  /** The brokers that share the topic's deduplication ids, or undefined if it accepts none. */
+  readonly idBrokers: readonly string[] | undefined;
 
   constructor(topicName: string, fields: TopicConfigFields = {}) {
     this.topicName = topicName;
@@ -77,6 +79,7 @@ export class TopicConfig {
     this.attributes = fields.attributes ?? NO_ATTRIBUTES;
     this.isBatchQueue = this.attributes.get('queue.type') === 'BatchCQ';
     this.isCompacted = this.attributes.get('cleanup.policy') === 'COMPACTION';
+    this.idBrokers = parseIdBrokers(this.attributes.get(DEDUPLICATION_ATTRIBUTE));
   }
 
   with(fields: TopicConfigFields): TopicConfig {

@@ -4,9 +4,9 @@
 import { normalTopicOf } from '../../../message/index.ts';
 import {
   BUILT_IN_GROUP,
-  COPIED_MARK,
   DLQ_GROUP_TOPIC_PREFIX,
   groupOfOwner,
+  HIDING_MARKS,
   isDeadLetterTopic,
   isInternalTopic,
   isLightQueue,
@@ -44,13 +44,19 @@ export class UnreadHolds {
     deps.store.watchLog({ topicDeleted: (topic) => deps.offsets.removeOfGroups(topic, MARKS) });
   }
 
-  /** Hides the messages that have a newer copy, from now on. Call this once, when the offsets are loaded. */
-  hideOriginals(): void {
+  /** Hides the messages that are purged or have a newer copy, from now on. Call this once, when the offsets are loaded. */
+  hideMarked(): void {
     const { offsets, store } = this.#deps;
-    const hide = ({ committed, group, removed, topic }: GroupOffsets): void => {
-      if (group === COPIED_MARK) store.older.hideBefore(topic, removed ? undefined : committed);
+    const hide = ({ group, topic }: GroupOffsets): void => {
+      if (!HIDING_MARKS.includes(group)) return;
+      const ends = new Map<number, number>();
+      for (const mark of HIDING_MARKS) {
+        for (const [id, end] of offsets.find(mark, topic)?.committed ?? [])
+          ends.set(id, Math.max(end, ends.get(id) ?? 0));
+      }
+      store.older.hideBefore(topic, ends.size === 0 ? undefined : ends);
     };
-    for (const marks of offsets.entries(COPIED_MARK)) hide(marks);
+    for (const mark of HIDING_MARKS) for (const marks of offsets.entries(mark)) hide(marks);
     offsets.whenChanged(hide);
   }
 
@@ -77,7 +83,7 @@ export class UnreadHolds {
     return Math.max(this.#deps.store.minOffsetInQueue(topic, queueId), this.markOf(topic, queueId));
   }
 
-  /** Returns the higher of a queue's marks, or -1. */
+  /** Returns the highest of a queue's marks, or -1. */
   markOf(topic: string, queueId: number): number {
     return Math.max(...MARKS.map((mark) => this.#deps.offsets.query(mark, topic, queueId)));
   }

@@ -17,9 +17,9 @@ import {
 } from '../../../common/index.ts';
 import {
   BUILT_IN_GROUP,
-  COPIED_MARK,
   DLQ_GROUP_TOPIC_PREFIX,
   dlqTopic,
+  HIDING_MARKS,
   isDeadLetterTopic,
   isInternalTopic,
   isRetryTopic,
@@ -103,10 +103,11 @@ export class UnreadRemoved implements RetentionFloor {
    */
   note(removal: Removal): void {
     const { offsets } = this.#deps;
-    // A message that is hidden because it has a copy is not lost with its file.
+    // A message that is purged or has a copy is not lost with its file.
     const moves = removal.moves.map((move) => {
-      const copiedTo = Math.min(move.to, offsets.query(COPIED_MARK, move.topic, move.queueId));
-      return copiedTo > move.from ? { ...move, from: copiedTo } : move;
+      const marks = HIDING_MARKS.map((mark) => offsets.query(mark, move.topic, move.queueId));
+      const hiddenTo = Math.min(move.to, Math.max(...marks));
+      return hiddenTo > move.from ? { ...move, from: hiddenTo } : move;
     });
     this.#counting.run(this.#note({ ...removal, moves }));
   }

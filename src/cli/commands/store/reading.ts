@@ -6,7 +6,7 @@ import { countOption, storeCommand, withMessageOutput, withSelection, withSettin
 
 export function addReading(parent: Command): void {
   storeCommand(parent, 'inspect', 'Show files, watermarks, topics and groups.', {
-    notes: 'It reads only the ends of files. The broker may be running.',
+    notes: 'It reads the queues, but only the ends of the log. The broker may be running.',
     failsIf: 'it is no store, or a problem was seen',
     examples: ['gantry store inspect ~/store', 'gantry store inspect ~/store --topic orders'],
   })
@@ -90,7 +90,7 @@ While a broker runs, what it is just writing may look corrupt.`,
 
   storeCommand(parent, 'export', 'Copy messages to JSON lines or into a new store.', {
     notes: `Deleted topics and the broker's internal ones are left out, unless --topic names one.
-So are messages that still wait for their time or their commit, and consumer offsets.`,
+So are purged messages, messages that still wait for their time or their commit, and consumer offsets.`,
     failsIf: 'something that had to be read is corrupt',
     examples: [
       'gantry store export ~/store -t orders --since 1d --to orders.jsonl',

@@ -10,6 +10,7 @@ import { TIMER_TOPIC } from '../../../../protocol/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
 import { encodeRow, ROWS } from '../../../../store/tables/index.ts';
 import type { Adoption } from '../../../base/config-manager.ts';
+import type { EntryTable } from '../../../base/entry-table.ts';
 import { forEachInTurns } from '../../../base/in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject, readText } from '../../../base/json-fields.ts';
 import type { QueueLevelConsumerManager } from '../../../consume/pending/queue-level-consumer-manager.ts';
@@ -19,6 +20,7 @@ import { checkpointOfProgress } from '../../../produce/timer/peer-progress.ts';
 import type { TimerMessageService } from '../../../produce/timer/timer-message-service.ts';
 import { type ConsumerOffsetManager, namesOf } from '../../../state/offset/consumer-offset-manager.ts';
 import type { DrainMark } from '../../../state/topic/drain-mark.ts';
+import type { Purges } from '../../../state/unconsumed/purges.ts';
 import { TABLE_TIMEOUT_MS } from '../role/peer-broker.ts';
 import { adoptEntries, type KeyedTable, LOSSES, type Part, type StateKind, setEntry, wholePart } from './kind.ts';
 import { tableFile, tableKind } from './registry.ts';
@@ -33,6 +35,7 @@ export interface ProgressDependencies {
   readonly timer: TimerMessageService;
   readonly pop: { readonly rows: PopRows | undefined };
   readonly drain: DrainMark;
+  readonly purges: Purges;
 }
 
 export function progressKinds(deps: ProgressDependencies): StateKind[] {
@@ -43,6 +46,7 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
   });
   return [
     timerCopyKind(deps),
+    purgeKind(deps),
     timerKind(deps),
     delayKind(deps),
     ...(pop.rows === undefined ? [] : [popRowKind(clock, pop.rows)]),
@@ -159,14 +163,26 @@ function timerCopyKind({ peerClock: clock, timer: { copyMark } }: ProgressDepend
   return {
     ...tableKind(clock, 'timerCopies', 'copies of timed messages', table),
     needsLog: true,
-    entries: {
-      keys: () => table.keys(),
-      entry: (key) => table.entry(key),
-      // A routine change stays out of the journal, where 0.11.0 would report an unknown kind.
-      whenChanged: (listener) => table.whenChanged((key) => listener(key, true)),
-    },
+    entries: outsideJournal(table),
     advance: ({ entries, keys }) =>
       forEachInTurns(clock, keys, (key) => copyMark.adoptIfFurther(readObject(entries, key))),
+  };
+}
+
+function purgeKind({ peerClock: clock, purges: { table } }: ProgressDependencies): StateKind {
+  return {
+    ...tableKind(clock, 'purges', 'purges of topics', table),
+    needsLog: true,
+    entries: outsideJournal(table),
+  };
+}
+
+/** Reports each change as routine. So it stays out of the journal, where 0.11.0 would report an unknown kind. */
+function outsideJournal(table: EntryTable): NonNullable<StateKind['entries']> {
+  return {
+    keys: () => table.keys(),
+    entry: (key) => table.entry(key),
+    whenChanged: (listener) => table.whenChanged((key) => listener(key, true)),
   };
 }
 

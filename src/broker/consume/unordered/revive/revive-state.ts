@@ -3,6 +3,7 @@
 
 import { type NewEvent, RateLimitedWarning, recordDiscarded } from '../../../../common/index.ts';
 import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
+import { PURGED_MARK } from '../../../../protocol/index.ts';
 import { isForeign, nameOf } from '../dropped-pops.ts';
 import { EarlierRetries } from './earlier-retries.ts';
 import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
@@ -63,11 +64,13 @@ export class ReviveState {
   }
 
   /**
-   * Logs that popped messages no longer exist. That is a loss, unless they were deleted with their topic, which has been
+   * Logs that popped messages no longer exist. That is a loss, unless they were purged, or deleted with their topic, which has been
    * created again since. A message below the start of its queue may have expired instead, so it always counts as lost.
    */
   logGone(ck: PopCheckPoint, offsets: readonly number[]): void {
     const { offsets: table, store } = this.deps;
+    const purgedTo = isForeign(this.deps, ck) ? -1 : table.query(PURGED_MARK, ck.topic, ck.queueId);
+    if (offsets.every((offset) => offset < purgedTo)) return this.#log(`${nameOf(ck, offsets)} were purged`);
     const isOfDeletedTopic =
       !isForeign(this.deps, ck) &&
       table.starts.isBeforeFirstPop(ck, store.deletedBelow(ck.topic)) &&
