@@ -1,8 +1,6 @@
 // Says which broker is responsible for a deduplication id. A broker knows only its own messages, so all sends of an id
 // must reach the same one. The topic names the candidates, because a route lacks a broker while that is away.
 
-import { crc32 } from '../common/index.ts';
-
 /** A topic accepts deduplication ids only if it has this attribute. Its value names the brokers that share the ids. */
 export const DEDUPLICATION_ATTRIBUTE = 'gantry.deduplication';
 /** A comma would end the attribute. */
@@ -28,19 +26,20 @@ export function parseIdBrokers(text: string | undefined): string[] | undefined {
 
 /** This is rendezvous hashing: a further broker takes over its share of the ids, and moves no others. */
 export function brokerOfId(brokerNames: Iterable<string>, id: string): string {
-  const ofId = crc32(Buffer.from(id));
   let chosen = '';
   let highest = -1;
   for (const name of brokerNames) {
-    const weight = mixed(ofId ^ mixed(crc32(Buffer.from(name))));
+    const weight = hashOf(`${name} ${id}`);
     if (weight > highest || (weight === highest && name < chosen)) [chosen, highest] = [name, weight];
   }
   return chosen;
 }
 
-/** The last step of MurmurHash3. A CRC alone is linear, and would give some brokers far more ids than others. */
-function mixed(value: number): number {
-  const first = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
-  const second = Math.imul(first ^ (first >>> 13), 0xc2b2ae35);
-  return (second ^ (second >>> 16)) >>> 0;
+/** Every client and broker must compute the same, so it must never change. It is FNV-1a, with MurmurHash3's last step. */
+function hashOf(text: string): number {
+  let hash = 0x811c9dc5;
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
+  return (hash ^ (hash >>> 16)) >>> 0;
 }

@@ -64,7 +64,7 @@ const REQUESTS = new Map([
     CONSUME_MESSAGE_DIRECTLY GANTRY_DEAD_LETTER_MESSAGE GANTRY_CANCEL_MESSAGE GANTRY_CHANGE_JOBS GANTRY_UNSUBSCRIBE
     HEART_BEAT LOCK_BATCH_MQ UNLOCK_BATCH_MQ LITE_SUBSCRIPTION_CTL SET_MESSAGE_REQUEST_MODE
     UPDATE_AND_GET_GROUP_FORBIDDEN UPDATE_AND_CREATE_TOPIC UPDATE_AND_CREATE_TOPIC_LIST DELETE_TOPIC_IN_BROKER
-    DELETE_TOPIC_IN_BROKER_LIST`,
+    DELETE_TOPIC_IN_BROKER_LIST GANTRY_SEND_ONCE GANTRY_PURGE_TOPIC`,
   ),
   // These need a right that reaches every topic on purpose: Create or Delete on a group, or Update on the cluster.
   ...entries(
@@ -95,7 +95,7 @@ const REQUESTS = new Map([
     GET_ALL_MESSAGE_REQUEST_MODE GET_BROKER_HA_STATUS GET_BROKER_EPOCH_CACHE GET_COLD_DATA_FLOW_CTR_INFO AUTH_GET_USER
     AUTH_LIST_USER AUTH_GET_ACL AUTH_LIST_ACL GANTRY_GET_EVENTS GANTRY_GET_REPLAY_TARGET GET_BROKER_LITE_INFO
     GET_PARENT_TOPIC_INFO GET_LITE_TOPIC_INFO GET_LITE_CLIENT_INFO GET_LITE_GROUP_INFO GANTRY_GET_QUOTAS
-    GANTRY_PREVIEW_RESET GANTRY_GET_DRAIN GANTRY_GET_HANDOVER`,
+    GANTRY_PREVIEW_RESET GANTRY_PREVIEW_PURGE GANTRY_GET_DRAIN GANTRY_GET_HANDOVER`,
   ),
 ]);
 /** Name servers, controllers and clients answer these kinds of requests. */
@@ -225,7 +225,7 @@ function headerFor(name: string, { group, record, topic }: Aim): ExtFields {
   };
   const reading = { maxMsgNums: 32, maxNum: 32, count: 32, sysFlag: 4, subscription: '*', index: queueOffset };
   const times = { invisibleTime: 60_000, pollTime: 0, beginTimestamp: 0, endTimestamp: 2 ** 50, initMode: 0 };
-  if (name.startsWith('SEND_')) return { ...sendHeaderFor(topic), ...(name.endsWith('_MESSAGE') && { topic }) };
+  if (/^(GANTRY_)?SEND_/.test(name)) return { ...sendHeaderFor(topic), ...(name.endsWith('_MESSAGE') && { topic }) };
   if (name === 'GANTRY_LIST_JOBS' || name === 'GANTRY_CHANGE_JOBS')
     return { group, topic, count: 32, action: 'dead-letter' };
   if (name === 'CLONE_GROUP_OFFSET') return { srcGroup: 'due', destGroup: group, topic, offline: true };
@@ -258,6 +258,8 @@ function bodyFor({ group, record, topic }: Aim): object {
     groupName: group,
     clientID: 'support',
     mqSet: [queue],
+    beforeMs: 0,
+    queues: [],
     topicList: [topic],
     groupNameList: [group],
     topicConfigList: [{ topicName: topic }],

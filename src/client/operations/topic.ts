@@ -8,7 +8,7 @@ import { keyRisks, writableIn } from './key-moves.ts';
 import type { Scope } from './masters.ts';
 import { previewReset } from './reset.ts';
 import { keepRisks } from './retention.ts';
-import { attributeChange, type Holder, type Plan, readStarts, withInherited } from './stored.ts';
+import { attributesOf, attributeChange, type Holder, type Plan, readStarts, withInherited } from './stored.ts';
 
 export interface DesiredTopic {
   /** A field that is missing or undefined stays as it is. */
@@ -71,7 +71,8 @@ export async function planTopic(
 }
 
 /**
- * Returns the brokers that take a topic's sends after a change, as the value of `gantry.deduplication`.
+ * Returns the brokers that take a topic's sends after a change, as the value of `gantry.deduplication`. A topic that has
+ * a value keeps it, because a program may create its topics at each start, and a new value moves ids.
  * @throws GantryError CONFIG_VALUE if some broker would keep another value, and so claim ids that are not its own.
  */
 function idBrokersOf(
@@ -81,8 +82,12 @@ function idBrokersOf(
   all: readonly Holder[],
   { fields }: DesiredTopic,
 ): string {
+  const [present] = all.flatMap(({ before }) => attributesOf(before).get(DEDUPLICATION_ATTRIBUTE) ?? []);
+  if (present !== undefined) return present;
   const unchanged = all.filter(({ address, before }) => before && !takers.some((one) => one.address === address));
   const missing = [...leftOut, ...unchanged.map(({ brokerName }) => brokerName)];
+  // A broker that no name server knows has only its address.
+  missing.push(...takers.filter(({ cluster }) => cluster === '').map(({ address }) => `the name of ${address}`));
   if (missing.length > 0) {
     const text = `deduplication must be turned on for all brokers of ${topic} at once, and this leaves out ${missing.join(', ')}`;
     throw new GantryError('CONFIG_VALUE', text);

@@ -60,7 +60,7 @@ export class IdRouting {
     throw new GantryError(
       'NO_ROUTE',
       `this deduplication id belongs to ${chosen}, which takes no messages of ${topic} now. If it has left for good, ` +
-        `run "gantry topics set ${shellWord(topic)} --deduplication true"`,
+        `run "gantry topics set ${shellWord(topic)}" with "--deduplication false", and then with "--deduplication true"`,
     );
   }
 }

@@ -52,6 +52,7 @@ import {
   drawActingMaster,
   drawDiskTroubles,
   drawKvStore,
+  drawLateFeatures,
   drawSetUp,
   drawTinyLimits,
   drawVariants,
@@ -99,7 +100,7 @@ function drawOptions(setUp: SetUp, random: Random): SetUp {
 /** What is added here must be drawn last, so that a seed keeps the rest of its set-up. */
 function drawHistory(mode: Mode, random: Random): SetUp {
   const setUp = drawKvStore(drawOptions(drawSetUp(mode, random), random), random);
-  return drawDiskTroubles(drawActingMaster(setUp, random), random);
+  return drawLateFeatures(drawDiskTroubles(drawActingMaster(setUp, random), random), random);
 }
 
 /** Without a mode, the seed chooses one. @throws if the group differs from the model, or does not recover. */

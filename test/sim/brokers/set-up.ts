@@ -40,7 +40,9 @@ const FEATURE_NAMES = [
   'quotas',
   'proxy',
 ] as const;
-export type FeatureName = (typeof FEATURE_NAMES)[number];
+/** These are drawn after the rest of a set-up. */
+const LATE_FEATURE_NAMES = ['purges', 'deduplication ids'] as const;
+export type FeatureName = (typeof FEATURE_NAMES | typeof LATE_FEATURE_NAMES)[number];
 
 export const BROKER_NAME = 'broker-a';
 export const ADDED_NAME = 'broker-b';
@@ -302,4 +304,10 @@ export function drawActingMaster(setUp: SetUp, random: Random): SetUp {
 /** Leaves out the set-ups in which retries move to a second master, where the model of the jobs does not look. */
 export function drawDiskTroubles(setUp: SetUp, random: Random): SetUp {
   return { ...setUp, hasDiskTroubles: !setUp.hasActingMaster && random.int(3) === 0 };
+}
+
+/** An acting master hands delayed messages to a second master, where the model of purges does not look. */
+export function drawLateFeatures(setUp: SetUp, random: Random): SetUp {
+  const drawn = LATE_FEATURE_NAMES.filter(() => random.int(5) === 0 && !setUp.hasActingMaster);
+  return { ...setUp, features: [...setUp.features, ...drawn] };
 }

@@ -13,6 +13,8 @@
 //   stands, whatever the producer says later.
 // - compacted topics: each key has its newest value.
 // - `BatchCQ` topics: each message of an acknowledged batch stays at its offset.
+// - purges: a purged message never comes back, and a delayed one that a purge has dropped never arrives. All others stay.
+// - deduplication ids: an id is stored once within the window, and each repeat is told the first message's id.
 // - queue locks: until a lock expires, only its owner gets it. A released lock does not come back.
 // - a Java tier: each message in it can be read at its offset.
 // - pops: a message comes until it is acknowledged, and not while it is invisible. An ordered pop holds its queue. In
@@ -56,6 +58,7 @@ import type { Timeline } from '../timeline.ts';
 import { Batches } from './batches.ts';
 import { Compacted } from './compacted.ts';
 import { DeadLetters } from './dead-letters.ts';
+import { DeduplicationIds } from './deduplication-ids.ts';
 import { Deliveries } from './deliveries.ts';
 import { type Application, type Feature, type FeatureContext, isAtRisk } from './feature.ts';
 import { JavaTier } from './java-tier.ts';
@@ -64,6 +67,7 @@ import { KvSwitch } from './kv-switch.ts';
 import { OrderedPops, Pops } from './pops.ts';
 import { Progress } from './progress.ts';
 import { Proxied } from './proxied.ts';
+import { Purges } from './purges.ts';
 import { QueueLocks } from './queue-locks.ts';
 import { Queues } from './queues.ts';
 import { Quotas } from './quotas.ts';
@@ -127,6 +131,8 @@ export class Model implements FeatureContext {
       batches: [new Batches(this)],
       'queue locks': [new QueueLocks(this)],
       quotas: [new Quotas(this)],
+      purges: [new Purges(this)],
+      'deduplication ids': [new DeduplicationIds(this)],
       proxy: this.setUp.features.includes('proxy') ? [new Proxied(this, cluster, around)] : [],
     };
     const drawn = this.setUp.features.flatMap((name) => features[name]);
