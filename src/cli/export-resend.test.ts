@@ -62,7 +62,9 @@ test('a bad line sends nothing, and an interrupted resend goes on at the line th
   const command = new Run(['produce', 'copy', '--messages', '--timeout', '30s'], env);
   command.child.stdin.end(input.join(''));
   // The broker runs in this process, so it answers no further send before the signal is on its way.
-  const stop = mq.broker.internals.store.onProgress(() => {
+  const { store } = mq.broker.internals;
+  const stop = store.onProgress(() => {
+    if (store.maxOffsetInQueue('copy', 0, false) === 0) return;
     stop();
     command.child.kill('SIGINT');
   });

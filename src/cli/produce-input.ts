@@ -6,7 +6,7 @@ import { ENCODING_BYTES, textEncoding } from '../common/index.ts';
 import { CommandFailure, inputLines } from '../server/terminal/index.ts';
 
 /** The producer's default maxMessageSize. */
-export const MAX_BODY_BYTES = 4_194_304;
+export const MAX_LINE_BYTES = 4_194_304;
 /** Matches a line that opens a JSON object or array and cannot end it, such as `{`, `[{` or `{"id": 17,`. */
 const OPENS_JSON = /^\s*[{[][\s{[]*(".*[{[,]\s*)?$/;
 const SNIFFED_BYTES = 8192;
@@ -25,7 +25,7 @@ export async function* bodyLines(isForced: boolean): AsyncGenerator<{ line: numb
   let [line, empty] = [0, 0];
   let isForeign = false;
   try {
-    for await (const body of inputLines(isForced ? process.stdin : unlessBinary(process.stdin), MAX_BODY_BYTES)) {
+    for await (const body of inputLines(isForced ? process.stdin : unlessBinary(process.stdin), MAX_LINE_BYTES)) {
       line++;
       if (body.length === 0) {
         empty++;
@@ -83,7 +83,7 @@ export async function fileBody(path: string): Promise<Buffer> {
   for await (const chunk of path === '-' ? process.stdin : createReadStream(path)) {
     chunks.push(chunk);
     length += chunk.length;
-    if (length > MAX_BODY_BYTES) throw new CommandFailure(`the body is too long, maxMessageSize is ${MAX_BODY_BYTES}`);
+    if (length > MAX_LINE_BYTES) throw new CommandFailure(`the body is too long, maxMessageSize is ${MAX_LINE_BYTES}`);
   }
   return Buffer.concat(chunks);
 }

@@ -13,7 +13,7 @@ import { bytesText, errorText, GantryError } from '../common/index.ts';
 import { isSystemProperty, PropertyName, type StoredMessage, unpacked } from '../message/index.ts';
 import { MAX_LINE_CHARS, messageFromJson } from '../offline/index.ts';
 import { CommandFailure, inputLines, Progress } from '../server/terminal/index.ts';
-import { MAX_BODY_BYTES } from './produce-input.ts';
+import { MAX_LINE_BYTES } from './produce-input.ts';
 
 export interface ResentMessage {
   readonly line: number;
@@ -24,7 +24,7 @@ export interface ResentMessage {
 
 /** The id only has to be as long as a real one. */
 const SOME_ID = '0'.repeat(32);
-const UNCOMPRESSED = { maxMessageSize: MAX_BODY_BYTES, compressOverBytes: Number.POSITIVE_INFINITY };
+const UNCOMPRESSED = { maxMessageSize: MAX_LINE_BYTES, compressOverBytes: Number.POSITIVE_INFINITY };
 const STDIN = 0;
 
 export class ResentMessages implements AsyncDisposable {

@@ -18,7 +18,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   'client: bytes of a decompressed body': 'client/message/compression MAX_INFLATED_BYTES',
   'client: ms of a retry delay': 'client/message/handler-errors MAX_RETRY_DELAY_MS',
   'commands: bytes of a password file': 'server/terminal/password MAX_FILE_BYTES',
-  'commands: bytes of a produced line': 'cli/produce MAX_LINE_BYTES',
+  'commands: bytes of a produced line': 'cli/produce-input MAX_LINE_BYTES',
   'commands: length of an imported line': 'offline/message-sources MAX_LINE_CHARS',
   'commands: ms of a hold in a handover': 'broker/cluster/replication/handover/take-over MAX_STEP_MS',
   'commands: ms of the grace of a drain': 'broker/operate/drain/drain-requests MAX_GRACE_MS',

@@ -8,7 +8,7 @@ import { keyRisks, writableIn } from './key-moves.ts';
 import type { Scope } from './masters.ts';
 import { previewReset } from './reset.ts';
 import { keepRisks } from './retention.ts';
-import { attributesOf, attributeChange, type Holder, type Plan, readStarts, withInherited } from './stored.ts';
+import { attributeChange, attributesOf, type Holder, type Plan, readStarts, withInherited } from './stored.ts';
 
 export interface DesiredTopic {
   /** A field that is missing or undefined stays as it is. */

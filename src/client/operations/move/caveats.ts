@@ -1,9 +1,9 @@
 // Says what a move can't promise, and why a target would refuse clients.
 
 import { shellWord } from '../../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, DEDUPLICATION_ATTRIBUTE, Perm } from '../../../protocol/index.ts';
 import { checksUsers, isTrial } from '../../definitions/index.ts';
-import { type MoveRecord, writableIn } from '../../index.ts';
+import { attributesOf, type MoveRecord, writableIn } from '../../index.ts';
 import type { MoveBroker } from './brokers.ts';
 import { type Parties, usersOf } from './definitions.ts';
 
@@ -38,8 +38,11 @@ export function* obstaclesOf(parties: Parties, target: MoveBroker): Iterable<str
   }
 }
 
-export function* caveatsOf({ readers, sources }: Parties, target: MoveBroker): Iterable<string> {
+export function* caveatsOf({ readers, sources, topic }: Parties, target: MoveBroker): Iterable<string> {
   const to = target.brokerName;
+  if (sources.some(({ stored }) => attributesOf(stored.topics.get(topic)).has(DEDUPLICATION_ATTRIBUTE))) {
+    yield `The deduplication ids of ${topic} do not move. Sends with an id fail until its attribute ${DEDUPLICATION_ATTRIBUTE} names only brokers that take its messages.`;
+  }
   for (const { group, isBroadcasting } of readers) {
     if (isBroadcasting) {
       yield `${group} broadcasts. Its members keep their own offsets, so they are not waited for, and may skip the first messages on ${to}.`;
