@@ -373,8 +373,9 @@ export const UNKNOWN_TO_JAVA: typeof SOUND = {
   GANTRY_SUPER_USERS: namesrv(),
   GANTRY_DEAD_LETTER_MESSAGE: broker({ group: ['t', 'BadGone'], msgId: ['t', 'k'] }),
   GANTRY_CANCEL_MESSAGE: broker({ topic: TOPIC, msgId: ['t', 'k'] }),
-  GANTRY_SEND_ONCE: broker(SHORT_SEND, 'x'),
-  GANTRY_PREVIEW_PURGE: broker({ topic: TOPIC, beforeMs: ['l', '0'] }),
+  // It has the handler of SEND_MESSAGE_V2, whose forms cover the other fields and the body.
+  GANTRY_SEND_ONCE: broker({ b: TOPIC, e: QUEUE }),
+  GANTRY_PREVIEW_PURGE: broker({ topic: TOPIC }),
   GANTRY_PURGE_TOPIC: broker({ topic: TOPIC }, '{"beforeMs":0,"queues":[]}'),
   GANTRY_LIST_JOBS: broker({ group: ['t', 'BadGone'] }),
   GANTRY_CHANGE_JOBS: broker({ group: ['t', 'BadGone'], action: ['t', 'drop'] }),

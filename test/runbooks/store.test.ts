@@ -46,6 +46,7 @@ for (const command of [
   'gantry reset billing orders --to end --yes',
   'gantry groups delete billing',
   'gantry topics set orders --keep 24h',
+  'gantry topics purge orders --yes',
 ]) {
   followDiskFull(command);
 }

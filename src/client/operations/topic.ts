@@ -73,7 +73,7 @@ export async function planTopic(
 /**
  * Returns the brokers that take a topic's sends after a change, as the value of `gantry.deduplication`. A topic that has
  * a value keeps it, because a program may create its topics at each start, and a new value moves ids.
- * @throws GantryError CONFIG_VALUE if some broker would keep another value, and so claim ids that are not its own.
+ * @throws GantryError CONFIG_VALUE if some broker would keep another value, and so accept ids that are not its own.
  */
 function idBrokersOf(
   { leftOut }: Scope,

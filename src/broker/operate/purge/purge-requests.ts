@@ -92,9 +92,9 @@ async function purge(context: Context, topic: string, order: PurgeOrder, by: str
     .map(({ queueId, to }) => ({ queueId, from: store.minOffsetInQueue(topic, queueId), to }))
     .filter(({ from, to }) => from < to);
   for (const { queueId, to } of queues) purges.mark(topic, queueId, to);
-  // The cut comes before the survey, so that no purged record is copied behind `below` meanwhile.
-  const cut = { below: store.watermarks.wrote, storedMs: order.beforeMs, bornMs: Number.MIN_SAFE_INTEGER };
-  purges.cut(topic, cut);
+  // The bound comes before the survey, so that no purged record is copied behind `below` meanwhile.
+  const bound = { below: store.watermarks.wrote, storedMs: order.beforeMs, bornMs: Number.MIN_SAFE_INTEGER };
+  purges.addBound(topic, bound);
   const count = sumBy(ranges, ({ from, to }) => to - from);
   const text =
     `An operator has purged ${countOf(count, 'message')} of ${topic}, ` +
@@ -102,11 +102,11 @@ async function purge(context: Context, topic: string, order: PurgeOrder, by: str
   logger.warn(`${text} Requested by ${by}`);
   recordEvent({ kind: 'cancelled', text, topic, by, count, ranges });
 
-  purges.cut(topic, { ...cut, bornMs: (await surveyWaiting(context, topic, order)).bornMs });
+  purges.addBound(topic, { ...bound, bornMs: (await surveyWaiting(context, topic, order)).bornMs });
   const retriesLeft = await hideDueRetries(context, topic);
   await endPurgedJobs(context, topic);
   await purges.table.saved();
-  // The journal takes the marks to the replicas, but only the change feed takes the cut.
+  // The journal takes the marks to the replicas, but only the change feed takes the bound.
   if (!(await state.copiedToSlaves())) {
     refuse(
       ResponseCode.SYSTEM_ERROR,

@@ -11,7 +11,7 @@ async function filesOf(enabled: boolean): Promise<string[]> {
   const { context, fs } = broker;
   context.topics.load();
   const once = await SendDeduplication.open(context);
-  assert.equal(once !== undefined, enabled);
+  assert.equal(once.coversAll, enabled);
   const sender = new Sender(broker, once);
   for (let i = 0; i < 50; i++) {
     const properties =
@@ -19,7 +19,7 @@ async function filesOf(enabled: boolean): Promise<string[]> {
     const answer = await sender.send({ e: i % 2, g: 1, i: properties }, `body ${i}`);
     assert.equal(answer.code, 0);
   }
-  if (enabled) assert.equal(once!.size, 40);
+  assert.equal(once.size, enabled ? 40 : 0);
   await context.store.close();
   const folders = [
     'commitlog',

@@ -2,7 +2,7 @@
 //
 //   where the message is            what ends it
 //   in a queue                      the queue's PURGED_MARK, which hides it from every read (unread-holds.ts)
-//   in the timer, at a delay level  a cut in config/gantryPurges.json, by which it is dropped like the waiting message of a
+//   in the timer, at a delay level  a bound in config/gantryPurges.json, by which it is dropped like the waiting message of a
 //                                   deleted topic. So a purge needs no room for a cancellation of each
 
 import type { JsonObject } from '../../../common/index.ts';
@@ -18,7 +18,7 @@ import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts
  * A waiting record is purged if it lies before the physical offset `below`, and was stored before `storedMs` or born
  * before `bornMs`. The born time finds the later copies of an old message.
  */
-export type Cut = { readonly below: number; readonly storedMs: number; readonly bornMs: number };
+export type Bound = { readonly below: number; readonly storedMs: number; readonly bornMs: number };
 
 type Stamps = Pick<StoredMessage, 'bornTimestamp' | 'physicalOffset' | 'storeTimestamp'>;
 
@@ -28,7 +28,7 @@ export class Purges {
   readonly #store: MessageStore;
 
   constructor(files: ConfigDependencies, offsets: ConsumerOffsetManager, store: MessageStore) {
-    this.table = new EntryTable(files, 'gantryPurges.json', { check: cutsIn });
+    this.table = new EntryTable(files, 'gantryPurges.json', { check: boundsIn });
     this.#offsets = offsets;
     this.#store = store;
   }
@@ -49,13 +49,14 @@ export class Purges {
     this.#offsets.reportAsChange(PURGED_MARK, topic);
   }
 
-  /** Adds a cut, and forgets those that it includes or whose records have left the log. */
-  cut(topic: string, cut: Cut): void {
-    const earlier = cutsIn(this.table.entry(topic) ?? {}).filter(
+  /** Adds a bound, and forgets those that it includes or whose records have left the log. */
+  addBound(topic: string, bound: Bound): void {
+    const earlier = boundsIn(this.table.entry(topic) ?? {}).filter(
       ({ below, bornMs, storedMs }) =>
-        below > this.#store.older.minimum && (below > cut.below || storedMs > cut.storedMs || bornMs > cut.bornMs),
+        below > this.#store.older.minimum &&
+        (below > bound.below || storedMs > bound.storedMs || bornMs > bound.bornMs),
     );
-    this.table.set(topic, { cuts: [...earlier, cut] });
+    this.table.set(topic, { bounds: [...earlier, bound] });
   }
 
   /** Tells whether a stored message is purged, wherever it is. */
@@ -72,11 +73,11 @@ export class Purges {
   /** Works like `drops`, for a caller that knows the topic to which the message was sent. */
   dropsFor(topic: string, record: Stamps): boolean {
     const entry = this.table.entry(topic);
-    return entry !== undefined && cutsIn(entry).some((cut) => isBehind(cut, record));
+    return entry !== undefined && boundsIn(entry).some((bound) => isBehind(bound, record));
   }
 }
 
-export function isBehind({ below, bornMs, storedMs }: Cut, record: Stamps): boolean {
+export function isBehind({ below, bornMs, storedMs }: Bound, record: Stamps): boolean {
   return record.physicalOffset < below && (record.storeTimestamp < storedMs || record.bornTimestamp < bornMs);
 }
 
@@ -95,9 +96,9 @@ export function originOfTarget(target: string, group: string | undefined, named:
   return popped === target ? (named ?? target) : popped;
 }
 
-function cutsIn(entry: JsonObject): Cut[] {
-  return (readList(entry, 'cuts') ?? []).map((json) => {
-    const read = (name: keyof Cut): number => readInteger(json as JsonObject, name) ?? 0;
+function boundsIn(entry: JsonObject): Bound[] {
+  return (readList(entry, 'bounds') ?? []).map((json) => {
+    const read = (name: keyof Bound): number => readInteger(json as JsonObject, name) ?? 0;
     return { below: read('below'), storedMs: read('storedMs'), bornMs: read('bornMs') };
   });
 }
