@@ -160,15 +160,15 @@ test('a stop leaves no handle, whatever state the brokers are in', async () => {
   await assert.rejects(cluster.restart('broker-a-1'), /the test cluster is stopped/);
 });
 
-test('wrong arguments are refused by name, and settings that the cluster chooses get a warning', async (t) => {
+test('wrong arguments, and settings that the cluster chooses, are refused by name', async (t) => {
   for (const options of [{ brokers: 0 }, { brokers: 9 }, { replicas: 1.5 }, { replicas: 6 }, { topics: 7 }, null]) {
     await assert.rejects(startCluster(options as never), { code: 'CONFIG_VALUE', message: /options of startCluster/ });
   }
   await assert.rejects(startCluster({ replicas: 2, topics: ['no such name'] }), GantryError);
-  const logger = new CollectingLogger();
-  const cluster = await started(t, { logger, replica: 3, dir: 'x', config: { brokerName: 'mine' } } as never);
-  const warnings = JSON.stringify(logger.lines);
-  for (const hint of [/did you mean replicas/, /a disk in memory/, /named broker-a/]) assert.match(warnings, hint);
+  await assert.rejects(startCluster({ replica: 3 } as never), /did you mean replicas/);
+  await assert.rejects(startCluster({ dir: 'x' } as never), /a disk in memory/);
+  await assert.rejects(startCluster({ config: { brokerName: 'mine' } }), /named broker-a/);
+  const cluster = await started(t, {});
   assert.throws(() => cluster.pause('broker-c'), /member is "broker-c"; .* one of broker-a, broker-a-1/);
   await assert.rejects(cluster.kill('broker-a', 'gently' as never), /kind is "gently"/);
   assert.equal(cluster.master().state, 'running');

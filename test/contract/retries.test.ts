@@ -122,7 +122,7 @@ scenario('a long retry ends with its group', { mode: 'single' }, async (s) => {
   await s.time.sleep(1000);
   const runs = await shop.work('G', {}, () => {});
   await shop.passHours(3);
-  assert.ok(s.lines.some((line) => line.includes('because that topic was deleted since')));
+  assert.ok(s.lines.some((line) => /because its topic %RETRY%G\S* was deleted since/.test(line)));
   assert.ok(!runs.includes('a#1'));
 });
 

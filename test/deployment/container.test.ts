@@ -226,6 +226,6 @@ test('a generated file that newly names the default overrules the volume, and an
   assert.equal(await started('', 1), '72 from default');
   assert.equal(await started(line, 2), `72 from ${file} line 1`);
   assert.match(await started(line), /^2 from an earlier change.*with a warning$/);
-  assert.match(await started(''), /^2 from an earlier change.*json$/);
+  assert.equal(await started(''), '72 from default');
   assert.equal(await started(line), `72 from ${file} line 1`);
 });

@@ -47,11 +47,20 @@ function openedTypesOf(gantry: Package): Map<string, string> {
 function declarationOf(
   types: ReadonlyMap<string, string>,
   name: string,
-): { path: string; parameters: string[] } | undefined {
-  const head = new RegExp(`^export (?:declare )?(?:abstract )?(?:class|interface|type) ${name}\\b(?:<(.*?)>)?`, 'm');
+): { path: string; declared: string; parameters: string[] } | undefined {
+  // The bundler of declarations numbers a name that is also a global, such as EventListener.
+  const head = new RegExp(
+    `^export (?:declare )?(?:abstract )?(?:class|interface|type) (${name}(?:_\\d)?)\\b(?:<(.*?)>)?`,
+    'm',
+  );
   for (const [path, text] of types) {
     const found = head.exec(text);
-    if (found !== null) return { path: `./${path.replace(/\.d\.ts$/, '.js')}`, parameters: found[1]?.split(',') ?? [] };
+    if (found === null) continue;
+    return {
+      path: `./${path.replace(/\.d\.ts$/, '.js')}`,
+      declared: found[1]!,
+      parameters: found[2]?.split(',') ?? [],
+    };
   }
   return undefined;
 }
@@ -108,9 +117,10 @@ export function shownNames({ current, released }: Subject): Check[] {
     const claimsAbout = (types: ReadonlyMap<string, string>): Claim[] =>
       [...sections].flatMap(([name, section]) => {
         const entry = exports.find((one) => one.name === name)?.entry;
-        const from = entry ?? declarationOf(types, name)?.path ?? './nowhere.js';
+        const inner = entry === undefined ? declarationOf(types, name) : undefined;
+        const from = entry ?? inner?.path ?? './nowhere.js';
         const parameters = declarationOf(releasedTypes, name)?.parameters.map(() => 'any') ?? [];
-        const type = `import('${from}').${name}${parameters.length > 0 ? `<${parameters}>` : ''}`;
+        const type = `import('${from}').${inner?.declared ?? name}${parameters.length > 0 ? `<${parameters}>` : ''}`;
         const members = memberClaims(name, section, type, `typeof import('${from}').${name}`);
         return entry === undefined ? [{ id: `type ${name}`, code: `type $ = ${type};` }, ...members] : members;
       });

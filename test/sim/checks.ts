@@ -132,7 +132,8 @@ export async function checkKeys(world: StoreHost, store: MessageStore, model: Mo
       .map((record) => record.position)
       .filter((position) => !torn.has(position))
       .sort((a, b) => a - b);
-    assert.deepEqual(found, positions, `messages with key ${key} of ${topic}`);
+    const kept = positions.filter((position) => position >= model.deletedBelow(topic));
+    assert.deepEqual(found, kept, `messages with key ${key} of ${topic}`);
   }
 }
 

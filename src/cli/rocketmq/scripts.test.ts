@@ -61,11 +61,11 @@ test('the option for TLS reaches every kind of server', async () => {
 test('brokers in child processes enforce TLS too, and an ignored option is named', async () => {
   const ports = '--port 0 --namesrv-port 0 --proxy-port 0';
   const run = new Run(`start --brokers 2 --no-dashboard ${ports}`.split(' '), {
-    JAVA_OPT: `${ENFORCING} -Duser.home=x -Dtls.server.mod=x`,
+    JAVA_OPT: `${ENFORCING} -Duser.home=x -Dtls.colour=x`,
   });
   const [, namesrv, broker] = await run.until(/name server +(\S+).*broker-b at (\S+),/s);
   await run.until(/-Duser.home=x \(JAVA_OPT\) counts only under/);
-  await run.until(/-Dtls.server.mod \(JAVA_OPT\) is not a TLS setting/);
+  await run.until(/-Dtls.colour \(JAVA_OPT\) is not a TLS setting/);
   assert.match(
     await output(`config get tls.server.mode -b ${broker} -n ${namesrv}`, { GANTRY_TLS: 'insecure' }),
     /enforcing/,

@@ -11,6 +11,7 @@ import { ReceivedMessage, type SendResult } from '../message/message-types.ts';
 import { checkGroup, checkTopic } from '../message/validators.ts';
 import { AdminRequests } from '../operations/admin-requests.ts';
 import { replaySomeLetters } from '../operations/jobs.ts';
+import { brokersIn, servingBrokers } from '../operations/masters.ts';
 import { AdminClient } from './admin-client.ts';
 import { replayByClient } from './replay-by-client.ts';
 
@@ -64,13 +65,14 @@ export async function replayLetters(options: ReplayOptions, onCopy: CopyListener
   const admin = new AdminClient(clientOptionsIn(options));
   await admin.start();
   try {
-    return await new Replay(admin.instance, options, onCopy).run();
+    return await new Replay(admin, options, onCopy).run();
   } finally {
     await admin.close();
   }
 }
 
 class Replay {
+  readonly #admin: AdminClient;
   readonly #instance: ClientInstance;
   readonly #requests: AdminRequests;
   readonly #options: ReplayOptions;
@@ -78,7 +80,9 @@ class Replay {
   #sent = 0;
   #left: BrokerJobs['left'][number] | undefined;
 
-  constructor(instance: ClientInstance, options: ReplayOptions, onCopy: CopyListener | undefined) {
+  constructor(admin: AdminClient, options: ReplayOptions, onCopy: CopyListener | undefined) {
+    const { instance } = admin;
+    this.#admin = admin;
     this.#instance = instance;
     this.#requests = new AdminRequests((...request) => instance.invokeBroker(...request));
     this.#options = options;
@@ -125,9 +129,12 @@ class Replay {
     );
   }
 
-  /** A send would create a misspelt topic, and the letters would count as replayed. A trial broker has a route for any name. */
+  /**
+   * A send would create a misspelt topic, and the letters would count as replayed. The topic's route is not asked for,
+   * since that alone creates it on a trial broker.
+   */
   async #expectTopic(topic: string): Promise<void> {
-    for (const { address } of await this.#mastersOf(topic)) {
+    for (const { address } of servingBrokers(brokersIn(await this.#admin.clusterInfo()))) {
       if ((await this.#requests.topicConfig(address, topic)) !== undefined) return;
     }
     throw new GantryError('NO_ROUTE', `there is no topic ${topic}`);

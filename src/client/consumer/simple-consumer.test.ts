@@ -47,6 +47,7 @@ test('a pop asks any queue of the broker, with what it needs to know', async (t)
       bornTime: String(cluster.clock.now()),
       initMode: '0',
       expType: 'TAG',
+      gantryOrderOfGroup: 'true',
       exp: 'A || B',
       order: 'false',
       bname: 'a',

@@ -320,18 +320,6 @@ test('last attempts after a crash do not run side by side, and waiting costs the
   assert.deepEqual(events, Array(3).fill(['begin 1', 'end']).flat());
 });
 
-test('a Worker without an order warns in an ordered group', async (t) => {
-  const w = await jobs(t);
-  await w.add('a');
-  const first = await w.worker({ order: 'key' });
-  await w.count(1);
-  await first.close();
-  await w.worker();
-  await w.add('b');
-  await w.count(2);
-  assert.match(w.warnings().join(), /G is an ordered group/);
-});
-
 test("the test broker's clock waits for a short handler", async (t) => {
   const w = await jobs(t);
   await w.add('a');

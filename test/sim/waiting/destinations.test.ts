@@ -52,7 +52,7 @@ scenario('a topic that was lost is created for the messages that wait', OPTIONS,
 scenario('a topic that was deleted stays deleted when its messages fall due', OPTIONS, async (s) => {
   await waitThrough(s, () => s.operator.admin.deleteTopic(LATER));
   const { store, topics } = internalsOf(await s.master());
-  assert.deepEqual([topics.has(LATER), store.maxOffsetInQueue(LATER, 7)], [false, ALL.length]);
+  assert.deepEqual([topics.has(LATER), store.maxOffsetInQueue(LATER, 7)], [false, 0]);
 });
 
 scenario('a lower maxMessageSize refuses new messages, and none that wait', OPTIONS, async (s) => {

@@ -31,9 +31,8 @@ function retryWay(context: TargetContext, group: string, topic: string, isOnlyRe
   const queueIds = [...(offsets.find(group, topic)?.committed.keys() ?? [])];
   const orders = queueIds.map((queueId) => pop.pending.queries.orderOf({ group, topic, queueId }));
   if (locks.hasLiveLock(group)) return { refusal: 'it consumes in order' };
-  const readsRetry =
-    members === undefined ? offsets.find(group, retry)?.committed.size : members.subscriptions.has(retry);
-  if (readsRetry) return { topic: retry };
+  const hasReadRetry = offsets.find(group, retry)?.committed.size || subscriptions.pullsWithRetries(group, topic);
+  if (members?.subscriptions.has(retry) ?? hasReadRetry) return { topic: retry };
   const popsInOrder = subscriptions.find(group, topic)?.mode === 'ordered-pop' && !bindTopicOf(groups.find(group));
   // RocketMQ's ordered pops read no retry topic, so the topic itself is the safer way where it is open.
   if (popsInOrder && !isOnlyReader) return { isPopped: true };
