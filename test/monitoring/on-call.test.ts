@@ -171,10 +171,8 @@ test('a replay to an ordered group goes to its topic, or to its retry topic if a
   assert.match(await gantry.run('dead-letters replay G'), / {2}%RETRY%G_T \S+ queue 0 offset 0\n/);
   await consumer.deadLetter(await receive());
   assert.equal((await gantry.json('dead-letters'))[0].waiting, 1);
-  await gantry.run('dead-letters replay G --to misspelt');
-  await gantry.run(/not come from misspelt.* first run: gantry (.*)/.exec(gantry.stderr)![1]!);
+  assert.match(await gantry.run('dead-letters replay G --to misspelt', 1), /there is no topic misspelt/);
   await gantry.run('dead-letters replay G --to T');
-  assert.doesNotMatch(gantry.stderr, /not come from/);
   assert.equal((await receive()).text(), 'odd');
   const [{ messages, waiting }] = await gantry.json('dead-letters');
   assert.deepEqual([messages, waiting], [3, 0]);

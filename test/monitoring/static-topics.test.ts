@@ -76,6 +76,7 @@ test('reset and lag say what they do not cover after a move', async (t) => {
   const moved = new Date().toISOString();
   await send(b, 'new');
   assert.match(await gantry.run('consume s --group g --from-start --count 2'), /old\n.*new\n/);
+  await send(b, 'unread');
   await gantry.run('lag');
   assert.match(gantry.stderr, /static topic s has moved, so its lag may be too high/);
   assert.match(await gantry.run('reset g s --to start --yes', 1), /has moved from a.*new group/);

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../common/index.ts';
+import { createOffsetMessageId, hostField } from '../../message/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { startBroker } from '../../testing/index.ts';
 import { FakeCluster } from '../fake-cluster.test.support.ts';
@@ -107,8 +108,9 @@ for (const status of ['FLUSH_SLAVE_TIMEOUT', 'FLUSH_DISK_TIMEOUT'] as const) {
     let isDurable = false;
     cluster.broker.answer = ({ code }) => {
       if (code === RequestCode.GET_MIN_OFFSET) return { code: 0, ext: { offset: 0 } };
-      if (code !== RequestCode.SEND_MESSAGE_V2 || isDurable) return undefined;
-      return { code: ResponseCode[status], ext: { msgId: 'M', queueId: 0, queueOffset: 0 } };
+      if (code !== RequestCode.SEND_MESSAGE_V2) return undefined;
+      const msgId = createOffsetMessageId(hostField('127.0.0.1', Number(cluster.broker.address.split(':')[1])), 0);
+      return { code: isDurable ? 0 : ResponseCode[status], ext: { msgId, queueId: 0, queueOffset: 0 } };
     };
     const options = { namesrvAddr: cluster.options().namesrvAddr!, group: 'G', logger: silentLogger };
     await assert.rejects(replayDeadLetters(options), new RegExp(status));

@@ -99,19 +99,20 @@ test('a producer that has started without a name server says so', async (t) => {
   await until(() => warnings().some((text) => text.startsWith('G has started, but no name server answers')), POLL);
 });
 
-test('a list of tags and a time in seconds get one warning each', async (t) => {
+test('a list of tags gets one warning, and a time in seconds is refused', async (t) => {
   const { options, started, warnings } = await withClients(t);
   const producer = await started(new Producer({ ...options, sendTimeoutMs: 30_000 }));
   const consumer = new PullConsumer(options);
   for (const round of [1, 2]) {
-    await producer.send({ topic: 'T', body: 'x', tags: 'paid,shipped', deliverAt: 1_800_000_000 + round });
+    await producer.send({ topic: 'T', body: 'x', tags: 'paid,shipped' });
+    await assert.rejects(producer.send({ topic: 'T', body: 'x', deliverAt: 1_800_000_000 + round }), /not seconds/);
     await producer.send({ topic: 'T', body: 'x', tags: 'paid', deliverAt: 0 });
     await assert.rejects(producer.send({ topic: 'T', body: 'x', deliverAt: 1_800_000_000.5 }), /deliverAt takes ms/);
     await consumer.subscribe('T', 'paid, shipped');
     await consumer.subscribe('U', 'paid || shipped');
   }
-  assert.equal(warnings().length, 3);
-  assert.match(warnings().join('\n'), /only one tag.*\n.*not seconds\n.*write "paid \|\| shipped"/);
+  assert.equal(warnings().length, 2);
+  assert.match(warnings().join('\n'), /only one tag.*\n.*write "paid \|\| shipped"/);
 });
 
 test('members of a group with different topics are warned', async (t) => {

@@ -34,7 +34,7 @@ export interface SavedSubscription {
   readonly members?: readonly string[] | undefined;
   /** When the group's last member left, in ms since 1970. */
   readonly leftMs?: number | undefined;
-  /** Whether a member has pulled the group's retry topic. */
+  /** Whether a member that pulls has read the group's retry topic, or subscribed to it. */
   readonly pullsRetries?: boolean | undefined;
   /** Whether a member has locked a queue, as consumers do that keep its order. */
   readonly locksQueues?: boolean | undefined;
@@ -167,11 +167,13 @@ export class Subscriptions extends EntryTable {
       return;
     }
     if (isLightQueue(topic) || isLightQueue(group) || BUILT_IN_GROUP.test(group)) return;
-    if (isRetryTopic(topic)) {
-      const isNews = mode === 'pull' && !this.find(group, ALL_TOPICS)?.pullsRetries && topic === retryTopic(group);
-      if (isNews) this.note(group, ALL_TOPICS, { pullsRetries: true });
-      return;
+    // A member that ends soon may have subscribed to the retry topic without having pulled it.
+    const retry = retryTopic(group);
+    const readsRetries = topic === retry || this.#tables.consumers.find(group)?.subscriptions.has(retry) === true;
+    if (mode === 'pull' && readsRetries && !this.find(group, ALL_TOPICS)?.pullsRetries) {
+      this.note(group, ALL_TOPICS, { pullsRetries: true });
     }
+    if (isRetryTopic(topic)) return;
     const isLonger = (handlerMs ?? 0) > (known?.saved.handlerMs ?? 0);
     const wasPopped = before === 'pop' || before === 'ordered-pop';
     if (wasPopped && !isLonger && now - known!.seenMs < SETTLED_MS) return;
