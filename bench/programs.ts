@@ -15,6 +15,7 @@ interface Program {
 
 const PROGRAMS: Readonly<Record<string, Program>> = {
   brokers: { file: 'throughput/brokers' },
+  ledger: { file: 'store/ledger', quick: '--events 10000 --rounds 1' },
   segments: { file: 'store/segments', quick: '--seconds 0.2 --rounds 1' },
   'self-repair': { file: 'store/self-repair', quick: '--rounds 8' },
   'store-tools': { file: 'store/store-tools', quick: '--quick' },

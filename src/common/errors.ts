@@ -11,6 +11,8 @@ export const ErrorCode = {
   STORE_FILE_SIZE: "a store file's length differs from the configured size",
   STORE_DAMAGED: 'a store file is damaged in a way that the start may not repair by itself',
   REMOVED: 'a message was removed by retention while it was being read',
+  OFFSET_RANGE: 'a read needs an offset that has expired, or that lies beyond the end of its queue',
+  CONFLICT: 'a condition of a commit does not hold; nothing was stored',
   STORE_CLOSED: 'the store is closed',
   STORE_UNWRITABLE: 'the store directory cannot be written',
   BUCKET: 'the bucket is away, full or refusing, or an object in it is missing or damaged',

@@ -1,4 +1,5 @@
 export { type BatchInput, BatchMember, encodeBatch, readBatchMember } from './batch.ts';
+export { COMPRESSED_ZLIB, compressBody, decompressBody } from './compression.ts';
 export { delayFault, delayProperty } from './delay-property.ts';
 export { DELIVERY_PROPERTIES } from './delivery-properties.ts';
 export { innerMessages, isInnerBatch } from './inner-batch.ts';
@@ -37,12 +38,13 @@ export {
   writeEntryHead,
   writeFiller,
 } from './log-frame.ts';
-export { batchDecoder, decodeMessages, type StoredMessage, toMessage } from './message.ts';
+export { batchDecoder, decodeMessages, RepeatedFields, type StoredMessage, toMessage } from './message.ts';
 export {
   createOffsetMessageId,
   decodeOffsetMessageId,
   hostField,
   hostText,
+  IdsOfHost,
   OffsetMessageIds,
   UniqueIds,
   writeHexWord,
@@ -50,6 +52,7 @@ export {
 export * from './message-type.ts';
 export * from './pop/index.ts';
 export {
+  forEachProperty,
   type NameBytes,
   nameBytes,
   PropertyTable,

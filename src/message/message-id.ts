@@ -5,6 +5,7 @@ import { GantryError, type PhysicalOffset, physicalOffset, readI64, toHex, viewO
 
 const OFFSET_DIGITS = 16;
 const COMMA = 0x2c;
+const HEX = Array.from({ length: 256 }, (_, byte) => toHex(Uint8Array.of(byte)));
 
 /**
  * Returns the store host (address, port i32) and the physical offset in upper-case hex. RocketMQ calls this
@@ -18,6 +19,25 @@ export function createOffsetMessageId(storeHost: Uint8Array, offset: number): st
   writeI32(bytes, storeHost.length, high);
   writeI32(bytes, storeHost.length + 4, offset - high * 0x1_0000_0000);
   return toHex(bytes);
+}
+
+/** Works like `createOffsetMessageId`, and is faster for records that are near each other. */
+export class IdsOfHost {
+  readonly #host: Uint8Array;
+  /** The ids within 64 KiB of the log differ only in their last four digits. */
+  #block = -1;
+  #prefix = '';
+
+  constructor(storeHost: Uint8Array) {
+    this.#host = storeHost;
+  }
+
+  at(offset: number): string {
+    const block = Math.floor(offset / 0x1_0000);
+    if (block !== this.#block) this.#prefix = createOffsetMessageId(this.#host, offset).slice(0, -4);
+    this.#block = block;
+    return this.#prefix + HEX[(offset >>> 8) & 0xff] + HEX[offset & 0xff];
+  }
 }
 
 /**

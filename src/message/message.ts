@@ -1,7 +1,7 @@
 // A whole message as an object, for clients, tools and the broker's slower paths. The hot paths never make one.
 
 import { bufferOf, copyBytes, sameBytes, viewOf } from '../common/index.ts';
-import { createOffsetMessageId, hostText } from './message-id.ts';
+import { hostText, IdsOfHost } from './message-id.ts';
 import { parsePropertyBytes } from './properties.ts';
 import { PropertyName } from './property-names.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from './record-reader.ts';
@@ -34,28 +34,36 @@ export interface StoredMessage {
 }
 
 /** Decodes a field only if it differs from the previous record's. */
-class RepeatedField {
-  bytes: Uint8Array = new Uint8Array(0);
-  #text = '';
-  readonly #decode: (bytes: Uint8Array) => string;
+class RepeatedField<T> {
+  #bytes: Uint8Array | undefined;
+  #value: T | undefined;
+  readonly #decode: (bytes: Uint8Array) => T;
 
-  constructor(decode: (bytes: Uint8Array) => string) {
+  constructor(decode: (bytes: Uint8Array) => T) {
     this.#decode = decode;
   }
 
-  text(record: Uint8Array, start: number, end: number): string {
-    if (end - start !== this.bytes.length || !sameBytes(record, start, this.bytes, 0, end - start)) {
-      this.bytes = record.subarray(start, end);
-      this.#text = this.#decode(this.bytes);
+  of(record: Uint8Array, start: number, end: number): T {
+    const last = this.#bytes;
+    if (end - start !== last?.length || !sameBytes(record, start, last, 0, end - start)) {
+      this.#bytes = record.subarray(start, end);
+      this.#value = this.#decode(this.#bytes);
     }
-    return this.#text;
+    return this.#value!;
   }
 }
 
-class RepeatedFields {
-  readonly topic = new RepeatedField((bytes) => bufferOf(bytes).toString('utf8'));
-  readonly bornHost = new RepeatedField(hostText);
-  readonly storeHost = new RepeatedField(hostText);
+/** The fields that neighbouring records usually share. Their bytes must not change while this is used. */
+export class RepeatedFields {
+  readonly topic: RepeatedField<string> = new RepeatedField((bytes) => bufferOf(bytes).toString('utf8'));
+  readonly bornHost: RepeatedField<string> = new RepeatedField(hostText);
+  readonly storeHost: RepeatedField<string> = new RepeatedField(hostText);
+  readonly #ids = new RepeatedField((bytes) => new IdsOfHost(bytes));
+
+  /** Returns the offset message id of a record. */
+  idOf(bytes: Uint8Array, view: RecordView): string {
+    return this.#ids.of(bytes, view.storeHostStart, view.storeHostEnd).at(view.physicalOffset);
+  }
 }
 
 /** Returns the message that `view` describes; copies what it needs out of `bytes`. */
@@ -70,11 +78,11 @@ export function batchDecoder(): typeof toMessage {
 }
 
 function decode(bytes: Uint8Array, view: RecordView, fields: RepeatedFields, shareBody: boolean): StoredMessage {
-  const storeHost = fields.storeHost.text(bytes, view.storeHostStart, view.storeHostEnd);
+  const storeHost = fields.storeHost.of(bytes, view.storeHostStart, view.storeHostEnd);
   const properties = parsePropertyBytes(bytes, view.propertiesStart, view.propertiesEnd);
-  const offsetMessageId = createOffsetMessageId(fields.storeHost.bytes, view.physicalOffset);
+  const offsetMessageId = fields.idOf(bytes, view);
   return {
-    topic: fields.topic.text(bytes, view.topicStart, view.topicEnd),
+    topic: fields.topic.of(bytes, view.topicStart, view.topicEnd),
     queueId: view.queueId,
     queueOffset: view.queueOffset,
     physicalOffset: view.physicalOffset,
@@ -83,7 +91,7 @@ function decode(bytes: Uint8Array, view: RecordView, fields: RepeatedFields, sha
     sysFlag: view.sysFlag,
     bodyCrc: view.bodyCrc,
     bornTimestamp: view.bornTimestamp,
-    bornHost: fields.bornHost.text(bytes, view.bornHostStart, view.bornHostEnd),
+    bornHost: fields.bornHost.of(bytes, view.bornHostStart, view.bornHostEnd),
     storeTimestamp: view.storeTimestamp,
     storeHost,
     reconsumeTimes: view.reconsumeTimes,

@@ -374,15 +374,20 @@ export class PropertyTable {
  */
 export function parseProperties(text: string): Map<string, string> {
   const map = new Map<string, string>();
+  forEachProperty(text, (name, value) => map.set(name, value));
+  return map;
+}
+
+/** Calls `visit` for each pair that `parseProperties` accepts. */
+export function forEachProperty(text: string, visit: (name: string, value: string) => unknown): void {
   for (let start = 0, at = -1; start < text.length;) {
     if (at < start) at = text.indexOf('\u0001', start);
     if (at < 0) break;
     const next = text.indexOf('\u0002', start);
     const end = next < 0 ? text.length : next;
-    if (at > start && at < end - 1) map.set(text.slice(start, at), text.slice(at + 1, end));
+    if (at > start && at < end - 1) visit(text.slice(start, at), text.slice(at + 1, end));
     start = end + 1;
   }
-  return map;
 }
 
 /** Does the same as `parseProperties`, from UTF-8 bytes. */

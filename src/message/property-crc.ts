@@ -21,6 +21,11 @@ export function writeCrcProperty(target: Uint8Array, at: number, crc: number): v
   target[at + DIGITS_AT + 10] = 0x02;
 }
 
+/** A quick test of the 20 bytes at `bytes[at...]`, which the block also passes with one corrupt byte. */
+export function mayBeCrcProperty(bytes: Uint8Array, at: number): boolean {
+  return bytes[at] === NAME[0] || bytes[at + NAME.length] === 0x01;
+}
+
 /** Whether the 20 bytes at `bytes[at...]` are the block for `crc`. */
 export function crcPropertyMatches(bytes: Uint8Array, at: number, crc: number): boolean {
   for (let i = 0; i < NAME.length; i++) if (bytes[at + i] !== NAME[i]) return false;

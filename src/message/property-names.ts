@@ -65,6 +65,8 @@ export const PropertyName = {
   FIRST_QUEUE_ID: 'GANTRY_FIRST_QUEUE_ID',
   /** Gantry's own: when the original of a copy was stored, if retention has made the copy to free an old file. */
   FIRST_STORED_MS: 'GANTRY_FIRST_STORED_MS',
+  /** Gantry's own: where the atomic commit of a `Store` starts and ends in the log. */
+  LIST: 'GANTRY_LIST',
 } as const;
 
 /** Users may not set these names, because brokers or clients set them themselves. */

@@ -19,7 +19,7 @@ import {
   SYS_FLAG_AT,
   storeHostBytes,
 } from './layout.ts';
-import { crcPropertyMatches } from './property-crc.ts';
+import { crcPropertyMatches, mayBeCrcProperty, resemblesCrcProperty } from './property-crc.ts';
 
 /** What the bytes at a position are. */
 export const RecordOutcome = {
@@ -45,6 +45,8 @@ export const Verify = {
   BODY_CRC: 1,
   /** The record must end in a correct property CRC. The body CRC is then skipped. */
   PROPERTY_CRC: 2,
+  /** The property CRC is checked if the record has one, and otherwise that of the body. */
+  ANY_CRC: 3,
 } as const;
 export type Verify = (typeof Verify)[keyof typeof Verify];
 
@@ -164,12 +166,17 @@ export function readRecord(
   out.propertiesStart = propertiesStart;
   out.propertiesEnd = propertiesEnd;
 
-  if (verify === Verify.BODY_CRC) {
+  const block = limit - CRC_PROPERTY_BYTES;
+  if (verify === Verify.ANY_CRC && block >= propertiesStart && mayBeCrcProperty(bytes, block)) {
+    const crc = crc32(bytes, start, block);
+    if (crcPropertyMatches(bytes, block, crc)) return RecordOutcome.RECORD;
+    if (resemblesCrcProperty(bytes, block, crc)) return bad(out, 'its property CRC is wrong');
+  }
+  if (verify === Verify.BODY_CRC || verify === Verify.ANY_CRC) {
     if (bodyEnd > bodyStart && crc32(bytes, bodyStart, bodyEnd) !== out.bodyCrc) {
       return bad(out, 'the body CRC is wrong');
     }
   } else if (verify === Verify.PROPERTY_CRC) {
-    const block = limit - CRC_PROPERTY_BYTES;
     if (block < propertiesStart || !crcPropertyMatches(bytes, block, crc32(bytes, start, block))) {
       return bad(out, 'the property CRC is missing or wrong');
     }

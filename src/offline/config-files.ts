@@ -11,6 +11,7 @@ import {
   prettyJson,
 } from '../common/index.ts';
 import { type FileSystem, findSaved } from '../io/index.ts';
+import { type ListedQueue, topicEntries } from '../store/tables/index.ts';
 
 type EntryCheck = (entry: JsonValue, key: string) => boolean;
 
@@ -88,13 +89,6 @@ function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
   }
 }
 
-/** Returns the entries of a file's table, leaving out any that is not an object. */
-export function entriesOf(json: JsonObject | undefined, name: string): Map<string, JsonObject> {
-  const table = json?.[name];
-  const entries = isJsonObject(table) ? Object.entries(table) : [];
-  return new Map(entries.filter((entry): entry is [string, JsonObject] => isJsonObject(entry[1])));
-}
-
 /** Returns the text of a file with its table `name` replaced by `table`. The file's other fields are kept. */
 export function withTable(json: JsonObject | undefined, name: string, table: ReadonlyMap<string, unknown>): string {
   const dataVersion = { counter: 0, stateVersion: 0, timestamp: 0 };
@@ -106,23 +100,8 @@ export function withTable(json: JsonObject | undefined, name: string, table: Rea
  */
 export function topicsWith(
   json: JsonObject | undefined,
-  queues: Iterable<{ topic: string; queueId: number; isBatch: boolean }>,
+  queues: Iterable<ListedQueue>,
   models?: ReadonlyMap<string, JsonObject>,
 ): string {
-  const table = entriesOf(json, 'topicConfigTable');
-  for (const { topic, queueId, isBatch } of queues) {
-    const plain = {
-      attributes: {},
-      order: false,
-      perm: 6,
-      topicFilterType: 'SINGLE_TAG',
-      topicName: topic,
-      topicSysFlag: 0,
-    };
-    const entry: JsonObject = { ...(table.get(topic) ?? models?.get(topic) ?? plain) };
-    if (queueId >= Number(entry['readQueueNums'] ?? 0)) entry['readQueueNums'] = entry['writeQueueNums'] = queueId + 1;
-    if (isBatch) entry['attributes'] = { ...(entry['attributes'] as JsonObject), 'queue.type': 'BatchCQ' };
-    table.set(topic, entry);
-  }
-  return withTable(json, 'topicConfigTable', table);
+  return withTable(json, 'topicConfigTable', topicEntries(json, queues, models));
 }

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { errorText, GantryError, type JsonObject, parseJson, silentLogger, toJson } from '../common/index.ts';
 import {
   ENTRY_FIELDS,
+  entriesOf,
   type FoundTable,
   importable,
   layoutOf,
@@ -17,7 +18,7 @@ import {
   tablePaths,
   writeTable,
 } from '../store/tables/index.ts';
-import { entriesOf, readConfigFile } from './config-files.ts';
+import { readConfigFile } from './config-files.ts';
 import type { Journal } from './journal.ts';
 import type { StoreDirectory } from './store-directory.ts';
 import { type Fault, isLibraryMissing } from './verify/index.ts';

@@ -1,11 +1,17 @@
 // Sends one pull and reads its answer. RocketMQ calls this PullAPIWrapper.
 
 import { GantryError, type Logger } from '../../common/index.ts';
-import { decodeMessages, innerMessages, isInnerBatch, PropertyName, type StoredMessage } from '../../message/index.ts';
+import {
+  decodeMessages,
+  decompressBody,
+  innerMessages,
+  isInnerBatch,
+  PropertyName,
+  type StoredMessage,
+} from '../../message/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import { decompressBody } from '../message/compression.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { type SubscriptionData, wantsTag } from '../message/subscription.ts';

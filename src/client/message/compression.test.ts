@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SysFlag } from '../../message/index.ts';
-import { decompressBody } from './compression.ts';
+import { decompressBody, SysFlag } from '../../message/index.ts';
 
 const LINES = Buffer.from(Array.from({ length: 50_000 }, (_, i) => `line ${i % 7}\n`).join(''));
 /** LINES as the program zstd compresses a stream: three blocks, and no length, as with Java's ZstdOutputStream. */

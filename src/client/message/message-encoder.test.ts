@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { CHECKOUT } from '../../common/checkout.test.support.ts';
-import { parseProperties } from '../../message/index.ts';
-import { decompressBody } from './compression.ts';
+import { decompressBody, parseProperties } from '../../message/index.ts';
 import {
   type EncodeLimits,
   encodeBatchMessage,

@@ -2,8 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { checkArgument, errorText, GantryError, is, isRecord, type Rule } from '../../common/index.ts';
-import { PropertyName, type StoredMessage, SysFlag, setLastError } from '../../message/index.ts';
-import { decompressBody } from './compression.ts';
+import { decompressBody, PropertyName, type StoredMessage, SysFlag, setLastError } from '../../message/index.ts';
 import { InvalidBodyError } from './handler-errors.ts';
 import type { MessageQueue } from './queues.ts';
 import { SCHEMA, type StandardSchema, validated } from './schema.ts';

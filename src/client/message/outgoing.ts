@@ -13,8 +13,7 @@ import {
   shown,
   type Warn,
 } from '../../common/index.ts';
-import { PropertyName, RESERVED_PROPERTIES } from '../../message/index.ts';
-import { decompressBody } from './compression.ts';
+import { decompressBody, PropertyName, RESERVED_PROPERTIES } from '../../message/index.ts';
 import type { Message } from './message-types.ts';
 import { activeTraceContext } from './trace-context.ts';
 

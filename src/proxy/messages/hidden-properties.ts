@@ -10,4 +10,5 @@ export const HIDDEN_PROPERTIES: ReadonlySet<string> = new Set([
   'INNER_MULTI_DISPATCH',
   'INNER_NUM',
   'INNER_BASE',
+  'GANTRY_LIST',
 ]);

@@ -2,81 +2,58 @@
 
 import {
   bufferOf,
+  type Clock,
   checkArgument,
   checkFields,
+  errorText,
   GantryError,
   guardedLogger,
   is,
-  mark,
+  isRecord,
   type Rules,
   systemClock,
-  viewOf,
   type Warn,
   warningLogger,
 } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
-import {
-  decodeMessages,
-  decodeOffsetMessageId,
-  PropertyName,
-  RecordOutcome,
-  RecordView,
-  readRecord,
-  type StoredMessage,
-  Verify,
-} from '../../message/index.ts';
-import { MATCH_ALL } from '../../protocol/filter/index.ts';
-import {
-  GetMessageStatus,
-  GetResult,
-  getStatusName,
-  MessageStore,
-  type MessageStoreConfig,
-  PLACEHOLDER_HOST,
-  queryHash,
-  refuseHalfChangedStore,
-  type StoreDependencies,
-} from '../index.ts';
-import { type Appended, Appender, MAX_QUEUE_ID, type NewMessage } from './appender.ts';
+import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
+import { MessageStore, type MessageStoreConfig, refuseHalfChangedStore, type StoreDependencies } from '../index.ts';
+import { type Appended, Appender } from './appender.ts';
+import { BrokerTables } from './broker-tables.ts';
+import { type CommitOptions, Commits } from './commits.ts';
+import { KeyHeads, positionOf } from './key-heads.ts';
+import { MAX_QUEUE_ID, type NewMessage } from './new-message.ts';
+import { PagedIterator, type Pages } from './paged-iterator.ts';
+import { decodeOrWarn, KeyRead, type KeyReadOptions, QueueRead, type ReadOptions, type ReadSource } from './reads.ts';
+import { PageDecoder, type StoreMessage } from './store-message.ts';
 
-/** A message that was read from a `Store`. */
-export interface StoreMessage extends Appended {
-  /** The topic that it is stored in. */
-  readonly topic: string;
-  /** The number of its queue in the topic. */
+/** The offsets that a queue has. It is empty if they are equal. */
+export interface QueueRange {
+  /** The number of the queue in its topic. */
   readonly queueId: number;
-  /** The bytes as they are stored. A broker's client may have compressed them, which `sysFlag` then says. */
-  readonly body: Buffer;
-  /** RocketMQ's flag bits, such as that for a compressed body. */
-  readonly sysFlag: number;
-  /** The keys by which `findByKey` finds it. */
-  readonly keys: readonly string[];
-  /** Its tag, if it has one. */
-  readonly tags: string | undefined;
-  /** Its properties, by name. */
-  readonly properties: Readonly<Record<string, string>>;
+  /** The offset of the oldest message that has not expired. */
+  readonly firstOffset: number;
+  /** The offset after the last acknowledged message. */
+  readonly nextOffset: number;
 }
 
-/** Chooses the queue of a topic, and the first message to read. */
-export interface ReadOptions {
-  /** The default is 0. */
-  readonly queueId?: number | undefined;
-  /** The first offset. By default, and if that message has expired, it is the oldest one. */
-  readonly from?: number | undefined;
-  /** Ends the iteration, without an error. */
-  readonly signal?: AbortSignal | undefined;
-  /** By default the iteration fails at a corrupt message. With `'skip'`, it goes on after a warning. */
-  readonly onCorrupt?: 'skip' | 'throw' | undefined;
+/** A topic of a `Store`. */
+export interface StoreTopic {
+  /** Its name. */
+  readonly topic: string;
+  /** Those of its queues that have ever had a message, by their numbers. */
+  readonly queues: readonly QueueRange[];
 }
 
 /**
- * Unlike a broker, this store waits for its disk however long that takes, and deletes nothing unless it is told to. It
- * also gives each message a checksum that covers its header and its properties.
+ * Unlike a broker, this store waits for its disk however long that takes, and deletes nothing unless it is told to, but
+ * then at any hour. It also gives each message a checksum that covers its header and its properties.
  */
 const DEFAULTS: Partial<MessageStoreConfig> = {
   syncFlushTimeout: 2 ** 31 - 1,
   osPageCacheBusyTimeOutMills: 2 ** 31 - 1,
   fileReservedTime: 2 ** 31 - 1,
+  deleteWhen: Array.from({ length: 24 }, (_, hour) => hour).join(';'),
   cleanFileForciblyEnable: false,
   enabledAppendPropCRC: true,
 };
@@ -88,35 +65,42 @@ const READ_RULES: Rules<ReadOptions> = {
   signal: is.having('an AbortSignal', 'addEventListener'),
   onCorrupt: is.oneOf('skip', 'throw'),
 };
-const KEY_RULES: Rules<Pick<ReadOptions, 'onCorrupt' | 'signal'>> = {
+const KEY_RULES: Rules<KeyReadOptions> = {
   onCorrupt: READ_RULES.onCorrupt,
   signal: READ_RULES.signal,
 };
 const MAX_FOUND_BYTES = 256 * 1024 * 1024;
-const PAGE = { maxMessages: 256, maxBytes: 1 << 20, filter: MATCH_ALL };
 
 /**
  * Durable queues of messages in a directory, in RocketMQ's format.
  *
  * @example
- * const store = await Store.open('./my-store');
+ * await using store = await Store.open('./my-store');
  * await store.append({ topic: 'notes', body: 'hello' });
  * for await (const { body } of store.read('notes')) console.log(body.toString()); // → hello
- * await store.close();
  */
 export class Store {
   readonly #store: MessageStore;
+  readonly #tables: BrokerTables;
   readonly #appender: Appender;
-  readonly #warn: Warn;
+  readonly #commits: Commits;
+  readonly #source: ReadSource;
   /** Each follower that waits has a function here, which ends its wait if there is a reason. */
   readonly #followers = new Set<() => void>();
-  readonly #reads = new Set<Promise<unknown>>();
+  /** `close` waits for these reads and commits. */
+  readonly #calls = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
 
-  private constructor(store: MessageStore, appender: Appender, warn: Warn) {
+  private constructor(store: MessageStore, tables: BrokerTables, clock: Clock, warn: Warn) {
     this.#store = store;
-    this.#appender = appender;
-    this.#warn = warn;
+    this.#tables = tables;
+    this.#source = { store, clock, warn, reading: (step) => this.#reading(step) };
+    const heads = new KeyHeads(async (topic, key) => {
+      await store.whenDispatched(store.watermarks.wrote);
+      return await new KeyRead(this.#source, topic, key).lastId();
+    });
+    this.#appender = new Appender(store, clock, heads, tables);
+    this.#commits = new Commits(store, this.#appender, heads);
     store.onProgress(() => this.#wake());
     store.watchLog({ cut: () => this.#wake() });
     void store.failed.then(() => this.#wake());
@@ -142,7 +126,18 @@ export class Store {
       { ...DEFAULTS, ...set, storePathRootDir: directory },
       { ...deps, fs, logger },
     );
-    return new Store(store, new Appender(store, deps.clock ?? systemClock), logger.warn);
+    const { clock = systemClock } = deps;
+    try {
+      const tables = new BrokerTables(store, { fs, clock, logger });
+      // A store on a full disk must still open, so that it can be read.
+      await tables
+        .recordAtStart()
+        .catch((error) => logger.warn(`a broker's tables are not updated: ${errorText(error)}`));
+      return new Store(store, tables, clock, logger.warn);
+    } catch (error) {
+      await store.close();
+      throw error;
+    }
   }
 
   /**
@@ -153,16 +148,17 @@ export class Store {
    * rebuilds them from the log. With `flushDiskType: 'ASYNC_FLUSH'` the log is only written: that survives the end of
    * the process, but not a power failure. With `transientStorePoolEnable` as well, it survives neither.
    *
-   * Concurrent calls share one sync. A list is checked as a whole, but is not atomic: a crash before the promise has
-   * resolved may keep only its first messages. No message is ever kept in part.
+   * Concurrent calls share one sync. A list is checked as a whole, but only `commit` makes it atomic: here a crash
+   * before the promise has resolved may keep only its first messages. No message is ever kept in part.
    * @throws GantryError MESSAGE, STORE_CLOSED or STORE_UNWRITABLE if nothing was stored. The last stands for a full or
    * failed disk, or for 256 MiB that wait for it. After IO, the messages may or may not be stored.
    */
   append(message: NewMessage): Promise<Appended>;
   append(messages: readonly NewMessage[]): Promise<Appended[]>;
-  append(given: NewMessage | readonly NewMessage[]): Promise<Appended | Appended[]> {
+  append(given: NewMessage | readonly NewMessage[], options?: unknown): Promise<Appended | Appended[]> {
     try {
       this.#requireOpen();
+      if (isRecord(options)) throw new GantryError('MESSAGE', 'append takes no options; use commit for a condition');
       return Array.isArray(given) ? this.#appender.many(given) : this.#appender.one(given as NewMessage);
     } catch (error) {
       return Promise.reject(error);
@@ -170,12 +166,32 @@ export class Store {
   }
 
   /**
-   * Yields the messages that a queue has when the iteration begins. Those that expire meanwhile are skipped with a
-   * warning.
-   * @throws GantryError STORE_CLOSED if the store closes before the end, and STORE_DAMAGED as `onCorrupt` says.
+   * Works like `append`, but all of the messages survive a crash or none does, and a read that ends yields all that it
+   * covers or none. They may belong to any topics and queues, and must fit into one file of the log together.
+   *
+   * With `ifLast`, nothing is stored unless each named message is still the last one with its key. The first commit
+   * that names a key looks it up in the index, so calls that are made meanwhile may be stored before it.
+   * @throws GantryError CONFLICT once the message that has won can be read, and the errors of `append` and `readByKey`.
+   * @example
+   * await using store = await Store.open('./my-ledger');
+   * const last = (await store.findByKey('ledger', 'account-1')).at(-1);
+   * const ifLast = [{ topic: 'ledger', key: 'account-1', id: last?.id ?? null }];
+   * const debit = { topic: 'ledger', keys: 'account-1', body: '-10' };
+   * const credit = { topic: 'ledger', keys: 'account-2', body: '+10' };
+   * await store.commit([debit, credit], { ifLast });
+   */
+  async commit(messages: readonly NewMessage[], options: CommitOptions = {}): Promise<Appended[]> {
+    this.#requireOpen();
+    return await this.#untilClose(this.#commits.commit(messages, options));
+  }
+
+  /**
+   * Yields the messages that a queue has when the iteration begins, without a gap.
+   * @throws GantryError OFFSET_RANGE if the queue does not have `from`, or messages expire before their turn;
+   * STORE_CLOSED if the store closes before the end, and STORE_DAMAGED as `onCorrupt` says.
    */
   read(topic: string, options: ReadOptions = {}): AsyncGenerator<StoreMessage, void> {
-    return this.#messages(topic, options, false);
+    return this.#iterate(topic, options, READ_RULES, (checked) => new QueueRead(this.#source, topic, checked).pages());
   }
 
   /**
@@ -183,37 +199,26 @@ export class Store {
    * not keep the process alive.
    */
   follow(topic: string, options: ReadOptions = {}): AsyncGenerator<StoreMessage, void> {
-    return this.#messages(topic, options, true);
+    return this.#iterate(topic, options, READ_RULES, (checked) => {
+      const { signal } = checked;
+      const isOver = (): boolean => this.#closing !== undefined || signal?.aborted === true;
+      const until = (isMet: () => boolean): Promise<void> => this.#until(() => isOver() || isMet(), signal);
+      return new QueueRead(this.#source, topic, checked, { isOver, until }).pages();
+    });
   }
 
   /**
    * Yields all messages that have a key when the iteration begins, oldest first.
    * @throws GantryError as `read` does, and if the index is turned off or is known to lack keys.
    */
-  async *readByKey(
+  readByKey(
     topic: string,
     key: string,
     options: Pick<ReadOptions, 'onCorrupt' | 'signal'> = {},
   ): AsyncGenerator<StoreMessage, void> {
-    checkArgument('topic', topic, is.text);
-    const stored = storedKey(key);
-    const { onCorrupt, signal } = checkFields(options, KEY_RULES, { what: 'the options of a read', warn: this.#warn });
-    const positions = await this.#reading(() => this.#candidates(topic, stored));
-    let expired = 0;
-    for (const position of positions.sort((a, b) => a - b)) {
-      if (signal?.aborted) return;
-      const record = await this.#reading((store) => store.recordAt(position).catch(unlessRemoved));
-      const [message] = record === undefined ? [] : this.#decode(record).map(messageOf);
-      if (message?.topic === topic && message.keys.includes(stored)) yield message;
-      else if (message !== undefined && hasHash(message, queryHash(topic, stored, 'K'))) continue;
-      else if (position < this.#store.watermarks.minimum) expired++;
-      else {
-        const text = `a message of ${topic} with the key ${key} is corrupt, at offset ${position} of the log`;
-        if (onCorrupt !== 'skip') throw new GantryError('STORE_DAMAGED', text);
-        this.#warn(text);
-      }
-    }
-    if (expired > 0) this.#warn(`${expired} messages of ${topic} with the key ${key} have expired during their read`);
+    return this.#iterate(topic, options, KEY_RULES, (checked) =>
+      new KeyRead(this.#source, topic, checkArgument('key', key, is.text), checked).pages(),
+    );
   }
 
   /**
@@ -236,11 +241,13 @@ export class Store {
    * Returns the message with an id of this store, or undefined. @throws GantryError MESSAGE for a text that is no id.
    */
   findById(id: string): Promise<StoreMessage | undefined> {
-    return this.#reading(async (store) => {
-      const { offset } = decodeOffsetMessageId(id);
-      const record = offset < store.watermarks.confirmed ? await store.recordAt(offset) : undefined;
-      const message = record && this.#decode(record)[0];
-      return message?.offsetMessageId === id.toUpperCase() ? messageOf(message) : undefined;
+    return this.#reading(async () => {
+      const position = positionOf(id);
+      if (position >= this.#store.watermarks.confirmed) return undefined;
+      const { bytes, starts } = await this.#store.recordsAt([position], MAX_FOUND_BYTES);
+      if (starts[0]! < 0) return undefined;
+      const message = decodeOrWarn(new PageDecoder(bufferOf(bytes)), starts[0]!, this.#source.warn);
+      return message?.id === id.toUpperCase() ? message : undefined;
     });
   }
 
@@ -249,9 +256,30 @@ export class Store {
     checkArgument('topic', topic, is.text);
     checkArgument('queueId', queueId, QUEUE_ID);
     const ms = checkArgument('time', time?.valueOf(), is.finite);
-    const from = await this.#reading((store) => store.offsetInQueueByTime(topic, queueId, ms, 'LOWER'));
-    for await (const message of this.read(topic, { queueId, from })) if (message.storeTimestamp >= ms) return message;
+    const from = await this.#reading(() => this.#store.offsetInQueueByTime(topic, queueId, ms, 'LOWER'));
+    const messages = new PagedIterator(new QueueRead(this.#source, topic, { queueId }).pages(from, 1));
+    for await (const message of messages) if (message.storeTimestamp >= ms) return message;
     return undefined;
+  }
+
+  /** Returns the topics that have had a message, by their names. A broker's own topics are left out. */
+  topics(): Promise<StoreTopic[]> {
+    return this.#reading(() => {
+      const names = new Set(this.#store.queues().map(({ topic }) => topic));
+      return [...names].sort().flatMap((topic) => {
+        if (isInternalTopic(topic) || isLightQueue(topic)) return [];
+        const queueIds = this.#store.queueIdsOf(topic).sort((a, b) => a - b);
+        const queues = queueIds.map((id) => this.#rangeOf(topic, id)).filter(({ nextOffset }) => nextOffset > 0);
+        return queues.length === 0 ? [] : { topic, queues };
+      });
+    });
+  }
+
+  /** Returns the first and the next offset of a queue. Both are 0 if it has never had a message. */
+  async offsets(topic: string, queueId = 0): Promise<QueueRange> {
+    checkArgument('topic', topic, is.text);
+    checkArgument('queueId', queueId, QUEUE_ID);
+    return await this.#reading(() => this.#rangeOf(topic, queueId));
   }
 
   /**
@@ -259,7 +287,8 @@ export class Store {
    * @throws GantryError if the log could not be synced.
    */
   close(): Promise<void> {
-    this.#closing ??= Promise.allSettled(this.#reads).then(async () => {
+    this.#closing ??= Promise.allSettled(this.#calls).then(async () => {
+      await this.#tables.settled;
       await this.#store.close();
       if (this.#store.failure !== undefined) throw this.#store.failure;
     });
@@ -267,109 +296,43 @@ export class Store {
     return this.#closing;
   }
 
+  /** Closes the store at the end of an `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   #requireOpen(): void {
     if (this.#closing !== undefined) throw new GantryError('STORE_CLOSED', 'the store is closed');
   }
 
-  /** Runs a read once all acknowledged messages are in their queues. `close` waits for it. */
-  async #reading<T>(read: (store: MessageStore) => Promise<T> | T): Promise<T> {
+  #rangeOf(topic: string, queueId: number): QueueRange {
+    const firstOffset = this.#store.minOffsetInQueue(topic, queueId);
+    return { queueId, firstOffset, nextOffset: this.#store.maxOffsetInQueue(topic, queueId) };
+  }
+
+  async #reading<T>(step: () => Promise<T> | T): Promise<T> {
     this.#requireOpen();
-    const store = this.#store;
-    const work = store.whenDispatched(store.watermarks.confirmed).then(() => read(store));
-    this.#reads.add(work);
-    return work.finally(() => this.#reads.delete(work));
+    return await this.#untilClose(this.#store.whenDispatched(this.#store.watermarks.confirmed).then(step));
   }
 
-  async #candidates(topic: string, key: string): Promise<number[]> {
-    const first = Math.max(this.#store.watermarks.minimum, this.#store.deletedBelow(topic));
-    const positions: number[] = [];
-    for await (const position of this.#store.keyCandidates(topic, key)) if (position >= first) positions.push(position);
-    return positions;
+  #untilClose<T>(call: Promise<T>): Promise<T> {
+    this.#calls.add(call);
+    return call.finally(() => this.#calls.delete(call));
   }
 
-  async *#messages(topic: string, options: ReadOptions, follows: boolean): AsyncGenerator<StoreMessage, void> {
-    checkArgument('topic', topic, is.text);
-    const {
-      from = 0,
-      onCorrupt,
-      queueId = 0,
-      signal,
-    } = checkFields(options, READ_RULES, { what: 'the options of a read', warn: this.#warn });
-    const store = this.#store;
-    const end = await this.#reading(() => (follows ? Infinity : store.maxOffsetInQueue(topic, queueId)));
-    const result = new GetResult();
-    let offset = Math.max(from, store.minOffsetInQueue(topic, queueId));
-    /** Moves on to `next`. The messages in between have expired or are corrupt. */
-    const skipTo = (next: number): void => {
-      if (next <= offset) return;
-      const kept = Math.min(next, Math.max(offset, store.minOffsetInQueue(topic, queueId)));
-      const queue = `queue ${queueId} of ${topic}`;
-      if (kept > offset) this.#warn(`the offsets ${offset} to ${kept - 1} of ${queue} have expired during their read`);
-      if (kept < next && onCorrupt !== 'skip') {
-        throw new GantryError('STORE_DAMAGED', `the message at offset ${kept} of ${queue} is corrupt`);
-      }
-      offset = next;
-    };
-    const hasMore = (): boolean => offset < store.maxOffsetInQueue(topic, queueId);
-    const isOver = (): boolean => signal?.aborted === true || (follows && this.#closing !== undefined);
-    while (offset < end && !isOver()) {
-      if (follows && !hasMore()) {
-        if (store.failure !== undefined) throw store.failure;
-        await this.#until(() => isOver() || hasMore() || store.failure !== undefined, signal);
-        continue;
-      }
-      const page = await this.#reading(() => this.#page(topic, queueId, offset, result).catch(unlessRemoved));
-      if (page === undefined) continue;
-      for (const [unitOffset, message] of page) {
-        if (isOver()) return;
-        if (unitOffset >= end) break;
-        // A light queue lists the records of another topic, which have that topic's offsets.
-        const isSuspect =
-          message.storeHost === PLACEHOLDER_HOST ||
-          (message.topic === topic && message.queueOffset !== unitOffset) ||
-          this.#mayBeCorrupt(message);
-        if (onCorrupt !== 'skip' && isSuspect) continue;
-        skipTo(unitOffset);
-        offset = unitOffset + Number(message.properties.get(PropertyName.INNER_NUM) ?? 1);
-        yield messageOf(message);
-      }
-      if (!isOver()) skipTo(Math.min(end, result.nextBeginOffset));
-      offset = result.nextBeginOffset;
+  /** As with an async generator, nothing happens before the first step, not even the checks of the arguments. */
+  #iterate<T extends object>(
+    topic: string,
+    options: T,
+    rules: Rules<T>,
+    begin: (checked: T) => Pages<StoreMessage>,
+  ): AsyncGenerator<StoreMessage, void> {
+    const { warn } = this.#source;
+    async function* pages(): Pages<StoreMessage> {
+      checkArgument('topic', topic, is.text);
+      yield* begin(checkFields(options, rules, { what: 'the options of a read', warn }));
     }
-  }
-
-  /** Returns messages by the offsets of their queue units. No checksum covers the offset in the record itself. */
-  async #page(topic: string, queueId: number, offset: number, result: GetResult): Promise<Map<number, StoredMessage>> {
-    const cursor = this.#store.cursor(result);
-    await cursor.select({ ...PAGE, topic, queueId, offset });
-    if (result.nextBeginOffset <= offset) {
-      const place = `queue ${queueId} of ${topic} at offset ${offset}`;
-      throw new GantryError('STORE_DAMAGED', `cannot read ${place}: ${getStatusName(result.status)}`);
-    }
-    const page = new Map<number, StoredMessage>();
-    if (result.status !== GetMessageStatus.FOUND) return page;
-    const bytes = new Uint8Array(result.totalBytes);
-    await cursor.copy(bytes, 0);
-    for (let i = 0, at = 0; i < result.count; at += result.sizes[i++]!) {
-      const [message] = this.#decode(bytes.subarray(at, at + result.sizes[i]!));
-      if (message !== undefined) page.set(result.queueOffsets[i]!, message);
-    }
-    return page;
-  }
-
-  /** Returns the message of one record, or none if it has a checksum of its properties and fails it. */
-  #decode(record: Uint8Array): StoredMessage[] {
-    const messages = decodeMessages(record);
-    if (!messages[0]?.properties.has(PropertyName.CRC32)) return messages;
-    const outcome = readRecord(record, viewOf(record), 0, record.length, Verify.PROPERTY_CRC, new RecordView());
-    if (outcome === RecordOutcome.RECORD) return messages;
-    this.#warn(`the message at offset ${messages[0].physicalOffset} of the log is corrupt: its property CRC is wrong`);
-    return [];
-  }
-
-  /** Only the checksum of its block covers the properties of a message that a broker or an earlier version has stored. */
-  #mayBeCorrupt({ physicalOffset, properties, storeSize }: StoredMessage): boolean {
-    return !properties.has(PropertyName.CRC32) && this.#store.isKnownCorrupt(physicalOffset, storeSize);
+    return new PagedIterator(pages());
   }
 
   #until(isMet: () => boolean, signal: AbortSignal | undefined): Promise<void> {
@@ -388,47 +351,4 @@ export class Store {
   #wake(): void {
     for (const check of this.#followers) check();
   }
-}
-
-function unlessRemoved(error: unknown): undefined {
-  if (!(error instanceof GantryError) || error.code !== 'REMOVED') throw error;
-  mark("retention removes a file under a Store's read");
-}
-
-/**
- * No CRC covers topic and properties. If the index names a message that has no key with its hash, one of the two is
- * corrupt.
- */
-function hasHash({ keys, properties, tags, topic }: StoreMessage, hash: number): boolean {
-  if (tags !== undefined && queryHash(topic, tags, 'T') === hash) return true;
-  return [...keys, properties[PropertyName.UNIQ_KEY]].some((key) => key && queryHash(topic, key, 'K') === hash);
-}
-
-/** UTF-8 cannot hold a lone surrogate, so an append has replaced it. */
-function storedKey(key: string): string {
-  checkArgument('key', key, is.text);
-  return Buffer.from(key).toString();
-}
-
-function messageOf(message: StoredMessage): StoreMessage {
-  const { offsetMessageId: id, queueId, queueOffset: offset, storeTimestamp, sysFlag, topic } = message;
-  const {
-    [PropertyName.KEYS]: keys,
-    [PropertyName.TAGS]: tags,
-    [PropertyName.CRC32]: _,
-    ...properties
-  } = Object.fromEntries(message.properties);
-  const body = bufferOf(message.body);
-  return {
-    id,
-    topic,
-    queueId,
-    offset,
-    storeTimestamp,
-    body,
-    sysFlag,
-    keys: keys?.match(/[^ ]+/g) ?? [],
-    tags,
-    properties,
-  };
 }

@@ -4,13 +4,14 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, FakeClock } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, NO_FAIL_STOP } from '../../common/index.ts';
 import { reaching } from '../../common/marks.test.support.ts';
 import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import { decodeOffsetMessageId } from '../../message/index.ts';
 import { startBroker } from '../../testing/index.ts';
-import type { MessageStoreConfig } from '../index.ts';
+import { IndexLayout, IndexService } from '../derived/index-file/index.ts';
+import { type MessageStoreConfig, queryHash } from '../index.ts';
 import { flip } from '../recovery/repair/rot.test.support.ts';
 import { Store, type StoreMessage } from './index.ts';
 
@@ -164,19 +165,109 @@ test('a read throws at the placeholder of a message that was too short for its m
   await assert.rejects(offsets(store.read('t')), /the message at offset 1 /);
 });
 
-test('a read goes on after messages that expire while it waits for the disk', async (t) => {
-  const { store, clock, disk, fs, warnings } = await events(t, { gantryLocalReservedBytes: 1 << 16 });
-  await store.append({ topic: 't', body: 'new' });
-  await reaching("retention removes a file under a Store's read", async () => {
-    fs.onOperation = (operation, path) => {
-      if (operation === 'open' && path === FIRST_FILE) disk.holdsNext = disk.held === undefined;
-    };
-    const reading = offsets(store.read('t', { onCorrupt: 'throw' }));
-    await until(() => disk.held);
-    await until(() => fs.stat(FIRST_FILE) === undefined, { step: () => clock.advance(1000) }).finally(disk.held);
-    assert.deepEqual(await reading, [100]);
+for (const from of [undefined, 0]) {
+  test(`a read from ${from} meets messages that expire while it waits for the disk`, async (t) => {
+    const { store, clock, disk, fs } = await events(t, { gantryLocalReservedBytes: 1 << 16 });
+    await store.append({ topic: 't', body: 'new' });
+    await reaching("retention removes a file under a Store's read", async () => {
+      fs.onOperation = (operation, path) => {
+        if (operation === 'open' && path === FIRST_FILE) disk.holdsNext = disk.held === undefined;
+      };
+      const reading = offsets(store.read('t', { from })).catch((error) => `${error.code}: ${error.message}`);
+      await until(() => disk.held);
+      await until(() => fs.stat(FIRST_FILE) === undefined, { step: () => clock.advance(1000) }).finally(disk.held);
+      const gap = 'OFFSET_RANGE: the offsets 0 to 99 of queue 0 of t have expired';
+      assert.deepEqual(await reading, from === undefined ? [100] : gap);
+    });
   });
-  assert.match(warnings().join(), /the offsets 0 to 99 of queue 0 of t have expired/);
+}
+
+test('a read fails where its queue has no offset, and at a gap that retention leaves', async (t) => {
+  const { store, clock, fs, places } = await events(t, { gantryLocalReservedBytes: 1 << 16 });
+  assert.deepEqual(await offsets(store.read('t', { from: 100 })), []);
+  await assert.rejects(offsets(store.follow('t', { from: 101 })), /has no offset 101; its next one is 100/);
+  const begun = [store.read('other'), store.readByKey('other', 'k')];
+  await store.append(Array(40).fill({ topic: 'other', keys: 'k', body: Buffer.alloc(60_000, 1) }));
+  for (const read of begun) assert.equal((await read.next()).value?.offset, 0);
+  const ifLast = (id: string | null) => ({ ifLast: [{ topic: 't', key: 'k', id }] });
+  await store.commit([], ifLast(places[99]!.id));
+
+  await until(() => fs.list('/s/commitlog').length < 5, { step: () => clock.advance(1000) });
+  for (const read of begun) await assert.rejects(offsets(read), { code: 'OFFSET_RANGE' });
+  await assert.rejects(offsets(store.follow('t', { from: 10 })), /the offsets 10 to 99 .* have expired/);
+  assert.deepEqual(await store.offsets('t'), { queueId: 0, firstOffset: 100, nextOffset: 100 });
+  await assert.rejects(store.commit([], ifLast(places[99]!.id)), { code: 'CONFLICT', message: /has no message/ });
+  await store.commit([], ifLast(null));
+});
+
+test('a written retention time deletes at any hour', async (t) => {
+  const { store, clock, fs } = await events(t, { fileReservedTime: 1 });
+  const startHour = new Date(clock.now()).getHours();
+  clock.advance((startHour < 5 ? 6 : 2 + (startHour > 21 ? 6 : 0)) * 3_600_000);
+  await until(() => fs.stat(FIRST_FILE) === undefined, { step: () => clock.advance(100) });
+  assert.notEqual(new Date(clock.now()).getHours(), 4);
+  assert.equal((await store.offsets('t')).firstOffset, 100);
+});
+
+test('a long read gives other work its turns, and concurrent steps get their messages in order', async (t) => {
+  const { store } = await events(t);
+  await store.append(Array(6000).fill({ topic: 'long', body: 'x' }));
+  let hasTurned = false;
+  const read = store.read('long');
+  const steps = await Promise.all(Array.from({ length: 600 }, () => read.next()));
+  assert.deepEqual(
+    steps.map(({ value }) => value?.offset),
+    [...Array(600).keys()],
+  );
+  setImmediate(() => {
+    hasTurned = true;
+  });
+  for await (const { offset } of read) if (offset === 5000) break;
+  assert.deepEqual([hasTurned, await read.next()], [true, { value: undefined, done: true }]);
+});
+
+test('readByKey reads messages of any mixture of sizes', async (t) => {
+  const { store } = await events(t);
+  const sizes = Array.from({ length: 600 }, (_, i) => (i % 7 === 0 ? 40_000 : (i * 37) % 900));
+  await store.append(sizes.map((size) => ({ topic: 'mixed', keys: 'k', body: Buffer.alloc(size, 1) })));
+  assert.deepEqual(
+    (await store.findByKey('mixed', 'k')).map(({ body }) => body.length),
+    sizes,
+  );
+});
+
+test('keys that RocketMQ has dropped from the index in a recovery are indexed again', async () => {
+  const logger = new CollectingLogger();
+  const fs = new MemoryFileSystem();
+  const add = async (count: number): Promise<void> => {
+    await using store = await Store.open('/s', SMALL, { fs, logger });
+    await store.append(Array(count).fill({ topic: 't', keys: 'k', body: 'x'.repeat(1000) }));
+  };
+  await add(100);
+  // RocketMQ deletes the newest file, and indexes only the last records again.
+  const options = {
+    fs,
+    logger,
+    clock: new FakeClock(),
+    failStop: NO_FAIL_STOP,
+    path: '/s/index',
+    indexMsgTimestamp: 0,
+  };
+  const open = () => IndexService.open({ ...options, layout: new IndexLayout(100, 4000), lastExitClean: true });
+  const [last] = await open().allCandidates('t', 'k', 1);
+  fs.removeTree('/s/index');
+  const index = open();
+  index.beginMessage(last!);
+  index.putKey(queryHash('t', 'k', 'K'), last!, Date.now());
+  await index.close();
+  fs.remove('/s/gantry/durable');
+  fs.remove('/s/gantry/queue-bounds.json');
+
+  await add(0);
+  await add(0);
+  await using store = await Store.open('/s', SMALL, { fs, logger });
+  assert.deepEqual(await offsets(store.readByKey('t', 'k')), ALL);
+  assert.equal(logger.texts('warn').filter((text) => text.includes('the index lacks keys')).length, 1);
 });
 
 test('a test broker locks its store, and says so if its folder is another one', async (t) => {

@@ -34,6 +34,7 @@ import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import { QueueScan, type QueueScanOptions } from './queue-scan.ts';
 import type { QueueUnits } from './queue-units.ts';
 import { RecordCopy } from './record-copy.ts';
+import { type RecordPage, RecordPages } from './record-page.ts';
 import { emptyResult } from './result-records.ts';
 import { answer } from './select-rules.ts';
 import type { KeyQuery } from './tier-source.ts';
@@ -83,6 +84,7 @@ export class MessageReader {
   readonly #record = new RecordView();
   readonly #notes: CorruptionWarnings;
   readonly #survey: TimeSurvey;
+  readonly #pages: RecordPages;
   readonly #coldPages: ColdPages | undefined;
 
   constructor(options: MessageReaderOptions) {
@@ -100,6 +102,11 @@ export class MessageReader {
     this.#notes = notes;
     this.#parts = { ...options, notes, inMemoryBytes };
     this.records = new RecordCopy(this.#parts);
+    this.#pages = new RecordPages({
+      log,
+      readableFrom: (position) => this.#readableFrom(position),
+      recordAt: (position) => this.#recordAt(position, Verify.ANY_CRC),
+    });
   }
 
   /** The result changes whenever the log loses records, but not when it grows. */
@@ -197,7 +204,12 @@ export class MessageReader {
     return run(consistently(this.logVersion, () => this.#recordAt(offset)));
   }
 
-  *#recordAt(offset: number, mayRepair = true): Steps<Uint8Array | undefined> {
+  /** See `MessageStore.recordsAt`. */
+  async recordsAt(positions: readonly number[], maxBytes: number): Promise<RecordPage> {
+    return run(consistently(this.logVersion, () => this.#pages.read(positions, maxBytes)));
+  }
+
+  *#recordAt(offset: number, verify: Verify = Verify.BODY_CRC, mayRepair = true): Steps<Uint8Array | undefined> {
     const { reads } = this.#log;
     const readable = this.#readableFrom(offset);
     if (readable < HEAD_BYTES) return undefined;
@@ -219,11 +231,11 @@ export class MessageReader {
     if (size <= length) head.copy(bytes, 0, 0, size);
     else yield* reads.range(offset, size, bytes);
     const record = this.#record;
-    if (readRecord(bytes, viewOf(bytes), 0, size, Verify.BODY_CRC, record) === RecordOutcome.RECORD) return bytes;
+    if (readRecord(bytes, viewOf(bytes), 0, size, verify, record) === RecordOutcome.RECORD) return bytes;
     const { reason } = record;
     const { guard } = reads;
     if (mayRepair && guard !== undefined && (yield* waitFor(() => guard.repairRecord(offset, size)))) {
-      return yield* this.#recordAt(offset, false);
+      return yield* this.#recordAt(offset, verify, false);
     }
     this.#notes.record(offset, reason);
     return undefined;

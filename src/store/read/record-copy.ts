@@ -88,7 +88,7 @@ export class RecordCopy {
     const position = result.positions[index]!;
     const size = result.sizes[index]!;
     if (this.#log.reads.chunkAt(position) !== undefined) return view.getInt32(at) === size || NOT_NAMED;
-    return this.#faultOf(target, view, at, size, position) ?? this.#isOfQueue(result, index, target);
+    return this.#faultOf(result, index, target, view, at) ?? this.#isOfQueue(result, index, target);
   }
 
   /** Waits for the repair of a corrupt record, and reads it once more. Returns whether it may be delivered then. */
@@ -103,7 +103,7 @@ export class RecordCopy {
         if (!guard.holds(position, size, ready)) this.#clock.soon(ready);
       };
       yield* reads.range(position, size, target.subarray(at));
-      fault = this.#faultOf(target, this.#viewOf(target), at, size, position);
+      fault = this.#faultOf(result, index, target, this.#viewOf(target), at);
     }
     if (fault === undefined) return this.#isOfQueue(result, index, target);
     this.#notes.record(position, fault);
@@ -120,10 +120,16 @@ export class RecordCopy {
   }
 
   /** Returns why the bytes are not the record that the unit points to. RocketMQ sends the bytes without this check. */
-  #faultOf(bytes: Uint8Array, view: DataView, at: number, size: number, offset: number): string | undefined {
+  #faultOf(result: GetResult, index: number, bytes: Uint8Array, view: DataView, at: number): string | undefined {
     const record = this.#record;
-    const outcome = readRecord(bytes, view, at, at + size, Verify.BODY_CRC, record);
-    if (outcome === RecordOutcome.RECORD && record.totalSize === size && record.physicalOffset === offset) {
+    const size = result.sizes[index]!;
+    const verify = result.checksProperties ? Verify.ANY_CRC : Verify.BODY_CRC;
+    const outcome = readRecord(bytes, view, at, at + size, verify, record);
+    if (
+      outcome === RecordOutcome.RECORD &&
+      record.totalSize === size &&
+      record.physicalOffset === result.positions[index]
+    ) {
       return undefined;
     }
     return outcome === RecordOutcome.BAD ? record.reason : NOT_NAMED;

@@ -42,14 +42,11 @@ export async function whyNotAlone(context: TimerContext, job: DelayedJob): Promi
   if (job.retry.hasTimerId) return undefined;
   const { config, store } = context;
   const { key, slotMs } = recallOf(context, job);
-  const positions: number[] = [];
-  try {
-    for await (const position of store.keyCandidates(TIMER_TOPIC, job.retry.recordId!, 'U')) {
-      if (positions.push(position) > MAX_RECORDS) return Left.SHARED_ID;
-    }
-  } catch {
-    return Left.NO_INDEX;
-  }
+  const positions = await store
+    .keyCandidates(TIMER_TOPIC, job.retry.recordId!, 'U', MAX_RECORDS + 1)
+    .catch(() => undefined);
+  if (positions === undefined) return Left.NO_INDEX;
+  if (positions.length > MAX_RECORDS) return Left.SHARED_ID;
   const messages = new Set<string>();
   for (const position of positions) {
     const record = await messageAt(store, position);

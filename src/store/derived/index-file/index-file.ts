@@ -158,10 +158,14 @@ export class ChainWalk {
     return unit < bound ? unit : this.#stop(`slot ${slot} points to unit ${unit} of ${bound - 1}`);
   }
 
-  /** Takes a unit from the writer's memory, or reads a block that ends with it. Most chains have a single unit. */
+  /**
+   * Takes a unit from the writer's memory, or reads it. If it is near the one before, the next ones are likely to be
+   * near too, so a block that ends with it is read.
+   */
   *#load(unit: number): Steps {
     const isInMemory = this.file.writer?.unitInMemory(unit, this.#bytes) === true;
-    this.#first = isInMemory || this.#end === 0 ? unit : Math.max(1, unit - BLOCK_UNITS + 1);
+    const isNear = this.#end > 0 && this.#first - unit < BLOCK_UNITS;
+    this.#first = isInMemory || !isNear ? unit : Math.max(1, unit - BLOCK_UNITS + 1);
     this.#end = unit + 1;
     if (!isInMemory) {
       yield* this.#read(this.file.layout.unitPosition(this.#first), (this.#end - this.#first) * UNIT_BYTES);

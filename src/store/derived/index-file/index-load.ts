@@ -65,6 +65,8 @@ export interface IndexProgress {
   units: number;
   /** This is that file's checksum (indexChecksum), after a clean stop. */
   crc?: number;
+  /** Gantry 0.11.0 and earlier did not look for keys that RocketMQ had dropped (index-gaps.ts). */
+  hasNoGaps?: true;
 }
 
 /** What opening found. */

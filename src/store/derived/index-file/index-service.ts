@@ -15,7 +15,7 @@
 
 import { attempt, errorText, GantryError, promised, unlessFailing } from '../../../common/index.ts';
 import { type Done, withFile } from '../../../io/index.ts';
-import { RangeReader, ReadScheduler } from '../../log/segment/index.ts';
+import { RangeReader, ReadScheduler, run } from '../../log/segment/index.ts';
 import { indexChecksum } from './index-checksum.ts';
 import { type ChainQuery, IndexFile } from './index-file.ts';
 import { IndexHeader, indexFileName } from './index-format.ts';
@@ -23,7 +23,7 @@ import { type IndexType, queryHash } from './index-key.ts';
 import { type IndexOptions, type IndexProgress, type LoadedIndex, loadIndex } from './index-load.ts';
 import { cutFile, loadSlots, popUnits, removeNewestFirst } from './index-scan.ts';
 import { IndexWriter } from './index-writer.ts';
-import { KeySearch, type KeySearchDependencies, unitsOf } from './key-search.ts';
+import { KeySearch, type KeySearchDependencies } from './key-search.ts';
 import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
 
 /** The limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
@@ -102,7 +102,7 @@ export class IndexService {
 
   #progressTo(durableOffset: number): IndexProgress {
     const last = this.#files.findLast((file) => file.header.unitCount > 0);
-    return { durableOffset, file: last?.name ?? '', units: last?.header.unitCount ?? 0 };
+    return { durableOffset, file: last?.name ?? '', units: last?.header.unitCount ?? 0, hasNoGaps: true };
   }
 
   /** Adds the newest file's checksum, which the next start compares. */
@@ -174,14 +174,16 @@ export class IndexService {
     return this.#search({ hash: queryHash(topic, key, type), begin, end }, false);
   }
 
-  /** Yields the offsets of all times. @throws GantryError IO, STORE_DAMAGED if some may be missing. */
-  async *allCandidates(topic: string, key: string): AsyncGenerator<number, void, void> {
+  /** Returns the newest `limit` offsets, newest first. @throws GantryError IO, STORE_DAMAGED if some may be missing. */
+  async allCandidates(topic: string, key: string, limit: number): Promise<number[]> {
     const query = { hash: queryHash(topic, key, 'K'), begin: 0, end: Number.MAX_SAFE_INTEGER };
-    for await (const unit of unitsOf(this.#search(query, true))) yield unit.physicalOffset;
+    // A search begins with the lost keys, however old they are.
+    const offsets = await run(this.#search(query, true).offsets(limit + this.#lost.of(query.hash).length));
     const damaged = this.#files.find((file) => file.damaged);
     if (damaged !== undefined || this.#lost.isFull) {
       throw new GantryError('STORE_DAMAGED', `${damaged?.path ?? 'the index'} is corrupt; run gantry store rebuild`);
     }
+    return offsets.sort((a, b) => b - a).slice(0, limit);
   }
 
   #search(query: ChainQuery, throws: boolean): KeySearch {

@@ -46,6 +46,21 @@ export class KeySearch {
     return undefined;
   }
 
+  /** Returns the physical offsets of up to `limit` units, and closes the search. */
+  *offsets(limit: number): Steps<number[]> {
+    const offsets: number[] = [];
+    try {
+      while (offsets.length < limit) {
+        const unit = yield* this.next();
+        if (unit === undefined) break;
+        offsets.push(unit.physicalOffset);
+      }
+    } finally {
+      this.close();
+    }
+    return offsets;
+  }
+
   close(): void {
     this.#walk?.close();
     this.#walk = undefined;

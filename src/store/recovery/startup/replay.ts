@@ -10,6 +10,7 @@ import { hasLostBytes, type ScanResult, scanLog, scanProgress } from '../../log/
 import { segmentAt } from '../../log/segment/index.ts';
 import { isCopiedStore, isSameBoot } from '../../state-files/index.ts';
 import { isConfirmedByOthers } from '../../store-config.ts';
+import { isOfLibrary } from '../../write/put/index.ts';
 import { dropUnitOf, rebuildFrom } from '../truncation/index.ts';
 import { checkpointPosition, lowerCheckpoint, recordBeginsAt } from './checkpoint-position.ts';
 import type { DamageCheck } from './damage.ts';
@@ -97,7 +98,8 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
       // After a gap this scan ends, and the caller scans the whole log.
       if (gap !== undefined) return false;
       if (mayBeTorn(record) && hasLostBytes(bytes, record, config.mappedFileSizeCommitLog)) {
-        isTorn = truncatesTorn;
+        // A `Store` has a checksum of its properties, so its zeros are not what a client has sent.
+        isTorn = truncatesTorn || isOfLibrary(bytes, record);
         if (isTorn) return false;
         logger.warn(
           `the record at offset ${record.physicalOffset} has zeros in its topic or properties, and may have been written in part. It is kept, since acknowledged messages may follow it`,

@@ -26,8 +26,8 @@
 //                                       what to do about damage         write `abort`, repair queues (repair-queues.ts)
 //   2   the repaired queues,       ──►  planScan: where to scan     ──► check what round 1 has left out,
 //       the end of the index            and to dispatch from            scan and dispatch (replay.ts)
-//   3   the end that the scan      ──►  planCut: what to remove,    ──► truncate log, saved positions,
-//       has found                       which positions to lower        the queues and the index (truncate-tail.ts)
+//   3   the end of the last whole  ──►  planCut: what to remove,    ──► truncate log, saved positions,
+//       record and atomic list          which positions to lower        the queues and the index (truncate-tail.ts)
 //
 // Round 2 is planned again if damaged records were replaced, or if the scan meets a gap in a queue that the state files
 // did not reveal. Two decisions come before round 1, because the queues can't be opened without them: whether the log
@@ -60,6 +60,7 @@ import { removeChecksums } from '../repair/index.ts';
 import { assertFitsLog, reserveOffsets, savedConfirmOffset } from '../truncation/index.ts';
 import { recordBeginsAt } from './checkpoint-position.ts';
 import { DamageCheck } from './damage.ts';
+import { truncateAtGap } from './index-gaps.ts';
 import { LogSyncs } from './log-syncs.ts';
 import {
   describeScan,
@@ -76,6 +77,7 @@ import { describeRecovery, emptyReport, type RecoveryReport, type Stopwatch, wit
 import { checkDeletionsFitLog } from './stale-deletions.ts';
 import { type FoundStore, type Survey, surveyOf } from './survey.ts';
 import { cutLog, emptyStore, fitDerivedFiles } from './truncate-tail.ts';
+import { withoutUnfinishedList } from './unfinished-list.ts';
 
 export interface StartOptions {
   readonly watch: Stopwatch;
@@ -107,9 +109,9 @@ export async function startStore(
   }
   watch.end('look');
   const index = await withProgress(found, 'opening the index', options.openIndex());
-  watch.end('index');
-
   markRunning(found, options.processId);
+  if (index !== undefined) await truncateAtGap(found, index);
+  watch.end('index');
   // The log's end is not known yet, so this removes only the checksums that are outdated.
   cutChecksums(found, Number.POSITIVE_INFINITY);
   await loader.beginChanges(plain);
@@ -166,6 +168,7 @@ async function recover(
     scan = await replay(recovery, plan);
   }
   damage.endCheck(scan);
+  scan = await withoutUnfinishedList(store, scan);
   watch.end('scan');
 
   const aside = await cutLog(recovery, scan);

@@ -24,15 +24,17 @@ import { clashesWithDatabase } from '../../derived/rocksdb-queues/index.ts';
 import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { Chunk } from '../../log/segment/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
+import { listMark } from './atomic-list.ts';
 import { BatchEncoder } from './batch-encoder.ts';
 import type { LongBatch } from './long-batch.ts';
-import { PutMessageStatus, type PutRequest, type PutResult } from './put.ts';
+import { PutMessageStatus, type PutRequest, PutResult } from './put.ts';
 import { SpecialPuts, takeBack } from './special-put.ts';
 
 /**
  * If the clock is set back by less than this, store times stay at the last one. A Java broker relies on their order.
  */
 const CLOCK_STEP_MS = 60_000;
+const BLANK_MARK = listMark(0, 0);
 
 /** Gives each record the head of a DLedger entry. replication/dledger/entry-writer.ts implements and explains it. */
 export interface EntryFraming {
@@ -86,6 +88,42 @@ export class MessageAppender {
     if (request.batch) return this.#batch(request, result);
     // A request is plain if it is known to name no light queue and to hold no inner batch.
     return request.plain ? this.#one(request, result) : this.#specially(request, result);
+  }
+
+  /** See `MessageStore.putList`. All requests but the last get the list's mark before their properties. */
+  appendList(requests: readonly PutRequest[]): PutResult[] {
+    const marked = requests.slice(0, -1);
+    for (const request of marked) {
+      const own = request.properties.subarray(request.propertiesStart, request.propertiesEnd);
+      request.properties = Buffer.concat([BLANK_MARK, own]);
+      request.propertiesStart = 0;
+      request.propertiesEnd = request.properties.length;
+    }
+    const trial = new PutResult();
+    let size = 0;
+    for (const request of requests) {
+      trial.status = this.#one(request, trial, true);
+      if (trial.status !== PutMessageStatus.PUT_OK) return [trial];
+      size += trial.wroteBytes;
+    }
+    if (!this.#log.fits(size) || this.#entries !== undefined) {
+      trial.status = PutMessageStatus.MESSAGE_ILLEGAL;
+      trial.reason = `the messages have ${size} bytes, and must fit into one file of a plain log (mappedFileSizeCommitLog)`;
+      return [trial];
+    }
+    this.#log.reserve(size);
+    const mark = listMark(this.#log.wrote, this.#log.wrote + size);
+    for (const request of marked) request.properties.set(mark);
+    return requests.map((request) => {
+      const result = new PutResult();
+      result.status = this.#one(request, result);
+      assert(
+        result.status === PutMessageStatus.PUT_OK,
+        'a message of a list is refused after its trial',
+        this.#failStop,
+      );
+      return result;
+    });
   }
 
   #specially(request: PutRequest, result: PutResult): PutMessageStatus {
@@ -145,7 +183,8 @@ export class MessageAppender {
     }
   }
 
-  #one(request: PutRequest, result: PutResult): PutMessageStatus {
+  /** A trial makes all checks and sets `result.wroteBytes`, but appends nothing. */
+  #one(request: PutRequest, result: PutResult, isTrial = false): PutMessageStatus {
     const config = this.#config;
     const crc = config.enabledAppendPropCRC;
     // A topic never has more characters than bytes.
@@ -172,6 +211,8 @@ export class MessageAppender {
     }
     const queue = this.#queueOf(request);
     if (queue === undefined) return this.#illegalTopic(request, result);
+    result.wroteBytes = size;
+    if (isTrial) return PutMessageStatus.PUT_OK;
     const counted = isCounted(request.sysFlag);
     const queueOffset = counted ? queue.nextOffset : 0;
     const storeTimestamp = this.#storeTime(request.now);
@@ -194,7 +235,6 @@ export class MessageAppender {
     this.#log.appended(chunk, size);
     if (counted) queue.nextOffset = queueOffset + 1;
     result.wroteOffset = offset;
-    result.wroteBytes = size;
     result.queueOffset = queueOffset;
     result.storeTimestamp = storeTimestamp;
     result.messageCount = 1;

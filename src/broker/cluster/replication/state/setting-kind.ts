@@ -8,6 +8,8 @@
 // That record describes the file of one store, `savedFor`. A store that was restored or copied may come with the file
 // from before the first change, so at its first start `original` counts too.
 //
+// An entry with `isOfLibrary` is the retention of a `Store` (store/embedded/broker-tables.ts). A program's value wins over it.
+//
 // A setting that was unset has `isUnset`, and its default as `value`. Gantry 0.11.0 takes that for a change to the default.
 
 import { isDeepStrictEqual } from 'node:util';
@@ -115,7 +117,9 @@ export class SettingKind implements StateKind {
       const isCopy = entry['savedFor'] !== this.#storeId && (copyId() !== undefined || isMember());
       // A program's value is no part of the file from which an unset has removed the setting.
       const isPassedAgain = saved.isUnset && !settings.mayLoseChanges;
-      const isAsRecorded = value === entry['atStart'] && isGiven === entry['wasGiven'] && !isPassedAgain;
+      const yieldsToProgram = entry['isOfLibrary'] === true && settings.isWritten(key) && !isGiven;
+      const isAsRecorded =
+        value === entry['atStart'] && isGiven === entry['wasGiven'] && !isPassedAgain && !yieldsToProgram;
       const applies = entry['isKept'] === true && (isAsRecorded || (isCopy && value === entry['original']));
       const differs = !this.#isInForce(key, saved);
       const source = `${value} (${settings.origin(key)})`;
@@ -126,7 +130,7 @@ export class SettingKind implements StateKind {
           );
         }
         this.#change(key, saved, FROM_STORE);
-      } else if (differs && entry['isKept'] === true) {
+      } else if (differs && entry['isKept'] === true && !yieldsToProgram) {
         logger.warn(`${key}=${source} overrules the earlier change ${changeText(key, saved)}`);
       }
       const next = { ...entry, ...this.#record(key, saved), isKept: applies || !differs };

@@ -3,8 +3,8 @@
 
 import { promisify } from 'node:util';
 import * as zlib from 'node:zlib';
-import { checkArgument, errorText, GantryError, is } from '../../common/index.ts';
-import { SysFlag } from '../../message/index.ts';
+import { checkArgument, errorText, GantryError, is } from '../common/index.ts';
+import { SysFlag } from './layout.ts';
 import { decodeLz4Frame } from './lz4-frame.ts';
 
 const deflate = promisify(zlib.deflate);

@@ -10,7 +10,7 @@
 //
 // Checksums are not verified, since brokers check the CRC of the body.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError } from '../common/index.ts';
 
 const MAGIC = 0x184d2204;
 const MIN_MATCH = 4;

@@ -1,0 +1,127 @@
+// Records what a `Store` has promised in the tables that a broker reads, so that a broker on the same directory serves
+// its topics and keeps their messages as long as the `Store` would.
+
+import { errorText, GantryError, type JsonObject, nextTurn, type PrettyValue, prettyJson } from '../../common/index.ts';
+import { type DiskDependencies, findSaved, makeDirectoryDurably, saveDurably } from '../../io/index.ts';
+import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
+import { brokerNameInTopics, defaultStoreConfig, type MessageStore, savedBrokerName } from '../index.ts';
+import {
+  entriesOf,
+  layoutOf,
+  readTable,
+  type TableLayout,
+  topicEntries,
+  versionOf,
+  writeTable,
+} from '../tables/index.ts';
+
+const RETENTION = ['fileReservedTime', 'cleanFileForciblyEnable', 'gantryLocalReservedBytes'] as const;
+
+export class BrokerTables {
+  readonly #store: MessageStore;
+  readonly #deps: DiskDependencies;
+  readonly #root: string;
+  readonly #layout: TableLayout;
+  #json: JsonObject;
+  /** The number of queues that the saved table has for each topic. */
+  readonly #saved = new Map<string, number>();
+  /** The highest queue of each topic that the next save adds. */
+  readonly #wanted = new Map<string, number>();
+  #lastSave: Promise<unknown> = Promise.resolve();
+  #nextSave: Promise<void> | undefined;
+
+  /** @throws GantryError CONFIG_FILE if the table of topics can't be read. */
+  constructor(store: MessageStore, deps: DiskDependencies) {
+    this.#store = store;
+    this.#deps = deps;
+    this.#root = store.config.storePathRootDir;
+    const table = readTable(deps, this.#root, 'topics');
+    this.#layout = table?.layout ?? layoutOf(store.config);
+    this.#json = table?.json ?? {};
+    this.#noteSaved(entriesOf(this.#json, 'topicConfigTable'));
+  }
+
+  /** Resolves when no save is running any more. */
+  get settled(): Promise<unknown> {
+    return this.#lastSave;
+  }
+
+  /**
+   * Records the retention, and the queues of an earlier release or of a run that crashed. A directory that a broker
+   * has created keeps that broker's retention and topics. @throws GantryError CONFIG_FILE, IO, DISK_FULL
+   */
+  async recordAtStart(): Promise<void> {
+    const { fs, logger } = this.#deps;
+    const path = `${this.#root}/config/gantrySettings.json`;
+    let file: JsonObject = {};
+    findSaved(fs, logger, path, (found) => {
+      file = found;
+      return undefined;
+    });
+    const table = entriesOf(file, 'table');
+    const isUnserved = (savedBrokerName(fs, this.#root) ?? brokerNameInTopics(fs, this.#root)) === undefined;
+    const isOwn = isUnserved && !this.#saved.has('TBW102');
+    if (this.#updateRetention(table, isOwn)) {
+      makeDirectoryDurably(fs, `${this.#root}/config`);
+      saveDurably(fs, path, prettyJson({ ...file, table } as PrettyValue));
+    }
+    if (!isOwn) return;
+    const queues = this.#store.queues().filter(({ topic }) => !isInternalTopic(topic) && !isLightQueue(topic));
+    await Promise.all(queues.map(({ topic, queueId }) => this.list(topic, queueId)));
+  }
+
+  /**
+   * Makes the entries that a broker's start takes for stored changes of its settings, which its file overrules
+   * (setting-kind.ts). An entry loses `isOfLibrary` when an operator changes the setting. Returns whether any changed.
+   */
+  #updateRetention(table: Map<string, JsonObject>, isOwn: boolean): boolean {
+    let hasChanged = false;
+    for (const key of RETENTION) {
+      const value = String(this.#store.config[key]);
+      const original = String(defaultStoreConfig('')[key]);
+      const entry = table.get(key);
+      const isNew = entry === undefined && isOwn && this.#store.isGiven(key);
+      if (!isNew && (entry?.['isOfLibrary'] !== true || entry['value'] === value)) continue;
+      const first = { original, atStart: original, wasGiven: false, savedFor: '', isKept: true, isOfLibrary: true };
+      table.set(key, { ...first, ...entry, value, atMs: this.#deps.clock.now() });
+      hasChanged = true;
+    }
+    return hasChanged;
+  }
+
+  /**
+   * Returns undefined if the saved table has this queue. Otherwise it resolves once that is so. The queues of one turn
+   * of the event loop share a save.
+   */
+  list(topic: string, queueId: number): Promise<void> | undefined {
+    if (queueId < (this.#saved.get(topic) ?? 0)) return undefined;
+    this.#wanted.set(topic, Math.max(queueId, this.#wanted.get(topic) ?? 0));
+    if (this.#nextSave === undefined) {
+      this.#nextSave = this.#lastSave.then(() => nextTurn(this.#deps.clock)).then(() => this.#save());
+      this.#lastSave = Promise.allSettled([this.#nextSave]);
+    }
+    return this.#nextSave;
+  }
+
+  async #save(): Promise<void> {
+    this.#nextSave = undefined;
+    const queues = Array.from(this.#wanted, ([topic, queueId]) => ({ topic, queueId }));
+    this.#wanted.clear();
+    const entries = topicEntries(this.#json, queues);
+    const version = versionOf(this.#json);
+    const dataVersion = { ...version, counter: version.counter + 1, timestamp: this.#deps.clock.now() };
+    const json = { ...this.#json, dataVersion, topicConfigTable: Object.fromEntries(entries) };
+    try {
+      await writeTable(this.#deps, this.#root, 'topics', json, { layout: this.#layout });
+    } catch (cause) {
+      const text = `the messages may be stored, but the table of topics cannot be saved: ${errorText(cause)}`;
+      throw new GantryError('IO', text, { cause });
+    }
+    this.#json = json;
+    this.#noteSaved(entries);
+  }
+
+  #noteSaved(entries: ReadonlyMap<string, JsonObject>): void {
+    for (const [topic, entry] of entries) this.#saved.set(topic, Number(entry['readQueueNums'] ?? 0));
+  }
+}
