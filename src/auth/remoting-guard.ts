@@ -111,7 +111,7 @@ export class RemotingGuard implements RequestGuard {
       sourceIp,
       counted,
       config: this.#access.config,
-      grants: new WeakMap(),
+      grants: new WeakMap<HeaderLayout, Grants>(),
       provenKey: undefined,
       provenAt: 0,
       closing: undefined,

@@ -62,7 +62,7 @@ export {
   propertiesTextInJavaOrder,
 } from './properties.ts';
 export { PropertyBytes } from './property-bytes.ts';
-export { resemblesCrcProperty } from './property-crc.ts';
+export { hasCrcName, resemblesCrcProperty } from './property-crc.ts';
 export { PropertyName, RESERVED_PROPERTIES } from './property-names.ts';
 export { decodeRecallHandle, encodeRecallHandle, type RecallHandle, recallHandleOf } from './recall-handle.ts';
 export { describeRecord } from './record-fields.ts';

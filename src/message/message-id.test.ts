@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { createOffsetMessageId, decodeOffsetMessageId, hostField, OffsetMessageIds } from './index.ts';
+import { createOffsetMessageId, decodeOffsetMessageId, hostField, IdsOfHost, OffsetMessageIds } from './index.ts';
 
 test('the ids of many records are those of each, with commas between', async () => {
   for (const host of [hostField('192.168.0.1', 10_911), hostField('2001:db8::1', 65_535)]) {
@@ -15,4 +15,15 @@ test('the ids of many records are those of each, with commas between', async () 
       }),
     );
   }
+});
+
+test('the ids of one host are the same in any order of their offsets', async () => {
+  const host = hostField('10.0.0.1', 10_911);
+  const ids = new IdsOfHost(host);
+  await fc.assert(
+    fc.property(fc.maxSafeNat(), fc.nat(70_000), (offset, back) => {
+      for (const at of [offset, Math.max(0, offset - back)]) assert.equal(ids.at(at), createOffsetMessageId(host, at));
+    }),
+    { seed: 1 },
+  );
 });

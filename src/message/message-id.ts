@@ -23,21 +23,28 @@ export function createOffsetMessageId(storeHost: Uint8Array, offset: number): st
 
 /** Works like `createOffsetMessageId`, and is faster for records that are near each other. */
 export class IdsOfHost {
-  readonly #host: Uint8Array;
+  readonly #host: string;
   /** The ids within 64 KiB of the log differ only in their last four digits. */
   #block = -1;
   #prefix = '';
 
   constructor(storeHost: Uint8Array) {
-    this.#host = storeHost;
+    this.#host = toHex(storeHost);
   }
 
   at(offset: number): string {
     const block = Math.floor(offset / 0x1_0000);
-    if (block !== this.#block) this.#prefix = createOffsetMessageId(this.#host, offset).slice(0, -4);
-    this.#block = block;
-    return this.#prefix + HEX[(offset >>> 8) & 0xff] + HEX[offset & 0xff];
+    if (block !== this.#block) {
+      this.#block = block;
+      this.#prefix = this.#host + fourDigits(block / 0x1_0000_0000) + fourDigits(block / 0x1_0000) + fourDigits(block);
+    }
+    return this.#prefix + fourDigits(offset);
   }
+}
+
+/** Returns the low 16 bits of a number's whole part in hex. */
+function fourDigits(value: number): string {
+  return HEX[(value >>> 8) & 0xff]! + HEX[value & 0xff]!;
 }
 
 /**

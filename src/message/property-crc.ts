@@ -26,14 +26,18 @@ export function mayBeCrcProperty(bytes: Uint8Array, at: number): boolean {
   return bytes[at] === NAME[0] || bytes[at + NAME.length] === 0x01;
 }
 
+export function hasCrcName(bytes: Uint8Array, at: number): boolean {
+  for (let i = 0; i < NAME.length; i++) if (bytes[at + i] !== NAME[i]) return false;
+  return bytes[at + NAME.length] === 0x01;
+}
+
 /** Whether the 20 bytes at `bytes[at...]` are the block for `crc`. */
 export function crcPropertyMatches(bytes: Uint8Array, at: number, crc: number): boolean {
-  for (let i = 0; i < NAME.length; i++) if (bytes[at + i] !== NAME[i]) return false;
-  if (bytes[at + NAME.length] !== 0x01 || bytes[at + DIGITS_AT + 10] !== 0x02) return false;
+  if (!hasCrcName(bytes, at) || bytes[at + DIGITS_AT + 10] !== 0x02) return false;
   let rest = crc;
   for (let i = 0; i < 10; i++) {
     if (bytes[at + DIGITS_AT + i] !== 0x30 + (rest % 10)) return false;
-    rest = Math.floor(rest / 10);
+    rest = (rest / 10) | 0;
   }
   return true;
 }

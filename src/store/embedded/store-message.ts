@@ -2,8 +2,10 @@
 
 import { viewOf } from '../../common/index.ts';
 import {
+  CRC_PROPERTY_BYTES,
   decompressBody,
   forEachProperty,
+  hasCrcName,
   PropertyName,
   RecordView,
   RepeatedFields,
@@ -69,8 +71,10 @@ export class PageDecoder {
     this.#keys = undefined;
     this.#tags = undefined;
     this.#properties = {};
-    this.hasPropertyCrc = false;
-    forEachProperty(bytes.toString('utf8', record.propertiesStart, record.propertiesEnd), this.#take);
+    const crcAt = record.propertiesEnd - CRC_PROPERTY_BYTES;
+    this.hasPropertyCrc = crcAt >= record.propertiesStart && hasCrcName(bytes, crcAt);
+    const end = this.hasPropertyCrc ? crcAt : record.propertiesEnd;
+    if (end > record.propertiesStart) forEachProperty(bytes.toString('utf8', record.propertiesStart, end), this.#take);
     const { sysFlag } = record;
     const stored = bytes.subarray(record.bodyStart, record.bodyEnd);
     return {
@@ -89,11 +93,10 @@ export class PageDecoder {
 
   readonly #take = (name: string, value: string): void => {
     if (name === PropertyName.KEYS) this.#keys = value;
-    else if (name === PropertyName.CRC32) this.hasPropertyCrc = true;
     else if (name === PropertyName.TAGS) this.#tags = value;
     // An assignment would ignore this name.
     else if (name === '__proto__') this.#properties = { ...this.#properties, [name]: value };
-    else if (name !== PropertyName.LIST) this.#properties[name] = value;
+    else if (name !== PropertyName.LIST && name !== PropertyName.CRC32) this.#properties[name] = value;
   };
 }
 
