@@ -1,15 +1,9 @@
 // Runs `gantry produce`. Sends are pipelined; results are printed in input order.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import {
-  ASYNC_COMPRESSION_BYTES,
-  type Message,
-  type MessageQueue,
-  NotDurableError,
-  Producer,
-  type SendResult,
-} from '../client/index.ts';
+import { type Message, type MessageQueue, NotDurableError, Producer, type SendResult } from '../client/index.ts';
 import { countOf, GantryError } from '../common/index.ts';
+import { ASYNC_COMPRESSION_BYTES } from '../message/index.ts';
 import { CommandFailure, ExitCode, failureLine, Progress, print, usage } from '../server/terminal/index.ts';
 import {
   type ClientSideOptions,

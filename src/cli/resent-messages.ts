@@ -8,7 +8,7 @@ import { createReadStream, fstatSync } from 'node:fs';
 import { type FileHandle, mkdtempDisposable, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { decompressBody, encodeMessage, type Message, type MessageQueue } from '../client/index.ts';
+import { encodeMessage, type Message, type MessageQueue } from '../client/index.ts';
 import { bytesText, errorText, GantryError } from '../common/index.ts';
 import { isSystemProperty, PropertyName, type StoredMessage, unpacked } from '../message/index.ts';
 import { MAX_LINE_CHARS, messageFromJson } from '../offline/index.ts';
@@ -84,8 +84,7 @@ export class ResentMessages implements AsyncDisposable {
       for await (const bytes of inputLines(stream, MAX_LINE_CHARS)) {
         const text = line < this.#fromLine ? '' : bytes.toString().trim();
         if (text !== '' && !isUtf8(bytes)) throw new GantryError('MESSAGE', 'it is not UTF-8; save the file as UTF-8');
-        const stored =
-          text === '' ? [] : unpacked(messageFromJson(text, 0, this.#topic) as StoredMessage, decompressBody);
+        const stored = text === '' ? [] : unpacked(messageFromJson(text, 0, this.#topic) as StoredMessage);
         for (const one of stored) yield { line, message: messageOf(this.#topic, one), queueId: one.queueId };
         line++;
       }

@@ -1,4 +1,5 @@
 export { type BatchInput, BatchMember, encodeBatch, readBatchMember } from './batch.ts';
+export { ASYNC_COMPRESSION_BYTES, COMPRESSED_ZLIB, compressBody, decompressBody } from './compression.ts';
 export { delayFault, delayProperty } from './delay-property.ts';
 export { DELIVERY_PROPERTIES } from './delivery-properties.ts';
 export { innerMessages, isInnerBatch } from './inner-batch.ts';
@@ -37,12 +38,13 @@ export {
   writeEntryHead,
   writeFiller,
 } from './log-frame.ts';
-export { batchDecoder, decodeMessages, type StoredMessage, toMessage } from './message.ts';
+export { batchDecoder, decodeMessages, RepeatedFields, type StoredMessage, toMessage } from './message.ts';
 export {
   createOffsetMessageId,
   decodeOffsetMessageId,
   hostField,
   hostText,
+  IdsOfHost,
   OffsetMessageIds,
   UniqueIds,
   writeHexWord,
@@ -50,6 +52,7 @@ export {
 export * from './message-type.ts';
 export * from './pop/index.ts';
 export {
+  forEachProperty,
   type NameBytes,
   nameBytes,
   PropertyTable,
@@ -59,7 +62,7 @@ export {
   propertiesTextInJavaOrder,
 } from './properties.ts';
 export { PropertyBytes } from './property-bytes.ts';
-export { resemblesCrcProperty } from './property-crc.ts';
+export { hasCrcName, resemblesCrcProperty } from './property-crc.ts';
 export { isSystemProperty, PropertyName, RESERVED_PROPERTIES } from './property-names.ts';
 export { decodeRecallHandle, encodeRecallHandle, type RecallHandle, recallHandleOf } from './recall-handle.ts';
 export { describeRecord } from './record-fields.ts';

@@ -5,6 +5,7 @@ import { GantryError, type PhysicalOffset, physicalOffset, readI64, toHex, viewO
 
 const OFFSET_DIGITS = 16;
 const COMMA = 0x2c;
+const HEX = Array.from({ length: 256 }, (_, byte) => toHex(Uint8Array.of(byte)));
 
 /**
  * Returns the store host (address, port i32) and the physical offset in upper-case hex. RocketMQ calls this
@@ -18,6 +19,32 @@ export function createOffsetMessageId(storeHost: Uint8Array, offset: number): st
   writeI32(bytes, storeHost.length, high);
   writeI32(bytes, storeHost.length + 4, offset - high * 0x1_0000_0000);
   return toHex(bytes);
+}
+
+/** Works like `createOffsetMessageId`, and is faster for records that are near each other. */
+export class IdsOfHost {
+  readonly #host: string;
+  /** The ids within 64 KiB of the log differ only in their last four digits. */
+  #block = -1;
+  #prefix = '';
+
+  constructor(storeHost: Uint8Array) {
+    this.#host = toHex(storeHost);
+  }
+
+  at(offset: number): string {
+    const block = Math.floor(offset / 0x1_0000);
+    if (block !== this.#block) {
+      this.#block = block;
+      this.#prefix = this.#host + fourDigits(block / 0x1_0000_0000) + fourDigits(block / 0x1_0000) + fourDigits(block);
+    }
+    return this.#prefix + fourDigits(offset);
+  }
+}
+
+/** Returns the low 16 bits of a number's whole part in hex. */
+function fourDigits(value: number): string {
+  return HEX[(value >>> 8) & 0xff]! + HEX[value & 0xff]!;
 }
 
 /**

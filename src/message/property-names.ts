@@ -67,6 +67,8 @@ export const PropertyName = {
   FIRST_STORED_MS: 'GANTRY_FIRST_STORED_MS',
   /** Gantry's own: a second send with this id is not stored while the broker remembers the first. */
   DEDUPLICATION_ID: 'GANTRY_DEDUPLICATION_ID',
+  /** Gantry's own: where the atomic commit of a `Store` starts and ends in the log. */
+  LIST: 'GANTRY_LIST',
 } as const;
 
 /** Users may not set these names, because brokers or clients set them themselves. */

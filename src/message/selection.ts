@@ -1,5 +1,6 @@
 // Says which messages a search means, whether it reads a store's files or asks brokers.
 
+import { decompressBody } from './compression.ts';
 import { innerMessages, isInnerBatch } from './inner-batch.ts';
 import { SysFlag } from './layout.ts';
 import type { StoredMessage } from './message.ts';
@@ -37,7 +38,7 @@ export function bodyContaining(
 }
 
 /** Returns the messages of a record as consumers get them. @throws GantryError MESSAGE if its body is damaged */
-export function unpacked(stored: StoredMessage, decompress: Decompress): StoredMessage[] {
+export function unpacked(stored: StoredMessage, decompress: Decompress = decompressBody): StoredMessage[] {
   if ((stored.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) === 0) return [stored];
   const body = decompress(stored.body, stored.sysFlag);
   const sysFlag = stored.sysFlag & ~(SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK);

@@ -15,7 +15,6 @@ import {
 } from '../../message/index.ts';
 import { TOOLS_GROUP } from '../../protocol/index.ts';
 import { type AbortSignalLike, throwIfAborted } from '../connection/abort.ts';
-import { decompressBody } from '../message/compression.ts';
 import type { AdminRequests, QueueRange } from './admin-requests.ts';
 
 export interface ScanOptions {
@@ -113,7 +112,7 @@ function placeIn(line: readonly Rest[], ms: number): number {
 
 function membersOf(record: StoredMessage, onPacked: ScanOptions['onPacked']): StoredMessage[] {
   try {
-    return unpacked(record, decompressBody);
+    return unpacked(record);
   } catch (error) {
     onPacked?.(errorText(error));
     return [record];
