@@ -7,11 +7,13 @@ import { silentLogger, systemClock } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { encodeBatch } from '../message/index.ts';
 import { brokerOfId } from '../protocol/index.ts';
+import { RawClient } from '../proxy/grpc-client.test.support.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { type StartBrokerOptions, startBroker } from './index.ts';
 import { start, topic } from './jobs.test.support.ts';
 
 const ACCEPTS = { attributes: { 'gantry.deduplication': 'true' } };
+const GRPC_OK = 20_000;
 const IDS = Array.from({ length: 40 }, (_, n) => `order-${n}`);
 
 async function withProducer(t: TestContext, options: StartBrokerOptions = { topics: { [topic]: ACCEPTS } }) {
@@ -92,6 +94,22 @@ test('a send whose id cannot be honoured throws, and stores nothing', async (t) 
     [ResponseCode.MESSAGE_ILLEGAL, ResponseCode.MESSAGE_ILLEGAL, 0],
   );
   for (let n = 0; n < 20; n++) assert.equal((await ask(RequestCode.SEND_MESSAGE_V2, {})).code, ResponseCode.SUCCESS);
+  assert.equal(await count(), 1);
+});
+
+test('a gRPC client gives the id as a property', async (t) => {
+  const { count, mq } = await withProducer(t);
+  const grpc = new RawClient(mq.grpcAddress);
+  t.after(() => grpc.shutdown());
+  for (const messageId of ['first', 'second']) {
+    const properties = {
+      systemProperties: { messageId, messageType: 1 },
+      userProperties: { GANTRY_DEDUPLICATION_ID: 'a' },
+    };
+    const request = { messages: [{ topic: { name: topic }, ...properties, body: Buffer.from('x') }] };
+    const { messages } = await grpc.call<{ status: { code: number } }>('SendMessage', request);
+    assert.equal(messages[0]?.status.code, GRPC_OK);
+  }
   assert.equal(await count(), 1);
 });
 

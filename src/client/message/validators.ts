@@ -2,7 +2,7 @@
 // TopicValidator.
 
 import { checkArgument, GantryError, is, isRecord, type Rule } from '../../common/index.ts';
-import { RESERVED_PROPERTIES } from '../../message/index.ts';
+import { PropertyName, RESERVED_PROPERTIES } from '../../message/index.ts';
 import { isNotAllowedSendTopic, LEGAL_NAME, MAX_GROUP_LENGTH, maxTopicLength } from '../../protocol/index.ts';
 
 /** A string. A number is taken as its digits. */
@@ -67,6 +67,9 @@ export function checkSendTopic(topic: string): void {
 export function checkUserProperty(name: string, value: string): void {
   if (RESERVED_PROPERTIES.has(name)) {
     throw new GantryError('MESSAGE', `the property name ${name} is reserved by RocketMQ`);
+  }
+  if (name === PropertyName.DEDUPLICATION_ID) {
+    throw new GantryError('MESSAGE', `the property name ${name} is reserved; give the id as deduplicationId`);
   }
   checkPropertyText(name, 'property name');
   checkPropertyText(value, `value of the property ${name}`);

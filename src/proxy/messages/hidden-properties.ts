@@ -11,4 +11,5 @@ export const HIDDEN_PROPERTIES: ReadonlySet<string> = new Set([
   'INNER_NUM',
   'INNER_BASE',
   'GANTRY_LIST',
+  'GANTRY_DEDUPLICATION_ID',
 ]);
