@@ -5,9 +5,9 @@ import { closeSync, openSync, readdirSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { viewOf } from '../../src/common/index.ts';
-import { IdsOfHost } from '../../src/message/index.ts';
+import { IdsOfHost, LIBRARY_HOST } from '../../src/message/index.ts';
 import type { StoreMessage } from '../../src/store/embedded/index.ts';
-import { defaultStoreConfig, LIBRARY_HOST, queryHash } from '../../src/store/index.ts';
+import { defaultStoreConfig, queryHash } from '../../src/store/index.ts';
 
 const UNIT_BYTES = 20;
 const INDEX_HEADER_BYTES = 40;

@@ -1,3 +1,4 @@
+export { isOfLibrary, LIBRARY_HOST, listMark, startOfOpenList } from './atomic-list.ts';
 export { type BatchInput, BatchMember, encodeBatch, readBatchMember } from './batch.ts';
 export { COMPRESSED_ZLIB, compressBody, decompressBody } from './compression.ts';
 export { delayFault, delayProperty } from './delay-property.ts';

@@ -1,10 +1,9 @@
 // Puts the messages of a program into the store, and turns the store's answers into promises.
 
 import { type Clock, GantryError } from '../../common/index.ts';
-import { IdsOfHost } from '../../message/index.ts';
+import { IdsOfHost, LIBRARY_HOST } from '../../message/index.ts';
 import {
   type AckTarget,
-  LIBRARY_HOST,
   type MessageStore,
   PutMessageStatus,
   type PutRequest,

@@ -4,7 +4,7 @@
 import { errorText, GantryError, type JsonObject, nextTurn, type PrettyValue, prettyJson } from '../../common/index.ts';
 import { type DiskDependencies, findSaved, makeDirectoryDurably, saveDurably } from '../../io/index.ts';
 import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
-import { brokerNameInTopics, defaultStoreConfig, type MessageStore, savedBrokerName } from '../index.ts';
+import { defaultStoreConfig, type MessageStore, savedBrokerName } from '../index.ts';
 import {
   entriesOf,
   layoutOf,
@@ -59,8 +59,8 @@ export class BrokerTables {
       return undefined;
     });
     const table = entriesOf(file, 'table');
-    const isUnserved = (savedBrokerName(fs, this.#root) ?? brokerNameInTopics(fs, this.#root)) === undefined;
-    const isOwn = isUnserved && !this.#saved.has('TBW102');
+    // Every broker puts topics of its own into the table.
+    const isOwn = savedBrokerName(fs, this.#root) === undefined && !this.#saved.keys().some(isInternalTopic);
     if (this.#updateRetention(table, isOwn)) {
       makeDirectoryDurably(fs, `${this.#root}/config`);
       saveDurably(fs, path, prettyJson({ ...file, table } as PrettyValue));

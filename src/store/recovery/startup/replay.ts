@@ -2,7 +2,7 @@
 // already in its queue, it is skipped as a repeat. After a crash no unit of a scanned record is trusted, since a torn
 // unit can look valid.
 
-import type { RecordView } from '../../../message/index.ts';
+import { isOfLibrary, type RecordView } from '../../../message/index.ts';
 import type { AnyQueue } from '../../derived/consume-queue/index.ts';
 import type { LogDispatcher } from '../../derived/dispatch/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
@@ -10,7 +10,6 @@ import { hasLostBytes, type ScanResult, scanLog, scanProgress } from '../../log/
 import { segmentAt } from '../../log/segment/index.ts';
 import { isCopiedStore, isSameBoot } from '../../state-files/index.ts';
 import { isConfirmedByOthers } from '../../store-config.ts';
-import { isOfLibrary } from '../../write/put/index.ts';
 import { dropUnitOf, rebuildFrom } from '../truncation/index.ts';
 import { checkpointPosition, lowerCheckpoint, recordBeginsAt } from './checkpoint-position.ts';
 import type { DamageCheck } from './damage.ts';

@@ -1,11 +1,10 @@
-// Finds an atomic list (write/put/atomic-list.ts) of which a crash has left only the first records.
+// Finds an atomic list (message/atomic-list.ts) of which a crash has left only the first records.
 
 import { isSlaveRole } from '../../../common/index.ts';
-import { Verify } from '../../../message/index.ts';
+import { startOfOpenList, Verify } from '../../../message/index.ts';
 import { type ScanResult, scanLog } from '../../log/scan/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
 import { isConfirmedByOthers } from '../../store-config.ts';
-import { startOfOpenList } from '../../write/put/index.ts';
 import type { SavedStore } from './survey.ts';
 
 /**

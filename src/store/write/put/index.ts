@@ -1,6 +1,5 @@
 // Turns a message into bytes of the log.
 
-export { isOfLibrary, LIBRARY_HOST, startOfOpenList } from './atomic-list.ts';
 export { BatchEncoder } from './batch-encoder.ts';
 export { LongBatch } from './long-batch.ts';
 export { MessageAppender } from './message-appender.ts';

@@ -5,6 +5,7 @@
 import { assert, type Clock, type FailStop, type Logger, longCrc32, viewOf } from '../../../common/index.ts';
 import {
   isCounted,
+  listMark,
   MAX_PROPERTIES_BYTES,
   MAX_V1_TOPIC_CHARS,
   propertiesBytes,
@@ -24,7 +25,6 @@ import { clashesWithDatabase } from '../../derived/rocksdb-queues/index.ts';
 import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { Chunk } from '../../log/segment/index.ts';
 import type { MessageStoreConfig } from '../../store-config.ts';
-import { listMark } from './atomic-list.ts';
 import { BatchEncoder } from './batch-encoder.ts';
 import type { LongBatch } from './long-batch.ts';
 import { PutMessageStatus, type PutRequest, PutResult } from './put.ts';

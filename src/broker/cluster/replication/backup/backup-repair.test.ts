@@ -18,12 +18,8 @@ function alter({ bucket }: BucketBrokers, key: string): void {
 
 const DAMAGES = { lost: (world: BucketBrokers, key: string) => void world.bucket.objects.delete(key), altered: alter };
 
-async function withMessages(
-  t: Parameters<typeof BucketBrokers.start>[0],
-  count: number,
-  options?: Parameters<typeof BucketBrokers.start>[1],
-): Promise<BucketBrokers> {
-  const world = await BucketBrokers.start(t, options);
+async function withMessages(t: Parameters<typeof BucketBrokers.start>[0], count: number): Promise<BucketBrokers> {
+  const world = await BucketBrokers.start(t);
   await world.setTopic('T');
   await world.fill('T', count);
   await world.broker.internals.backup!.uploader.uploadNow();
@@ -169,9 +165,9 @@ test('a message that was corrupt before its upload is skipped by every kind of c
 });
 
 test('a section that expires while it is being read is not reported as damage', async (t) => {
-  const world = await withMessages(t, 200, { store: { gantryBucketReservedHours: 168 } });
+  const world = await withMessages(t, 200);
   await world.freeze();
-  await world.restart();
+  await world.restart({ store: { gantryBucketReservedHours: 168 } });
   await world.settle();
   let resume = (): void => {};
   const expiry = new Promise<void>((resolve) => (resume = resolve));

@@ -1,9 +1,11 @@
 // An atomic list is a run of ordinary records in one chunk of the log, which are therefore written, synced and shown to
 // readers together. Each but the last begins its properties with a mark that says where the run starts and ends. So a
-// log whose last record is marked has lost the rest of a list, and a start truncates it (recovery/startup/start.ts).
+// log whose last record is marked has lost the rest of a list, and a start truncates it (unfinished-list.ts).
 
-import { bufferOf, sameBytes } from '../../../common/index.ts';
-import { hostField, PropertyName, type RecordView } from '../../../message/index.ts';
+import { bufferOf, sameBytes } from '../common/index.ts';
+import { hostField } from './message-id.ts';
+import { PropertyName } from './property-names.ts';
+import type { RecordView } from './record-reader.ts';
 
 /**
  * The store host of the records that a `Store` writes. No broker has this port, so neither a client's message nor a
