@@ -1,9 +1,8 @@
 // Decides who a caller is and what the caller may do, for every protocol. Refusals have RocketMQ's wording.
 
 import type { Clock, Logger } from '../common/index.ts';
-import { type Channel, type Request, RequestCode, splitAddress } from '../remoting/index.ts';
+import { addressMatcher, type Channel, type Request, RequestCode, splitAddress } from '../remoting/index.ts';
 import type { Account, Accounts } from './account.ts';
-import { addressMatcher } from './address-ranges.ts';
 import { AuditLog, quoted } from './audit-log.ts';
 import type { AuthConfig } from './auth-config.ts';
 import { type Caller, namedCaller, SECOND_IP_FIELD } from './caller.ts';

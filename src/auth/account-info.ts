@@ -1,6 +1,6 @@
 // Reads and writes users and ACLs as requests and answers carry them. RocketMQ calls these UserInfo and AclInfo.
 
-import { isAddressRange } from './address-ranges.ts';
+import { isAddressRange } from '../remoting/index.ts';
 import { type Fields, listIn, objectsIn, refuse, textIn, textsIn } from './fields.ts';
 import {
   ACTIONS,

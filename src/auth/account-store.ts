@@ -2,8 +2,8 @@
 
 import { errorText } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
+import { isAddressRange } from '../remoting/index.ts';
 import { Account, type Accounts } from './account.ts';
-import { isAddressRange } from './address-ranges.ts';
 import { type Fields, listIn, objectOf, objectsIn, parseObject, refuse, textIn, textsIn } from './fields.ts';
 import type { FileUsers } from './file-users.ts';
 import {

@@ -1,6 +1,6 @@
 // Holds a user with its ACL, in a form that allows quick decisions. RocketMQ calls this AclAuthorizationHandler.
 
-import { addressMatcher } from './address-ranges.ts';
+import { addressMatcher } from '../remoting/index.ts';
 import type { Need, PolicyEntry, User } from './model.ts';
 import { SigningKey } from './signature.ts';
 

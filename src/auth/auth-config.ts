@@ -3,7 +3,7 @@
 import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 import type { Credentials } from '../remoting/index.ts';
-import { isAddressRange } from './address-ranges.ts';
+import { isAddressRange } from '../remoting/index.ts';
 import { parseObject, textIn } from './fields.ts';
 
 /** One of the two checks: who the caller is, or what the caller may do. */

@@ -1,8 +1,8 @@
+export { isAddressRange } from '../remoting/index.ts';
 export { AccessControl } from './access-control.ts';
 export { innerUserFault } from './account-admin.ts';
 export { readAclInfo } from './account-info.ts';
 export { AccountStore } from './account-store.ts';
-export { isAddressRange } from './address-ranges.ts';
 export { type AuthConfig, authConfigOf, credentialsIn, innerCredentials } from './auth-config.ts';
 export { openAccounts, protectBroker } from './broker-access.ts';
 export { type Caller, callerFields, SECOND_IP_FIELD } from './caller.ts';

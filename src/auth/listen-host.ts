@@ -2,7 +2,7 @@
 
 import { isIP } from 'node:net';
 import { splitEntries } from '../common/index.ts';
-import { addressMatcher } from './address-ranges.ts';
+import { addressMatcher } from '../remoting/index.ts';
 
 /** Returns whether an address or a host name stands for this machine alone. */
 export function isLocalHost(host: string): boolean {

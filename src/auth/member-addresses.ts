@@ -3,8 +3,7 @@
 import { isIP } from 'node:net';
 import { type Clock, endsWithin } from '../common/index.ts';
 import { type LookupNetwork, nodeLookupNetwork } from '../remoting/discovery/index.ts';
-import { splitAddress } from '../remoting/index.ts';
-import { addressMatcher, isAddressRange } from './address-ranges.ts';
+import { addressMatcher, isAddressRange, splitAddress } from '../remoting/index.ts';
 
 export interface MemberSources {
   /** The places that know members, such as name servers. */

@@ -1,8 +1,7 @@
 // Reads plain_acl.yml, the file of access control in RocketMQ 4.x. RocketMQ calls this AuthMigrator.
 
 import { parseDocument } from 'yaml';
-import { decodeProperties } from '../common/config/index.ts';
-import { errorText, GantryError, type Logger, lineAt } from '../common/index.ts';
+import { decodeText, errorText, GantryError, type Logger, lineAt } from '../common/index.ts';
 import { type FileSystem, readWhole } from '../io/index.ts';
 import { TRACE_TOPIC, withoutRetryPrefix } from '../protocol/index.ts';
 import { Account } from './account.ts';
@@ -106,9 +105,7 @@ function within<T>(place: string, read: () => T): T {
 }
 
 function parseYaml(bytes: Uint8Array): Fields {
-  const text = decodeProperties(bytes)
-    .text.replace(/^\ufeff/, '')
-    .replace(/\r\n?/g, '\n');
+  const text = decodeText(bytes).replace(/\r\n?/g, '\n');
   // All values are text, so that the password 012345 stays as it is. Pretty errors would quote passwords.
   const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'], merge: true, prettyErrors: false });
   const [error] = document.errors;

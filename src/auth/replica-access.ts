@@ -5,6 +5,7 @@ import type { Socket } from 'node:net';
 import { type Clock, type Logger, RateLimitedWarning } from '../common/index.ts';
 import type { LookupNetwork } from '../remoting/discovery/index.ts';
 import {
+  addressMatcher,
   type Credentials,
   peerCertificateOf,
   plainIp,
@@ -17,7 +18,6 @@ import {
 import type { AccessControl } from './access-control.ts';
 import type { Accounts } from './account.ts';
 import { AccountStore } from './account-store.ts';
-import { addressMatcher } from './address-ranges.ts';
 import { quoted } from './audit-log.ts';
 import { MemberAddresses, type MemberSources } from './member-addresses.ts';
 import { askLogin } from './replica-login.ts';

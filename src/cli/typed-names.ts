@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 
-const NAMES = ['topic', 'group', 'key', 'keys', 'id', 'ids'];
+const NAMES = ['topic', 'group', 'key', 'keys', 'id', 'ids', 'msgId'];
 
 function trimmed(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(trimmed);

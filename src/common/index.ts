@@ -44,6 +44,7 @@ export {
 } from './collections.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
+export { parseDuration } from './duration.ts';
 export { attempt, ErrorCode, type ErrorDetail, errorText, GantryError, unlessFailing, withDetail } from './errors.ts';
 export { eventText, eventTimeText } from './event-text.ts';
 export {
@@ -130,7 +131,7 @@ export { SharedRun, WorkQueue } from './runs.ts';
 export { firstReached, firstReachedAsync } from './search.ts';
 export { shellWord } from './shell-word.ts';
 export { SlabPool } from './slab-pool.ts';
-export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';
+export { decodeText, encodingOfMark, MARK_BYTES } from './text-encoding.ts';
 export { textHash } from './text-hash.ts';
 export { InTurns, TimeSlice } from './time-slice.ts';
 export * from './units.ts';

@@ -1,4 +1,5 @@
-// Finds the known name that a misspelt one most likely meant.
+// Finds the known name that a misspelt one most likely meant. The package fastest-levenshtein counts a swap of two
+// letters as two edits, and so would miss the most common slip in short names, such as "tgas".
 
 /**
  * Returns the edit distance, ignoring case. An edit inserts, deletes or replaces a character, or swaps two neighbours.

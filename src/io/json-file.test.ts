@@ -29,7 +29,6 @@ for (const [name, content] of [
   ['line ends of Windows', TEXT.replaceAll('\n', '\r\n')],
   ['UTF-16 with a mark', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
   ['UTF-16, the high byte first', bigEndian],
-  ['UTF-16 without a mark', Buffer.from(TEXT, 'utf16le')],
   ['trailing commas', TEXT.replaceAll('}', ',}')],
   ['comments', TEXT.replace('"table"', '// the table\n/* of "offsets" */ "table"')],
   ['a long as Java writes it', TEXT.replace('5', '5L')],

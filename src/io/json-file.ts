@@ -1,7 +1,8 @@
 // Reads the small JSON files that RocketMQ keeps and people edit, and the `.bak` beside each.
 
+import { isUtf8 } from 'node:buffer';
 import {
-  attempt,
+  decodeText,
   errorText,
   FieldError,
   GantryError,
@@ -73,7 +74,7 @@ function read(fs: FileSystem, logger: Logger, path: string, take: TakeJson): Pic
   if (bytes.length === 0) return 'is empty';
   try {
     const notes: string[] = [];
-    const kept = takeText(decodeText(bytes), take, notes);
+    const kept = takeText(textOf(bytes), take, notes);
     const unknown = kept === undefined ? [] : [...unknownFields(kept)];
     if (unknown.length > 0) notes.push(`${listText(unknown, NAMED)}: unknown here, and kept as it is`);
     for (const note of notes) logger.warn(`${path} ${note}`, { file: path });
@@ -101,22 +102,12 @@ function takeText(text: string, take: TakeJson, notes: string[]): Kept | undefin
   }
 }
 
-/** Decodes UTF-8, or UTF-16 where a byte-order mark or the zero bytes of its first letter say so. */
-function decodeText(bytes: Uint8Array): string {
-  const [first, second] = bytes;
-  let encoding = 'utf-8';
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) encoding = 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second! > 0)) encoding = 'utf-16be';
-  const text = new TextDecoder(encoding).decode(bytes);
+function textOf(bytes: Uint8Array): string {
+  const text = decodeText(bytes);
+  // The decoder replaces what it cannot read, but valid text may contain that character too.
   const bad = text.indexOf('\ufffd');
-  // Valid text may contain the replacement character too, so check strictly.
-  if (bad >= 0 && !isValid(bytes, encoding)) {
-    throw new GantryError('CONFIG_FILE', `line ${lineAt(text, bad)}: it is no ${encoding.toUpperCase()} text`);
-  }
+  if (bad >= 0 && !isUtf8(bytes))
+    throw new GantryError('CONFIG_FILE', `line ${lineAt(text, bad)}: it is no UTF-8 text`);
   // A power failure may leave zeros after the written text.
   return text.replace(/\0+$/, '');
-}
-
-function isValid(bytes: Uint8Array, encoding: string): boolean {
-  return attempt(() => new TextDecoder(encoding, { fatal: true }).decode(bytes)) !== undefined;
 }

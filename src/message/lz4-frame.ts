@@ -8,7 +8,8 @@
 //   compressed block: sequences of token | literals | offset LE u16
 //   token: literal length and match length - 4; 15 continues in bytes of 255
 //
-// Checksums are not verified, since brokers check the CRC of the body.
+// Checksums are not verified, since brokers check the CRC of the body. No package can stand in: lz4-napi is native and
+// cannot limit its output, and lz4js is not maintained and does not check a block's lengths.
 
 import { GantryError } from '../common/index.ts';
 

@@ -1,6 +1,6 @@
 // Says where an import takes its messages from: a file of JSON lines, or another store.
 
-import { ENCODING_BYTES, errorText, GantryError, type JsonObject, textEncoding } from '../common/index.ts';
+import { encodingOfMark, errorText, GantryError, type JsonObject, MARK_BYTES } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { isCounted, type StoredMessage } from '../message/index.ts';
 import { isInternalTopic } from '../protocol/index.ts';
@@ -69,7 +69,7 @@ export function linesSource(fs: FileSystem, path: string, now: number, progress?
 
 function* linesOf(fs: FileSystem, path: string, progress?: Progress): Generator<string> {
   const size = fs.stat(path)?.size ?? 0;
-  const encoding = textEncoding(readAt(fs, path, 0, new Uint8Array(Math.min(size, ENCODING_BYTES))));
+  const encoding = encodingOfMark(readAt(fs, path, 0, new Uint8Array(Math.min(size, MARK_BYTES)))) ?? 'utf-8';
   // UTF-8 is decoded line by line, so that an error names the right line.
   const wide = encoding === 'utf-8' ? undefined : new TextDecoder(encoding, { fatal: true });
   const utf8 = new TextDecoder('utf-8', { fatal: true });

@@ -1,5 +1,7 @@
 // Reads the two attributes with which a topic can set how long its messages are kept.
 
+import { HOUR_MS, parseDuration } from '../common/index.ts';
+
 /** This attribute is Gantry's own. It applies to the disk and the bucket alike. */
 export const KEEP_ATTRIBUTE = 'gantry.keep';
 /**
@@ -8,15 +10,12 @@ export const KEEP_ATTRIBUTE = 'gantry.keep';
  */
 export const RESERVE_TIME_ATTRIBUTE = 'reserve.time';
 
-const HOUR_MS = 3_600_000;
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: HOUR_MS, d: 24 * HOUR_MS };
-
+/** A member of 0.11.0 reads only this form. */
 export const KEEP_FORMS = 'a whole number from 1 to 999999 with s, m, h or d, as in 30d';
 
 /** Returns the milliseconds of a value of `gantry.keep`, or undefined if the text is not a valid value. */
 export function parseKeep(text: string | undefined): number | undefined {
-  const [, count, unit] = /^([1-9]\d{0,5})([smhd])$/.exec(text ?? '') ?? [];
-  return unit === undefined ? undefined : Number(count) * UNIT_MS[unit]!;
+  return text !== undefined && /^[1-9]\d{0,5}[smhd]$/.test(text) ? parseDuration(text) : undefined;
 }
 
 /** Returns undefined for a topic that follows the broker's settings. If it has both attributes, `gantry.keep` wins. */

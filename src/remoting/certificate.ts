@@ -1,6 +1,7 @@
 // Makes a self-signed certificate for servers that have none. RocketMQ's clients accept any issuer by default, but the
 // gRPC client for C++ compares the name, so the certificate is for `localhost`, as RocketMQ's is.
 // node:crypto makes the key and the signature; the certificate around them is a few nested lists in DER (RFC 5280).
+// The package selfsigned is no substitute: it brings 7 MB of packages, one of which changes the global Reflect.
 
 import { generateKeyPairSync, randomBytes, sign, X509Certificate } from 'node:crypto';
 

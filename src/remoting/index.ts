@@ -2,6 +2,7 @@
 
 export { type JsonObject, type JsonValue, parseJson, SlabPool, toJson, toJsonBytes } from '../common/index.ts';
 export { addressText, hostBytes, ipBytes, isLoopback, plainIp, splitAddress } from './address.ts';
+export { addressMatcher, isAddressRange } from './address-ranges.ts';
 export { MAX_TABLE_FRAME_BYTES } from './answer-limit.ts';
 export {
   AnswerBody,

@@ -78,7 +78,7 @@ for (const tls of [undefined, { clientOptions: () => ({ rejectUnauthorized: fals
 test('a proxy that refuses the login is named, and a wrong setting does not show its password', async (t) => {
   const { addr } = await socksProxy(t);
   const { ask } = await open(t, socks('0.0.0.0/0', addr, 'wrong'));
-  await assert.rejects(ask(ECHO), /the SOCKS proxy 127\S+ refuses the name or the password/);
+  await assert.rejects(ask(ECHO), /the SOCKS proxy 127\S+ has failed: Socks5 Authentication failed/);
   await assert.rejects(open(t, socks('no range', addr, 'hidden')), ({ message }) =>
     /^socksProxyConfig(?!.*hidden)/.test(message),
   );

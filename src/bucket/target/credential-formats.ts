@@ -1,6 +1,6 @@
 // Reads credentials out of files and out of the answers of services. No error quotes what was read.
 
-import { attempt, type Clock, isRecord } from '../../common/index.ts';
+import { attempt, type Clock, decodeText, isRecord } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';
 import { type Environment, PRINTABLE } from './s3-address.ts';
 
@@ -31,9 +31,7 @@ const MAX_FILE_BYTES = 1024 ** 2;
 export function readText(fs: FileSystem, path: string): string | undefined {
   if ((fs.stat(path)?.size ?? 0) > MAX_FILE_BYTES) throw new Error(`${path} is larger than 1 MiB`);
   const bytes = readWhole(fs, path);
-  // PowerShell writes UTF-16, and begins it with these two bytes.
-  const encoding = bytes?.[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8';
-  return bytes && Buffer.from(bytes).toString(encoding).trim();
+  return bytes && decodeText(bytes).trim();
 }
 
 export function requireText(fs: FileSystem, path: string): string {

@@ -13,7 +13,7 @@ import { type Column, CommandFailure, print, printJson, safeText, table, usage }
 import { warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, loadOperations, onCluster, printRows } from './cluster-command.ts';
 import { type Answers, askAll, expectAll } from './every-server.ts';
-import { command, timeSpan } from './frame.ts';
+import { command, sizeIn, timeSpan } from './frame.ts';
 
 const RESOURCES = `A resource is Topic:NAME, Group:NAME or User:NAME. The name * is the default: it gives each topic, group
 or user that limit, unless it has one of its own.`;
@@ -25,7 +25,6 @@ const TITLES: Readonly<Record<QuotaLimit, string>> = {
   connections: 'CONNECTIONS',
   burstMs: 'BURST',
 };
-const BYTE_UNITS = ['', 'k', 'm', 'g'];
 
 export function addQuotas(program: Command): void {
   const quotas = command(program, 'quotas', 'Limit the rates of topics, groups and users.');
@@ -59,8 +58,7 @@ Bytes are those of bodies; K, M and G are powers of 1024.`,
 function limit(isBytes: boolean): (text: string) => number | string {
   return (text) => {
     if (text === 'unlimited' || text === 'default') return text;
-    const [, amount, unit = ''] = (isBytes ? /^(\d+(?:\.\d+)?) ?(?:([kmg])i?)?b?$/i : /^(\d+)$/).exec(text) ?? [];
-    const value = Math.floor(Number(amount) * 1024 ** BYTE_UNITS.indexOf(unit.toLowerCase()));
+    const value = (isBytes || /^\d+$/.test(text) ? sizeIn(text) : undefined) ?? Number.NaN;
     if (isLimit(value)) return value;
     const number = isBytes ? 'a size like 500K or 10M' : 'a whole number of at least 1';
     throw new InvalidArgumentError(`It must be ${number}, "unlimited" or "default".`);

@@ -2,7 +2,7 @@
 
 import { dirname, resolve } from 'node:path';
 import { isAddressRange, parseResource, resourceKey } from '../../auth/index.ts';
-import { attempt, GantryError } from '../../common/index.ts';
+import { attempt, decodeText, GantryError } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';
 import {
   BUILT_IN_GROUP,
@@ -82,7 +82,7 @@ const GROUP: Readers = {
 
 /** @throws GantryError CONFIG_FILE, with the line of the first mistake. */
 export async function readFile(path: string, deps: FileDependencies): Promise<FileEntry[]> {
-  const root = YamlValue.parse(textOf(await bytesOf(path, deps)), path);
+  const root = YamlValue.parse(decodeText((await bytesOf(path, deps)) ?? new Uint8Array(0)), path);
   const sections = root.fields(KINDS);
   if (root.fields().size === 0) root.refuse(`the file has none of ${KINDS.join(', ')}`);
   const user: Readers = { password: (value) => secret(value, dirname(path), deps), super: flag, enabled: flag, acl };
@@ -108,11 +108,6 @@ async function bytesOf(path: string, { fs, stream }: FileDependencies): Promise<
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
-}
-
-function textOf(bytes: Uint8Array | undefined): string {
-  // Windows PowerShell redirects output as UTF-16.
-  return new TextDecoder(bytes?.[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8').decode(bytes);
 }
 
 function entryOf(kind: Kind, value: YamlValue, readers: Readers): FileEntry {
@@ -190,7 +185,7 @@ function secret(value: YamlValue, folder: string, { environment, fs }: FileDepen
   const isVariable = source.name === 'env';
   const password = isVariable
     ? environment[name]
-    : attempt(() => textOf(readWhole(fs, resolve(folder, name))).split(/\r?\n/)[0]);
+    : attempt(() => decodeText(readWhole(fs, resolve(folder, name)) ?? new Uint8Array(0)).split(/\r?\n/)[0]);
   if (typeof password !== 'string' || password.trim() === '') {
     const fault = isVariable ? `the variable ${name} is not set` : `the file ${name} is empty or cannot be read`;
     return { secretFault: `${source.place}: ${fault}` };

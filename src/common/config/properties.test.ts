@@ -54,12 +54,11 @@ test('trailing blanks belong to the value, and lines are counted through continu
   );
 });
 
-test('UTF-8 and UTF-16 are read as such, with or without a byte order mark; anything else as ISO-8859-1', () => {
-  for (const mark of ['', '\uFEFF']) {
-    const utf16 = Buffer.from(`${mark}a=é`, 'utf16le');
-    assert.deepEqual(decodeProperties(utf16), { text: 'a=é', encoding: 'utf8' });
-    assert.deepEqual(decodeProperties(Buffer.from(utf16).swap16()), { text: 'a=é', encoding: 'utf8' });
-  }
+test('UTF-8, and UTF-16 with its byte order mark, are read as such; anything else as ISO-8859-1', () => {
+  const utf16 = Buffer.from('\uFEFFa=é', 'utf16le');
+  assert.deepEqual(decodeProperties(utf16), { text: 'a=é', encoding: 'utf8' });
+  assert.deepEqual(decodeProperties(Buffer.from(utf16).swap16()), { text: 'a=é', encoding: 'utf8' });
+  assert.throws(() => parseProperties(decodeProperties(utf16.subarray(2)).text, 'f'), /without a byte order mark/);
   assert.deepEqual(decodeProperties(Buffer.from('a=é', 'utf8')), { text: 'a=é', encoding: 'utf8' });
   assert.deepEqual(decodeProperties(Buffer.from('\uFEFFa=1', 'utf8')).text, 'a=1');
   assert.deepEqual(decodeProperties(Buffer.from('a=é', 'latin1')), { text: 'a=é', encoding: 'latin1' });

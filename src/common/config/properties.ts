@@ -8,7 +8,8 @@
 // Blanks around a key are ignored; blanks after a value are kept. If a key is repeated, the last one wins. Unlike
 // RocketMQ, which reads only ISO-8859-1, we also read UTF-8 and UTF-16, and accept Unicode blanks.
 
-import { GantryError, textEncoding } from '../index.ts';
+import { isUtf8 } from 'node:buffer';
+import { decodeText, GantryError } from '../index.ts';
 
 /** One key with its value, unescaped. */
 export interface PropertyEntry {
@@ -23,11 +24,9 @@ export interface PropertyEntry {
 
 /** Decodes a properties file, and names the encoding in which to write it back. UTF-16 is written back as UTF-8. */
 export function decodeProperties(bytes: Uint8Array): { text: string; encoding: 'utf8' | 'latin1' } {
-  try {
-    return { text: new TextDecoder(textEncoding(bytes), { fatal: true }).decode(bytes), encoding: 'utf8' };
-  } catch {
-    return { text: Buffer.from(bytes).toString('latin1'), encoding: 'latin1' };
-  }
+  const text = decodeText(bytes);
+  const isLatin1 = text.includes('\ufffd') && !isUtf8(bytes);
+  return isLatin1 ? { text: Buffer.from(bytes).toString('latin1'), encoding: 'latin1' } : { text, encoding: 'utf8' };
 }
 
 /**
@@ -35,6 +34,13 @@ export function decodeProperties(bytes: Uint8Array): { text: string; encoding: '
  * @throws GantryError CONFIG_FILE with the line of a malformed \uXXXX escape.
  */
 export function parseProperties(text: string, name: string): PropertyEntry[] {
+  // Every setting would have another name, and the file would seem to set nothing.
+  if (text.slice(0, 2).includes('\0')) {
+    throw new GantryError(
+      'CONFIG_FILE',
+      `${name} begins with zeros, as UTF-16 without a byte order mark does; save it as UTF-8`,
+    );
+  }
   const entries: PropertyEntry[] = [];
   let at = 0;
   let line = 1;

@@ -21,7 +21,6 @@ for (const [name, bytes, expected] of [
   ['Windows line ends', Buffer.from(text.replaceAll('\n', '\r\n')), utf8],
   ['lone carriage returns', Buffer.from(text.replaceAll('\n', '\r')), utf8],
   ['UTF-16 with a mark', Buffer.from(`\uFEFF${text}`, 'utf16le'), utf8],
-  ['UTF-16 without a mark', Buffer.from(text, 'utf16le'), utf8],
   ['big-endian UTF-16', bigEndian, utf8],
   ['binary data', Buffer.from([8, 0, 18, 3, 10, 9, 0]), ['\b\0\x12\x03', '\t\0']],
   ['a legacy code page', Buffer.from('f\u00fcr\nx', 'latin1'), ['f\u00fcr', 'x']],

@@ -1,11 +1,10 @@
-// Splits a stream into lines of bytes. UTF-16, which Windows pipes use, becomes UTF-8; all else is unchanged. Node's
+// Splits a stream into lines of bytes. UTF-16 with its mark, which Windows pipes use, becomes UTF-8; all else is unchanged. Node's
 // readline doesn't fit: it also splits at U+2028, which JSON may contain.
 
-import { ENCODING_BYTES, GantryError, textEncoding } from '../../common/index.ts';
+import { encodingOfMark, GantryError, MARK_BYTES } from '../../common/index.ts';
 
 const LF = 0x0a;
 const CR = 0x0d;
-const UTF8_MARK = Buffer.from([0xef, 0xbb, 0xbf]);
 
 /**
  * Yields the lines without their ends, which are LF, CRLF or CR.
@@ -50,14 +49,14 @@ async function* asUtf8(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer
     if (head !== undefined) {
       chunk = Buffer.concat([head, chunk]);
       // Don't wait for more bytes after a short but complete line: a person may be typing.
-      if (chunk.length < ENCODING_BYTES && chunk.at(-1) !== LF) {
+      if (chunk.length < MARK_BYTES && chunk.at(-1) !== LF) {
         head = chunk;
         continue;
       }
       head = undefined;
-      const encoding = textEncoding(chunk);
-      if (encoding !== 'utf-8') decoder = new TextDecoder(encoding);
-      else if (chunk.subarray(0, UTF8_MARK.length).equals(UTF8_MARK)) chunk = chunk.subarray(UTF8_MARK.length);
+      const encoding = encodingOfMark(chunk);
+      if (encoding === 'utf-8') chunk = chunk.subarray(MARK_BYTES);
+      else if (encoding !== null) decoder = new TextDecoder(encoding);
     }
     yield decoder === undefined ? chunk : Buffer.from(decoder.decode(chunk, { stream: true }));
   }

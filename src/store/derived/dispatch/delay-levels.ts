@@ -1,8 +1,6 @@
 // Reads the delay levels. In the queues of the schedule topic, units hold a delivery time in place of a tag's hash.
 
-import { GantryError } from '../../../common/index.ts';
-
-const UNIT_MS: Record<string, number> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+import { GantryError, parseDuration } from '../../../common/index.ts';
 
 /**
  * Parses `messageDelayLevel` ("1s 5s 10s ..."). Returns milliseconds; level 1 has index 0.
@@ -13,11 +11,12 @@ export function parseDelayLevels(text: string): number[] {
     .trim()
     .split(/\s+/)
     .map((part) => {
-      const match = /^(\d+)([smhd])$/.exec(part);
-      if (match === null) {
+      // RocketMQ must be able to read the same file.
+      const ms = /^\d+[smhd]$/.test(part) ? parseDuration(part) : undefined;
+      if (ms === undefined) {
         throw new GantryError('CONFIG_VALUE', `messageDelayLevel: "${part}" is no time such as 5s, 10m, 2h or 1d`);
       }
-      return Number(match[1]) * UNIT_MS[match[2]!]!;
+      return ms;
     });
 }
 
