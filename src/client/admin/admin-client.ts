@@ -44,7 +44,8 @@ import { checkGroup, checkTopic, NAME, QUEUE } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
 import { AdminRequests, type Request } from '../operations/admin-requests.ts';
 import { broadcastRisks } from '../operations/broadcast-reset.ts';
-import { onEvery, viewOf } from '../operations/cluster-access.ts';
+import { viewOf } from '../operations/client-view.ts';
+import { onEvery } from '../operations/cluster-access.ts';
 import { applyGroup, deleteGroup, planGroup } from '../operations/group.ts';
 import {
   type AnyActionOptions,

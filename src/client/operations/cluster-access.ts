@@ -1,11 +1,10 @@
-// What a tool gives to the operations that take several steps.
+// Operations of several steps, such as a drain or a move of a topic, are shared by the commands and `AdminClient`. This
+// is the interface through which they reach the cluster and report their progress, with the steps that all of them use.
 
 import { type Clock, GantryError } from '../../common/index.ts';
-import { ZONE_MODE, ZONE_NAME } from '../../protocol/index.ts';
-import { MASTER_ID, RemotingClient } from '../../remoting/index.ts';
-import type { ClientInstance } from '../connection/client-instance.ts';
+import { MASTER_ID } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
-import { ClusterView } from './cluster-view.ts';
+import type { ClusterView } from './cluster-view.ts';
 
 export interface ClusterAccess extends AdminRequests {
   readonly view: ClusterView;
@@ -13,20 +12,6 @@ export interface ClusterAccess extends AdminRequests {
   warn(text: string): void;
   /** Says what the operation waits for. It is called at each poll. */
   showWait(stage: string, text: string): void;
-}
-
-export function viewOf(client: ClientInstance, requests: AdminRequests): ClusterView {
-  const { clock, settings } = client;
-  return new ClusterView({
-    requests,
-    clock,
-    nameServers: () => client.nameServers.known(),
-    routeFields: { [ZONE_NAME]: settings.zone, [ZONE_MODE]: settings.zoneMode || undefined },
-    invokeAgain(...request) {
-      const remoting = new RemotingClient(settings);
-      return remoting.invoke(...request).finally(() => remoting.close());
-    },
-  });
 }
 
 /** @param broker a name, or `host:port`, which is returned as it is */

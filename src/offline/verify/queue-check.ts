@@ -1,4 +1,7 @@
-// Compares a ConsumeQueue's units with the CommitLog's records, in log order (docs/formats/consume-queue.md).
+// Checks one ConsumeQueue for `gantry store verify` (docs/formats/consume-queue.md). The scan of the log calls `record`
+// for each message of this queue, which is compared with the unit at its queue offset. `end` then judges the units that
+// no record has claimed. A wrong unit is a fault, whereas units that are missing at the end only count as `lacks`,
+// because a start adds them.
 
 import { peekI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

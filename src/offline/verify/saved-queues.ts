@@ -1,5 +1,6 @@
-// Reads the queues of a store that is not open. Their "kind" is where they are stored: in files or in RocksDB. A store
-// may have both kinds. The directory shows which it has, so no setting is needed.
+// Gives the offline tools the ConsumeQueues of a stopped store, whether they are in files, in RocksDB, or in both. That
+// place is a queue's "kind". The directory shows which kinds the store has, and which of two is the authoritative one,
+// so the tools need no setting for it. Nothing is changed here.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

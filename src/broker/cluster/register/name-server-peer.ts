@@ -1,5 +1,8 @@
-// The registration with one name server. Each has its own connection and sends one request at a time, so a failing name
-// server doesn't affect the others. Changes are kept until the name server has confirmed them.
+// Keeps this broker registered with one name server. Its methods only note what the name server has yet to learn: all
+// topics, some topics, a renewal or the broker's departure. One loop, `#run`, connects, sends the next of these requests,
+// and tries again after a failure. Changes are kept until the name server has confirmed them.
+//
+// Each name server has its own connection, with one request at a time, so a failing one doesn't affect the others.
 //
 // The first request on a new connection always contains all topics, because a name server forgets a broker when the
 // connection ends or after its own restart.

@@ -1,5 +1,7 @@
-// One queue's part of a KeyTable. A sharding key is "open" while it has unfinished messages. This class does not read
-// the store: pops scan the queue, and report what they find.
+// Tracks, for one queue and one group that is ordered by key, which message of each sharding key is next, so that a pop
+// delivers a key's message only when the one before it is finished. A key is "open" while it has unfinished messages. A
+// KeyTable joins these queues for a topic. This class does not read the store: pops scan the queue, and report what
+// they find.
 //
 //   offset   10  11  12  13  14  15 │ 16 ...
 //   key       a   b   a   c   b   a │ not scanned

@@ -116,5 +116,5 @@ export class Cancellations {
  * the wheel, so no cancellation could stop it.
  */
 export function rollsOn(state: TimerState, magic: number, record: TimerRecord): boolean {
-  return (magic & TimerMagic.ROLL) !== 0 && !(record.number(TIMER_OUT_MS) < state.openFrom);
+  return (magic & TimerMagic.ROLL) !== 0 && !(record.number(TIMER_OUT_MS) < state.progress.openFrom);
 }

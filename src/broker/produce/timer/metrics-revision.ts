@@ -36,7 +36,8 @@ export class MetricsRevision {
    * @throws GantryError IO.
    */
   async revise(): Promise<void> {
-    const { log, readMs, metrics, config, timeline } = this.#state;
+    const { log, metrics, config, timeline } = this.#state;
+    const { readMs } = this.#state.progress;
     const { end } = log;
     const { below } = this.#state.copyMark;
     const rowsMs = timeline?.doneMs ?? 0;

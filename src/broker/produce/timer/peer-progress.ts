@@ -23,8 +23,12 @@ export function encodeProgress(state: TimerState): Uint8Array {
   // A master reports only the timer progress that is on its disk. A slave delivers nothing, so it reports its position
   // in memory. A slave that has acted as master may still hold messages that it has moved to a later slot, which its
   // returning master must not skip.
-  writeI64(view, READ_TIME_AT, state.follows ? state.appendedMs() : state.deliveredMs());
-  writeI64(view, MASTER_OFFSET_AT, state.follows ? state.queueOffset : state.checkpoint.lastTimerQueueOffset);
+  writeI64(view, READ_TIME_AT, state.progress.doneMs(state.progress.follows ? 'appended' : 'saved'));
+  writeI64(
+    view,
+    MASTER_OFFSET_AT,
+    state.progress.follows ? state.progress.queueOffset : state.checkpoint.lastTimerQueueOffset,
+  );
   return bytes;
 }
 
@@ -34,9 +38,9 @@ export function encodeProgress(state: TimerState): Uint8Array {
  */
 export function encodeLiveProgress(state: TimerState, isRecovering: boolean): Uint8Array {
   const bytes = encodeProgress(state);
-  if (state.follows || isRecovering) return bytes;
-  writeI64(viewOf(bytes), READ_TIME_AT, state.appendedMs());
-  writeI64(viewOf(bytes), MASTER_OFFSET_AT, state.queueOffset);
+  if (state.progress.follows || isRecovering) return bytes;
+  writeI64(viewOf(bytes), READ_TIME_AT, state.progress.doneMs('appended'));
+  writeI64(viewOf(bytes), MASTER_OFFSET_AT, state.progress.queueOffset);
   return bytes;
 }
 

@@ -1,5 +1,8 @@
-// Keeps a slave from dropping a timed message that its master has not rolled yet. A message that is due beyond the
-// wheel's range waits in an intermediate slot, and is then "rolled": stored again for another round.
+// Limits the timer progress that a slave adopts from its master: `run` checks the slots that the master has passed, and
+// `limit` returns the first that the slave may not skip yet.
+//
+// This keeps a slave from dropping a timed message that its master has not rolled yet. A message that is due beyond
+// the wheel's range waits in an intermediate slot, and is then "rolled": stored again for another round.
 //
 // A slave skips each slot that its master has passed. That is safe for a message in the slot of its due time, but not
 // for a message in an intermediate slot. The master may use a later intermediate slot, if it runs Java or an earlier
@@ -63,8 +66,8 @@ export class RollCheck {
    * message.
    */
   limit(readMs: number): number {
-    for (const slotMs of this.#checked.keys()) if (slotMs < this.#state.readMs) this.#checked.delete(slotMs);
-    return this.#unchecked(this.#state.readMs, readMs) ?? readMs;
+    for (const slotMs of this.#checked.keys()) if (slotMs < this.#state.progress.readMs) this.#checked.delete(slotMs);
+    return this.#unchecked(this.#state.progress.readMs, readMs) ?? readMs;
   }
 
   /**
@@ -105,7 +108,7 @@ export class RollCheck {
     const state = this.#state;
     const message = new TimerRecord();
     const slice = new TimeSlice(state.clock);
-    let slotMs = this.#unchecked(state.readMs, this.#master.readMs);
+    let slotMs = this.#unchecked(state.progress.readMs, this.#master.readMs);
     for (; slotMs !== undefined && this.#isFollowing; slotMs = this.#unchecked(slotMs, this.#master.readMs)) {
       const { lastPos } = this.#slot;
       const rolls = (await dueUnits(state, slice, slotMs, () => {})).having(TimerMagic.ROLL);
@@ -153,11 +156,12 @@ export class RollCheck {
   }
 
   get #isFollowing(): boolean {
-    return this.#state.running && this.#state.follows;
+    return this.#state.running && this.#state.progress.follows;
   }
 
   #warn(reason: string): void {
-    const { readMs, warnings } = this.#state;
+    const { warnings } = this.#state;
+    const { readMs } = this.#state.progress;
     const text = `timer: a failover would repeat the timed messages since ${new Date(readMs).toISOString()}: ${reason}`;
     if (this.#isFollowing) warnings.warn('roll', text);
   }

@@ -46,7 +46,8 @@ export class RowRolling {
    * RocksDB, so the messages would be delivered twice.
    */
   get #mayRoll(): boolean {
-    const { running, isOnSlave, catchingUp, config, timeline } = this.#state;
+    const { running, isOnSlave, config, timeline } = this.#state;
+    const { catchingUp } = this.#state.progress;
     const isMaster = running && !isOnSlave;
     return isMaster && !catchingUp && !config.timerStopDequeue && timeline?.isChosen === true;
   }

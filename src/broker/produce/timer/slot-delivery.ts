@@ -241,14 +241,14 @@ export class SlotDelivery {
    */
   #keepUntilDue(due: DueUnits, i: number): number {
     const { state } = this.#deps;
-    const slotMs = state.tick(Math.min(this.#record.number(TIMER_OUT_MS), state.writeMs + ACTING_POSTPONE_MS));
+    const slotMs = state.tick(Math.min(this.#record.number(TIMER_OUT_MS), state.progress.writeMs + ACTING_POSTPONE_MS));
     state.slots.postpone(due, i, slotMs, countOf(this.#record), 'not due');
     return DROPPED;
   }
 
   /** Returns whether the slave that acted as master has delivered the current message, beyond its reported progress. */
   #wasDeliveredBySlave(): boolean {
-    const { deliveredBySlave: done, slotMs } = this.#deps.state;
+    const { deliveredBySlave: done, slotMs } = this.#deps.state.progress;
     if (done === undefined || slotMs >= done.readMs) return false;
     return this.#record.queueOffset < done.queueOffset && this.#record.number(TIMER_OUT_MS) < done.readMs;
   }

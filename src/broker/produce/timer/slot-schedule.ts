@@ -75,7 +75,7 @@ export class SlotSchedule {
 
   /** The wake-up timer measures a duration, so it doesn't notice if the wall clock is set ahead. This check does. */
   wakeIfLate(state: TimerState): void {
-    if (state.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.wake();
+    if (state.progress.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.wake();
   }
 
   #sleepUntil(state: TimerState, wakeMs: number): void {
@@ -94,7 +94,13 @@ export class SlotSchedule {
     const work = this.#currentWork();
     if (work === undefined || this.#isPaused) return;
     const { state } = work;
-    if (!state.running || state.follows || state.slotMs >= 0 || state.config.timerStopDequeue || state.catchingUp) {
+    if (
+      !state.running ||
+      state.progress.follows ||
+      state.progress.slotMs >= 0 ||
+      state.config.timerStopDequeue ||
+      state.progress.catchingUp
+    ) {
       return;
     }
     const hiddenMs = this.#startAt - state.clock.monotonic();
@@ -102,13 +108,13 @@ export class SlotSchedule {
       this.#sleepUntil(state, state.clock.now() + hiddenMs);
       return;
     }
-    state.advance();
-    if (state.readMs < state.writeMs) {
+    state.progress.advance();
+    if (state.progress.readMs < state.progress.writeMs) {
       if (this.#drained(work)) this.#slotDone = this.#deliverSlot(work);
       return;
     }
-    const horizonMs = state.readMs + HORIZON_TICKS * this.#precisionMs;
-    const next = state.next(state.readMs, horizonMs);
+    const horizonMs = state.progress.readMs + HORIZON_TICKS * this.#precisionMs;
+    const next = state.next(state.progress.readMs, horizonMs);
     this.#sleepUntil(state, next >= 0 ? next + this.#precisionMs : horizonMs);
   }
 
@@ -117,18 +123,18 @@ export class SlotSchedule {
    * it ended when the slot's time was over, because it may still contain messages and cancellations for this slot.
    */
   #drained({ state, queue }: ScheduledWork): boolean {
-    if (this.#drainFor !== state.readMs) {
-      this.#drainFor = state.readMs;
+    if (this.#drainFor !== state.progress.readMs) {
+      this.#drainFor = state.progress.readMs;
       this.#drainTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
     }
-    if (state.queueOffset >= this.#drainTo || queue.blocked || state.takesNothing) return true;
+    if (state.progress.queueOffset >= this.#drainTo || queue.blocked || state.takesNothing) return true;
     queue.noted(0);
     return false;
   }
 
   async #deliverSlot({ state, slotDelivery, cancellations }: ScheduledWork): Promise<void> {
-    const slotMs = state.readMs;
-    state.slotMs = slotMs;
+    const slotMs = state.progress.readMs;
+    state.progress.slotMs = slotMs;
     let done = false;
     try {
       done = await slotDelivery.deliver(slotMs);
@@ -138,11 +144,11 @@ export class SlotSchedule {
         `timer: messages due at ${slotMs} cannot be delivered now (${errorText(error)}); they wait`,
       );
     }
-    state.slotMs = -1;
+    state.progress.slotMs = -1;
     state.changed = true;
     if (done) {
-      state.readMs = slotMs + this.#precisionMs;
-      state.timeline?.pass(state.readMs);
+      state.progress.readMs = slotMs + this.#precisionMs;
+      state.timeline?.pass(state.progress.readMs);
       cancellations.forget(slotMs);
       this.wake();
     } else if (state.running) {

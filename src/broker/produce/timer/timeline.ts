@@ -54,7 +54,7 @@ export class Timeline {
   }
 
   /**
-   * Also moves the read position in the timer's queue (`state.queueOffset`) back to the first message that may be
+   * Also moves the read position in the timer's queue (`state.progress.queueOffset`) back to the first message that may be
    * missing from RocksDB or from the timer wheel.
    */
   private constructor(state: TimerState, rows: MessageRows, recovered: RecoveredTimer, isCut: boolean) {
@@ -63,17 +63,18 @@ export class Timeline {
     this.#state = state;
     for (const [timeMs, count] of counts) this.slots.at(state.tick(timeMs)).count += count;
     counts.clear();
-    this.#fromMs = doneMs ?? Math.min(this.slots.next(0), state.readMs);
+    this.#fromMs = doneMs ?? Math.min(this.slots.next(0), state.progress.readMs);
     this.#knownOffset = Math.max(recovered.knownOffset, recovered.queueOffset);
-    const from = isCut ? 0 : Math.min(saved, recovered.isWhole ? state.catchUpTo : recovered.queueOffset);
-    state.queueOffset = Math.max(from, state.store.minOffsetInQueue(TIMER_TOPIC, 0));
+    const from = isCut ? 0 : Math.min(saved, recovered.isWhole ? state.progress.catchUpTo : recovered.queueOffset);
+    state.progress.queueOffset = Math.max(from, state.store.minOffsetInQueue(TIMER_TOPIC, 0));
     state.changed = true;
-    if (state.queueOffset < recovered.queueOffset) this.#listWheel();
+    if (state.progress.queueOffset < recovered.queueOffset) this.#listWheel();
     rows.retain();
   }
 
   #listWheel(): void {
-    const { log, readMs } = this.#state;
+    const { log } = this.#state;
+    const { readMs } = this.#state.progress;
     const visit = (_position: number, { offset, slotTime, magic }: TimerUnit): boolean => {
       if (slotTime >= readMs || (magic & TimerMagic.ROLL) !== 0) this.#inWheel.push(offset);
       return true;
@@ -94,7 +95,7 @@ export class Timeline {
 
   /**
    * Returns the first tick in which undelivered messages in RocksDB are due, or Infinity. It may be earlier than the
-   * timer wheel's progress, `state.readMs`.
+   * timer wheel's progress, `state.progress.readMs`.
    */
   get nextMs(): number {
     return this.slots.next(this.#state.tick(this.#fromMs));
@@ -102,7 +103,7 @@ export class Timeline {
 
   /** The due time before which all timed messages in RocksDB have been delivered. */
   get doneMs(): number {
-    return Math.max(this.#fromMs, Math.min(this.nextMs, this.#state.readMs));
+    return Math.max(this.#fromMs, Math.min(this.nextMs, this.#state.progress.readMs));
   }
 
   /**
@@ -151,7 +152,7 @@ export class Timeline {
     // The cancellation also applies to any second message with the same id and due time. That message would be in the
     // timer wheel, in the slot of its due time or, if its delay is long, in an earlier slot. It is ruled out only if
     // all those slots are empty.
-    const isAlone = state.wheel.next(state.readMs, dueMs + state.precisionMs) < 0;
+    const isAlone = state.wheel.next(state.progress.readMs, dueMs + state.precisionMs) < 0;
     // A row in RocksDB doesn't record its topic, so it may belong to another topic's message with the same id. The
     // cancellation therefore goes into the timer wheel. When it is due, it is applied to the messages from RocksDB too,
     // and their topics are compared.
@@ -161,8 +162,8 @@ export class Timeline {
     slot.count--;
     slot.recalled = (slot.recalled ?? new Set()).add(id);
     state.statistics.deleted++;
-    if (!isKnown && !state.follows) state.metrics.add(cancellation.realTopic.name, -1);
-    return isAlone && dueMs - state.writeMs < state.slots.windowMs;
+    if (!isKnown && !state.progress.follows) state.metrics.add(cancellation.realTopic.name, -1);
+    return isAlone && dueMs - state.progress.writeMs < state.slots.windowMs;
   }
 
   #fail(error: unknown): never {

@@ -57,7 +57,7 @@ export class TimerCopying {
   /** Works as `LogHolder` says. @throws GantryError IO */
   async bytesToCopy(end: number, maxBytes: number): Promise<number> {
     const { state, queue } = this.#deps;
-    if (!this.#isMaster || state.takesNothing || state.hasPostponed || queue.blocked) return Infinity;
+    if (!this.#isMaster || state.takesNothing || state.progress.hasPostponed || queue.blocked) return Infinity;
     if ((await this.#waiting.firstUnread()) < end && queue.isRecovering) return Infinity;
     let bytes = 0;
     await this.#waiting.visitBefore(end, (_offset, size) => {
@@ -93,7 +93,7 @@ export class TimerCopying {
     const { state, queue } = this.#deps;
     const end = state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
     queue.noted(0);
-    return this.#waitUntil(() => state.queueOffset >= end, 'the timer has not read its queue to the end');
+    return this.#waitUntil(() => state.progress.queueOffset >= end, 'the timer has not read its queue to the end');
   }
 
   async #waitUntil(isMet: () => boolean, failure: string): Promise<boolean> {
@@ -115,9 +115,9 @@ export class TimerCopying {
   async #copyBatch(batch: readonly Place[], fetch: RecordFetch): Promise<void> {
     const { state, delivery } = this.#deps;
     // Such a message has left its slot without being delivered, and would be taken for a delivered one.
-    if (state.hasPostponed) throw new GantryError('IO', 'some timed messages cannot be read now');
+    if (state.progress.hasPostponed) throw new GantryError('IO', 'some timed messages cannot be read now');
     const rowsMs = state.timeline?.doneMs ?? Infinity;
-    const places = batch.filter(({ timeMs, isRow }) => timeMs >= (isRow ? rowsMs : state.readMs));
+    const places = batch.filter(({ timeMs, isRow }) => timeMs >= (isRow ? rowsMs : state.progress.readMs));
     const units = new DueUnits();
     for (const { offset, size } of places) units.pushRow(offset, size);
     for (let from = 0; from < places.length;) {
@@ -131,7 +131,7 @@ export class TimerCopying {
         ends.push(end);
       }
       // A copy that the timer read after its due time would bypass the wheel, and miss a cancellation in its slot.
-      state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
+      state.progress.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
       const lost = await delivery.firstLost(ends);
       const done = lost < 0 ? ends.length : lost;
       for (const [topic, count] of counts.slice(0, done)) if (count !== 0) state.metrics.add(topic, -count);
@@ -168,7 +168,7 @@ export class TimerCopying {
     const isDeleted = !message.isCancellation && isOfDeletedTopic(state.store, realTopic.name, offset);
     const keepsRow = isRow && !isDeleted && properties.bytes() + LABEL_BYTES <= maxPropertiesBytes(state.store);
     counts.push([realTopic.name, keepsRow ? 0 : countOf(message)]);
-    return delivery.deliver(message, keepsRow ? undefined : String(state.writeMs), true);
+    return delivery.deliver(message, keepsRow ? undefined : String(state.progress.writeMs), true);
   }
 
   /**
@@ -193,11 +193,11 @@ export class TimerCopying {
       replaced.clear();
       this.#discounted = { position: 0, below: 0 };
     }
-    for (const slotMs of replaced.keys()) if (slotMs < state.readMs) replaced.delete(slotMs);
+    for (const slotMs of replaced.keys()) if (slotMs < state.progress.readMs) replaced.delete(slotMs);
     const visit = (position: number, { offset, slotTime, magic }: TimerUnit): boolean => {
       if (offset >= below || !state.running) return false;
       const count = (magic & TimerMagic.DELETE) !== 0 ? -1 : 1;
-      if (slotTime >= state.readMs) replaced.set(slotTime, (replaced.get(slotTime) ?? 0) + count);
+      if (slotTime >= state.progress.readMs) replaced.set(slotTime, (replaced.get(slotTime) ?? 0) + count);
       this.#discounted.position = position + TIMER_UNIT_BYTES;
       return true;
     };

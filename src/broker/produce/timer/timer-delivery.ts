@@ -122,9 +122,10 @@ export class TimerDelivery {
         // After a downtime, a message that has just been stored again in the timer's topic may already be due. Delivery
         // must pause until that record has been read into its slot of the timer wheel. Otherwise it would bypass the
         // wheel, and miss a cancellation that waits in the slot.
-        if (roll && enqueueMs !== undefined) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
-        state.deliveredEnd = result.wroteOffset + result.wroteBytes;
-        return state.deliveredEnd;
+        if (roll && enqueueMs !== undefined)
+          state.progress.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
+        state.progress.deliveredEnd = result.wroteOffset + result.wroteBytes;
+        return state.progress.deliveredEnd;
       case PutMessageStatus.MESSAGE_ILLEGAL:
       case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
         state.setAside(message, `${request.topic} cannot take it: ${result.reason}`);

@@ -133,11 +133,11 @@ export class TimerMessageService implements RetentionFloor {
   get position(): TimerPosition | undefined {
     if (this.#work === undefined) return undefined;
     const { state } = this.#work;
-    const appendedMs = state.appendedMs();
-    // A slave that acts as master moves long-delayed messages to later slots, which holds `appendedMs` back. Those
+    const doneMs = state.progress.doneMs('appended');
+    // A slave that acts as master moves long-delayed messages to later slots, which holds `doneMs` back. Those
     // messages are not due yet, so they must not make its timer look late.
-    const readMs = state.isOnSlave ? state.readMs : appendedMs;
-    const { queueOffset, slotMs } = state;
+    const readMs = state.isOnSlave ? state.progress.readMs : doneMs;
+    const { queueOffset, slotMs } = state.progress;
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
 
@@ -158,7 +158,7 @@ export class TimerMessageService implements RetentionFloor {
   dueBefore(timesMs: readonly number[]): number[] {
     if (this.#work === undefined) return [];
     const { state } = this.#work;
-    let from = state.readMs;
+    let from = state.progress.readMs;
     return timesMs.map((timeMs) => {
       const to = state.tick(timeMs);
       let count = 0;
@@ -172,7 +172,7 @@ export class TimerMessageService implements RetentionFloor {
 
   /** Returns the time at which the timer next has messages to deliver, or `limitMs` if that is earlier. */
   nextDueMs(limitMs: number): number {
-    const slotMs = this.#work?.state.next(this.#work.state.readMs, limitMs) ?? -1;
+    const slotMs = this.#work?.state.next(this.#work.state.progress.readMs, limitMs) ?? -1;
     return slotMs < 0 ? limitMs : Math.min(limitMs, slotMs + this.precisionMs);
   }
 
@@ -207,15 +207,10 @@ export class TimerMessageService implements RetentionFloor {
     return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isRecovering);
   }
 
-  /**
-   * A slave that keeps long-delayed messages reports a progress that stays before them. This returns the time before
-   * which it has delivered all due messages, if that is later.
-   */
+  /** See `TimerProgress.pastKeptMs`. */
   get deliveredPastKeptMs(): number | undefined {
     const state = this.#work?.state;
-    if (state?.isOnSlave !== true) return undefined;
-    const readMs = state.dueDeliveredMs();
-    return readMs > state.beforeMoves(readMs) ? readMs : undefined;
+    return state?.isOnSlave ? state.progress.pastKeptMs : undefined;
   }
 
   /**
@@ -226,7 +221,7 @@ export class TimerMessageService implements RetentionFloor {
     if (this.#work === undefined) return;
     const { state } = this.#work;
     const readMs = state.tick(Math.min(deliveredMs, state.clock.now()));
-    state.deliveredBySlave = { queueOffset: decodeProgress(checkpoint).queueOffset, readMs };
+    state.progress.deliveredBySlave = { queueOffset: decodeProgress(checkpoint).queueOffset, readMs };
   }
 
   get dataVersion(): { stateVersion: number } | undefined {
@@ -240,11 +235,11 @@ export class TimerMessageService implements RetentionFloor {
       return { timerReadBehind: '0', timerOffsetBehind: '0', timerCongestNum: '0', ...rates };
     }
     const { state } = this.#work;
-    state.advance();
+    state.progress.advance();
     return {
-      timerReadBehind: String(Math.floor((state.clock.now() - state.readMs) / 1000)),
-      timerOffsetBehind: String(state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.queueOffset),
-      timerCongestNum: String(state.slots.countFrom(state.readMs)),
+      timerReadBehind: String(Math.floor((state.clock.now() - state.progress.readMs) / 1000)),
+      timerOffsetBehind: String(state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.progress.queueOffset),
+      timerCongestNum: String(state.slots.countFrom(state.progress.readMs)),
       ...rates,
       ...this.statistics.own(),
       ...(state.timeline && { gantryTimerEngine: state.timeline.isChosen ? 'ROCKSDB_TIMELINE' : 'FILE_TIME_WHEEL' }),
@@ -286,7 +281,7 @@ export class TimerMessageService implements RetentionFloor {
     });
     const { timeline } = state;
     // A full disk does not prevent the start. The failure is logged, and the next save tries again.
-    await timeline?.save(timeline.doneMs, state.queueOffset).catch(() => {});
+    await timeline?.save(timeline.doneMs, state.progress.queueOffset).catch(() => {});
     const delivery = new TimerDelivery(state);
     const queue = new TimerQueue(state, delivery, recovered, () => this.#schedule.wake());
     const fetch = new RecordFetch(store, clock);
@@ -356,8 +351,8 @@ export class TimerMessageService implements RetentionFloor {
     const { state } = this.#work;
     // A slave that becomes master first reads the rest of the timer's queue, before it delivers anything. That rest may
     // hold cancellations for messages that are already due.
-    if (state.follows) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
-    state.follows = false;
+    if (state.progress.follows) state.progress.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    state.progress.follows = false;
     this.#run(this.#work);
   }
 
@@ -367,7 +362,7 @@ export class TimerMessageService implements RetentionFloor {
    */
   follow(): void {
     if (this.#work === undefined) return;
-    this.#work.state.follows = true;
+    this.#work.state.progress.follows = true;
     this.#run(this.#work);
   }
 
@@ -397,17 +392,17 @@ export class TimerMessageService implements RetentionFloor {
     const progress = decodeProgress(checkpoint);
     state.hasForeignMaster = isForeign;
     // The timer is about to be loaded again, and needs its present progress to remember what has been delivered.
-    if (what === 'all' && state.isClockBehind) return;
+    if (what === 'all' && state.progress.isClockBehind) return;
     const passedMs = state.tick(Math.min(progress.readMs, state.clock.now()));
     const readMs = what === 'all' ? (this.#rollCheck?.limit(passedMs) ?? passedMs) : passedMs;
-    if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;
+    if (readMs === 0 || (what === 'further' && readMs <= state.progress.readMs)) return;
     // If the other broker has read less of the timer's queue, it has never seen some messages in this broker's timer
     // wheel. Adopting its delivery progress would skip those messages.
-    if (what === 'further' && progress.queueOffset < state.queueOffset) return;
+    if (what === 'further' && progress.queueOffset < state.progress.queueOffset) return;
     if (metrics !== undefined) this.metrics.replace(metrics);
-    if (readMs === state.readMs && progress.queueOffset === state.queueOffset) return;
+    if (readMs === state.progress.readMs && progress.queueOffset === state.progress.queueOffset) return;
     Object.assign(state.checkpoint, progress.version);
-    state.readMs = readMs;
+    state.progress.readMs = readMs;
     state.timeline?.adopt(readMs);
     state.changed = true;
     queue.adopt(Math.min(progress.queueOffset, state.store.maxOffsetInQueue(TIMER_TOPIC, 0)), readMs);
@@ -423,7 +418,7 @@ export class TimerMessageService implements RetentionFloor {
   async saveAdopted(): Promise<void> {
     if (this.#work === undefined) return;
     const { state, queue, saving } = this.#work;
-    const isCancelled = (): boolean => !state.running || !state.follows;
+    const isCancelled = (): boolean => !state.running || !state.progress.follows;
     await waitFor(state.clock, () => queue.hasReadKnown, { limitMs: ADOPTION_MS, everyMs: 5, isCancelled });
     if (!isCancelled()) await saving.saveNow();
   }
@@ -435,12 +430,12 @@ export class TimerMessageService implements RetentionFloor {
   pauseAbove(queueMax: number): boolean {
     if (this.#work === undefined) return this.#deps.config.timerWheelEnable;
     const { state, queue, saving } = this.#work;
-    queue.adopt(Math.min(state.queueOffset, queueMax), state.readMs);
-    state.catchUpTo = Math.min(state.catchUpTo, queueMax);
+    queue.adopt(Math.min(state.progress.queueOffset, queueMax), state.progress.readMs);
+    state.progress.catchUpTo = Math.min(state.progress.catchUpTo, queueMax);
     this.#schedule.forgetQueueEnd();
     this.#rollCheck = new RollCheck(state);
     saving.forgetPending();
-    if (Math.max(state.queueOffset, queue.linked.to) <= queueMax) return false;
+    if (Math.max(state.progress.queueOffset, queue.linked.to) <= queueMax) return false;
     state.running = false;
     return true;
   }
@@ -450,12 +445,12 @@ export class TimerMessageService implements RetentionFloor {
     await this.stop();
     if (this.#work === undefined) return;
     const { state } = this.#work;
-    await this.#reopen(this.#work, cut);
+    await this.#reopen(cut);
     this.#resume(state);
   }
 
-  #resume({ follows }: TimerState): void {
-    if (follows) this.follow();
+  #resume({ progress }: TimerState): void {
+    if (progress.follows) this.follow();
     else this.start();
   }
 
@@ -466,7 +461,7 @@ export class TimerMessageService implements RetentionFloor {
   /** Begins to load the timer again if the clock has been set far back, and returns whether it does so. */
   #followsClockBack(work: Work): boolean {
     const { state } = work;
-    if (!state.running || state.slotMs >= 0 || !state.isClockBehind) return false;
+    if (!state.running || state.progress.slotMs >= 0 || !state.progress.isClockBehind) return false;
     this.#isStopWanted = false;
     this.#reloading = this.#reloadForClock(work).finally(() => {
       this.#reloading = undefined;
@@ -479,11 +474,9 @@ export class TimerMessageService implements RetentionFloor {
     await saving.awaitDeliveries();
     // Loading reads the statistics from their file. A failure to save them is reported by the table.
     await this.metrics.saved().catch(() => {});
-    await saving.close();
-    this.release();
     do {
       try {
-        await this.#loadAgain();
+        await this.#reopen();
         return this.#resume(state);
       } catch (error) {
         saveFailed(state.findings, SAVED, error);
@@ -501,18 +494,15 @@ export class TimerMessageService implements RetentionFloor {
     if (this.#work === undefined) return;
     const { state, saving } = this.#work;
     this.copyMark.forgetPending();
-    if (state.deliveredEnd > this.log.keptEnd) return this.#reopen(this.#work);
-    state.deliveredEnd = 0;
+    if (state.progress.deliveredEnd > this.log.keptEnd) return this.#reopen();
+    state.progress.deliveredEnd = 0;
     saving.forgetPending();
   }
 
-  async #reopen({ saving }: Work, cut?: Cut): Promise<void> {
-    await saving.close();
+  /** Saves and closes the halted timer, and loads it again. It may be repeated after a failure. */
+  async #reopen(cut?: Cut): Promise<void> {
+    await this.#work?.saving.close();
     this.release();
-    await this.#loadAgain(cut);
-  }
-
-  async #loadAgain(cut?: Cut): Promise<void> {
     // The timer's rows in RocksDB must be counted again. The timer queries RocksDB only for the ticks in which it has
     // counted rows, and those counts were discarded with the old timer state.
     const { store } = this.#deps;
@@ -582,7 +572,7 @@ export class TimerMessageService implements RetentionFloor {
    * of the slot begins.
    */
   mayRecall(slotMs: number): boolean {
-    return this.#work !== undefined && slotMs >= this.#work.state.openFrom;
+    return this.#work !== undefined && slotMs >= this.#work.state.progress.openFrom;
   }
 
   /** Makes a cancellation that has been appended to the log take effect immediately, before the timer has read it. */
@@ -610,7 +600,14 @@ export class TimerMessageService implements RetentionFloor {
   ): void {
     const state = this.#work?.state;
     if (state?.running !== true) return;
-    this.#finished.add(slotOf(dueMs, this.precisionMs), state.openFrom, checkPointEnd, ackEnds, owner, reviveQueueId);
+    this.#finished.add(
+      slotOf(dueMs, this.precisionMs),
+      state.progress.openFrom,
+      checkPointEnd,
+      ackEnds,
+      owner,
+      reviveQueueId,
+    );
   }
 
   /** Forgets the cancellations that a truncation has removed. Call this after every truncation of the log. */
@@ -672,7 +669,7 @@ export class TimerMessageService implements RetentionFloor {
     const work = this.#currentWork();
     if (work === undefined) return;
     const { state, queue, saving, rolling, copying } = work;
-    if (state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset) queue.noted();
+    if (state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.progress.queueOffset) queue.noted();
     this.#schedule.wakeIfLate(state);
     if (!state.running) return;
     saving.begin();
@@ -688,9 +685,9 @@ export class TimerMessageService implements RetentionFloor {
     const now = state.clock.now();
     if (now - this.#loggedMs < state.config.timerProgressLogIntervalMs) return;
     this.#loggedMs = now;
-    const behind = state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.queueOffset;
+    const behind = state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.progress.queueOffset;
     state.logger.debug(
-      `the timer has come to ${new Date(state.readMs).toISOString()} and to message ${state.queueOffset} of its queue, ${behind} before its end`,
+      `the timer has come to ${new Date(state.progress.readMs).toISOString()} and to message ${state.progress.queueOffset} of its queue, ${behind} before its end`,
     );
   }
 }

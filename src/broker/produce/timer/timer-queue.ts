@@ -73,7 +73,7 @@ export class TimerQueue {
     this.linked = { from: recovered.queueOffset, to: recovered.linkedOffset };
     this.#wake = wake;
     this.#rolled = new RolledRecords(state);
-    this.#isRecovering = state.catchingUp;
+    this.#isRecovering = state.progress.catchingUp;
   }
 
   /**
@@ -94,7 +94,7 @@ export class TimerQueue {
 
   /** Whether this timer has read its queue as far as the master had, according to the last call of `adopt`. */
   get hasReadKnown(): boolean {
-    return this.#state.queueOffset >= this.#knownOffset && !this.isRecovering;
+    return this.#state.progress.queueOffset >= this.#knownOffset && !this.isRecovering;
   }
 
   /** Whether a message that is read again was delivered before the last restart, or by another master. */
@@ -138,14 +138,14 @@ export class TimerQueue {
     const state = this.#state;
     if (!state.running || this.#polling) return;
     if (state.takesNothing) {
-      state.catchUpTo = 0;
+      state.progress.catchUpTo = 0;
       // No progress is saved during the recovery, in which the timer's queue is read up to where it ended at startup.
       // Since reading is switched off, the recovery must end here, instead of waiting for messages that have never been
       // read.
-      if (state.queueOffset >= this.#knownOffset) this.#caughtUp();
+      if (state.progress.queueOffset >= this.#knownOffset) this.#caughtUp();
       return this.#wake();
     }
-    if (state.follows && state.queueOffset >= this.#knownOffset) return this.#caughtUp();
+    if (state.progress.follows && state.progress.queueOffset >= this.#knownOffset) return this.#caughtUp();
     this.#polling = true;
     try {
       this.#step();
@@ -155,7 +155,8 @@ export class TimerQueue {
   }
 
   #pollFailed(error: unknown): void {
-    const { running, queueOffset, warnings } = this.#state;
+    const { running, warnings } = this.#state;
+    const { queueOffset } = this.#state.progress;
     this.#polling = false;
     warnings.warn(
       'look',
@@ -178,8 +179,10 @@ export class TimerQueue {
     const request = {
       topic: TIMER_TOPIC,
       queueId: 0,
-      offset: state.queueOffset,
-      maxMessages: state.follows ? Math.min(POLL_MESSAGES, this.#knownOffset - state.queueOffset) : POLL_MESSAGES,
+      offset: state.progress.queueOffset,
+      maxMessages: state.progress.follows
+        ? Math.min(POLL_MESSAGES, this.#knownOffset - state.progress.queueOffset)
+        : POLL_MESSAGES,
       maxBytes: POLL_BYTES,
       filter: MATCH_ALL,
     };
@@ -190,7 +193,7 @@ export class TimerQueue {
       return cursor.copy(this.#bytes, 0);
     });
     after(reading, (): undefined => {
-      if (this.#readingTo < 0 || state.queueOffset !== request.offset) again();
+      if (this.#readingTo < 0 || state.progress.queueOffset !== request.offset) again();
       else this.#handleRead();
     })?.catch(again);
   }
@@ -200,17 +203,23 @@ export class TimerQueue {
     const { store } = state;
     const { status, nextBeginOffset: next } = this.#result;
     if (status === GetMessageStatus.FOUND) {
-      assert(next > state.queueOffset, "the timer's queue is read in the order of its offsets", state.failStop);
+      assert(
+        next > state.progress.queueOffset,
+        "the timer's queue is read in the order of its offsets",
+        state.failStop,
+      );
       this.#takeAll(next);
-    } else if (next > state.queueOffset) {
-      state.logger.warn(`timer: messages ${state.queueOffset} to ${next - 1} of its queue are gone or corrupt`);
+    } else if (next > state.progress.queueOffset) {
+      state.logger.warn(
+        `timer: messages ${state.progress.queueOffset} to ${next - 1} of its queue are gone or corrupt`,
+      );
       this.#taken(next, true);
     } else {
-      state.queueOffset = next;
+      state.progress.queueOffset = next;
       this.#polling = false;
       // The timer's queue may have further messages that are stored but not dispatched yet.
-      const hasMore = store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset;
-      if (!hasMore || !state.catchingUp) this.#caughtUp();
+      const hasMore = store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.progress.queueOffset;
+      if (!hasMore || !state.progress.catchingUp) this.#caughtUp();
       if (hasMore) this.#pollSoon(POLL_INTERVAL_MS);
       this.#wake();
     }
@@ -233,26 +242,26 @@ export class TimerQueue {
    */
   #taken(offset: number, whole: boolean): void {
     const state = this.#state;
-    state.queueOffset = offset;
+    state.progress.queueOffset = offset;
     state.changed = true;
     this.#polling = false;
     this.#blocked = !whole;
     if (!whole) this.#pollSoon(RETRY_MS);
     else {
-      if (!state.catchingUp) this.#caughtUp();
+      if (!state.progress.catchingUp) this.#caughtUp();
       state.clock.soon(() => this.#poll());
     }
-    if (!state.catchingUp) this.#wake();
+    if (!state.progress.catchingUp) this.#wake();
   }
 
   /** Ends the recovery, once every message that was in the queue at startup has been read. */
   #caughtUp(): void {
     if (this.#isRecovering && this.#isRebuilt) this.#state.logger.info('the timer has read its queue to the end');
-    this.#state.catchUpTo = 0;
+    this.#state.progress.catchUpTo = 0;
     this.#isRecovering = false;
     // This frees the results of the search for long-delayed messages that were stored again, once reading has passed
     // all of them.
-    this.#rolled.cover(this.#state.queueOffset + 1);
+    this.#rolled.cover(this.#state.progress.queueOffset + 1);
   }
 
   /**
@@ -262,7 +271,7 @@ export class TimerQueue {
   #take(bytes: Uint8Array, next: number): number {
     const { count, sizes, positions } = this.#result;
     const message = this.#record;
-    this.#state.advance();
+    this.#state.progress.advance();
     for (let i = 0, at = 0; i < count; at += sizes[i++]!) {
       if (!message.open(bytes, at, at + sizes[i]!)) {
         this.#state.setAside({ queueOffset: -1, physicalOffset: positions[i]!, messageId: '' }, 'it is no message');
@@ -284,10 +293,10 @@ export class TimerQueue {
     const known = message.queueOffset < this.#knownOffset;
     if (this.wasHandled(message.queueOffset, dueMs)) return true;
     try {
-      if (slotMs >= state.openFrom && state.timeline?.take(message, dueMs)) return true;
+      if (slotMs >= state.progress.openFrom && state.timeline?.take(message, dueMs)) return true;
     } catch (error) {
       state.timeline?.rows.report(error);
-      state.catchUpTo = 0;
+      state.progress.catchUpTo = 0;
       return false;
     }
     // The rows above must see such a record too: if it is a cancellation, it keeps a newer record from getting a row.
@@ -297,20 +306,20 @@ export class TimerQueue {
       this.#isSearching = this.#rolled.to < this.#searchEnd;
       if (this.#isSearching) return false;
     }
-    if (slotMs < state.openFrom) {
+    if (slotMs < state.progress.openFrom) {
       // The timer has passed a slot whose time is not over, so the clock was set back. The message stays in the queue
       // until the clock has caught up, or until the timer has been loaded again.
       if (slotMs + state.precisionMs > state.clock.now()) return false;
       if (message.isCancellation) return true;
-      if (slotMs !== state.slotMs) return this.#deliverLate(message);
+      if (slotMs !== state.progress.slotMs) return this.#deliverLate(message);
       // The message's own slot of the timer wheel is currently being delivered, so the message goes into the next slot.
       state.slots.link(message, slotMs + state.precisionMs);
-      state.noteMove(slotMs + state.precisionMs, 'just arrived');
+      state.progress.noteMove(slotMs + state.precisionMs, 'just arrived');
       return true;
     }
     if (message.queueOffset >= this.linked.from && message.queueOffset < this.linked.to) return true;
     if (state.slots.isOccupied(message, slotMs)) {
-      state.catchUpTo = 0;
+      state.progress.catchUpTo = 0;
       return false;
     }
     state.slots.link(message, slotMs, known);
@@ -343,7 +352,7 @@ export class TimerQueue {
       this.#lateEnds = [];
       if (again.length === 0) return true;
       await this.#state.pause(RETRY_MS);
-      if (!this.#state.running || this.#state.follows) return false;
+      if (!this.#state.running || this.#state.progress.follows) return false;
       while (again.length > 0 && this.#deliverLate(this.#opened(again[0]!))) again.shift();
     }
   }
@@ -369,14 +378,14 @@ export class TimerQueue {
    * only as far as its master has read, because later records may still be truncated.
    */
   get #searchEnd(): number {
-    const { catchUpTo, follows } = this.#state;
+    const { catchUpTo, follows } = this.#state.progress;
     return follows || !this.#isRecovering ? this.#knownOffset : catchUpTo;
   }
 
   /** Searches the next batch of the timer's queue for newer records of long-delayed messages. */
   async #search(rolled: RolledRecords): Promise<void> {
     const end = this.#searchEnd;
-    rolled.cover(this.#state.queueOffset);
+    rolled.cover(this.#state.progress.queueOffset);
     this.#isSearching = await rolled.readOn(end);
     if (!this.#isSearching) rolled.to = Math.max(rolled.to, end);
   }

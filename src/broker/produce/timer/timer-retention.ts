@@ -11,7 +11,7 @@ import type { CopyMark } from './copy-mark.ts';
 const COUNT_MS = 60_000;
 
 /** The progress of a timer that is running or switched off. */
-export interface TimerProgress {
+export interface DeliveredTimers {
   readonly log: TimerLog;
   /** The offset up to which the messages of the timer's queue have been entered into the timer log. */
   readonly queueOffset: number;
@@ -35,13 +35,13 @@ interface Count {
 }
 
 export class TimerRetention {
-  readonly #progress: TimerProgress;
+  readonly #progress: DeliveredTimers;
   readonly #mark: CopyMark;
   readonly #clock: Clock;
   readonly #warnings: RateLimitedWarning;
   #last: Count | undefined;
 
-  constructor(progress: TimerProgress, mark: CopyMark, clock: Clock, warnings: RateLimitedWarning) {
+  constructor(progress: DeliveredTimers, mark: CopyMark, clock: Clock, warnings: RateLimitedWarning) {
     this.#progress = progress;
     this.#mark = mark;
     this.#clock = clock;

@@ -4,7 +4,7 @@
 import { saveFailed, saveSucceeded, waitFor } from '../../../common/index.ts';
 import { type RecoveredTimer, type TimerLog, TimerUnit } from '../../../store/index.ts';
 import type { TimerQueue } from './timer-queue.ts';
-import type { TimerProgress } from './timer-retention.ts';
+import type { DeliveredTimers } from './timer-retention.ts';
 import type { TimerState } from './timer-state.ts';
 
 /** The timer's positions at one moment. They may be saved once the CommitLog is flushed up to `end`. */
@@ -25,7 +25,7 @@ export const SAVED = 'the timer';
 /** How long, and in which steps, `awaitDeliveries` waits for the disk and the replicas. */
 const DELIVERIES_WAIT = { limitMs: 5000, everyMs: 10 };
 
-export class TimerSaving implements TimerProgress {
+export class TimerSaving implements DeliveredTimers {
   readonly #state: TimerState;
   readonly #queue: TimerQueue;
   readonly #saved: () => void;
@@ -59,7 +59,7 @@ export class TimerSaving implements TimerProgress {
 
   /** The time before which all due messages are delivered, with their deliveries on disk. */
   get doneMs(): number {
-    return this.#state.beforeMoves(Math.min(this.#safe.readMs, this.#state.readMs));
+    return this.#state.progress.doneMs(this.#safe.readMs);
   }
 
   get log(): TimerLog {
@@ -67,7 +67,7 @@ export class TimerSaving implements TimerProgress {
   }
 
   get queueOffset(): number {
-    return this.#state.queueOffset;
+    return this.#state.progress.queueOffset;
   }
 
   /** Starts to save the timer's files if anything has changed, unless a save is in progress. */
@@ -140,7 +140,7 @@ export class TimerSaving implements TimerProgress {
     // trusted. The last progress that was known to be durable is saved instead.
     if (state.sink.isSafe && !this.#queue.isRecovering) {
       await leave?.();
-      state.advance();
+      state.progress.advance();
       this.#safe = this.#mark(0);
     }
     try {
@@ -156,7 +156,7 @@ export class TimerSaving implements TimerProgress {
     const { wrote } = state.sink.watermarks;
     this.#settlePending();
     if (this.#pending === undefined) {
-      state.advance();
+      state.progress.advance();
       const mark = this.#queue.isRecovering ? { ...this.#safe, end: wrote } : this.#mark(wrote);
       if (state.sink.isSafe) {
         this.#safe = mark;
@@ -186,7 +186,8 @@ export class TimerSaving implements TimerProgress {
 
   /** Returns the timer's current positions, which may be saved once the CommitLog is synced up to `end`. */
   #mark(end: number): Mark {
-    const { slotMs, readMs, queueOffset, log, timeline } = this.#state;
+    const { log, timeline } = this.#state;
+    const { slotMs, readMs, queueOffset } = this.#state.progress;
     return {
       readMs: slotMs >= 0 ? slotMs : readMs,
       queueOffset,
@@ -198,7 +199,8 @@ export class TimerSaving implements TimerProgress {
   }
 
   async #write(isLast = false): Promise<void> {
-    const { checkpoint, clock, config, queueOffset, timeline } = this.#state;
+    const { checkpoint, clock, config, timeline } = this.#state;
+    const { queueOffset } = this.#state.progress;
     const safe = this.#safe;
     const rowsOffset = this.#queue.isRecovering ? undefined : Math.min(safe.queueOffset, queueOffset);
     if (timeline !== undefined) await timeline.save(safe.rowsMs);

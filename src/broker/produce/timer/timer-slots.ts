@@ -4,8 +4,9 @@
 import { sumBy } from '../../../common/index.ts';
 import { rollSlot, rollWindow, TimerMagic, TimerSlot, TimerUnit } from '../../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
+import type { Move } from './timer-progress.ts';
 import type { TimerRecord } from './timer-record.ts';
-import type { Move, TimerState } from './timer-state.ts';
+import type { TimerState } from './timer-state.ts';
 
 /**
  * A message that is overdue by more than this (seven days) is put into the timer wheel as if it were overdue by exactly
@@ -70,13 +71,15 @@ export class TimerSlots {
    */
   #slotOf(dueMs: number, storeMs: number): number {
     const state = this.#state;
-    const { writeMs, precisionMs } = state;
+    const { precisionMs } = state;
+    const { writeMs } = state.progress;
     // Very old due times are raised to `firstMs`, because an entry of the timer log stores its delay in 32 bits. That
     // matters only after a long downtime.
     const firstMs = writeMs - MAX_LATE_MS;
     const fromMs = Math.min(state.tick(storeMs), writeMs + MAX_SKEW_MS);
     const shared = rollSlot(dueMs, fromMs, this.windowMs, precisionMs);
-    this.#rolls = shared >= Math.max(state.openFrom, firstMs) && !(state.follows && state.hasForeignMaster);
+    this.#rolls =
+      shared >= Math.max(state.progress.openFrom, firstMs) && !(state.progress.follows && state.hasForeignMaster);
     if (this.#rolls) return shared;
     const onTheWay = shared < 0 ? -1 : rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
     this.#rolls = onTheWay >= 0;
@@ -84,7 +87,7 @@ export class TimerSlots {
     // A message that is due beyond the timer wheel's range first waits in an intermediate slot. A slave does not know
     // which slot its master has chosen. It takes the last slot of the wheel's range, because the master's slot can't be
     // later.
-    return state.follows ? writeMs + this.windowMs : onTheWay;
+    return state.progress.follows ? writeMs + this.windowMs : onTheWay;
   }
 
   /**
@@ -92,7 +95,8 @@ export class TimerSlots {
    * revolution.
    */
   isOccupied({ storeTimestamp }: TimerRecord, dueMs: number): boolean {
-    const { wheel, readMs, writeMs } = this.#state;
+    const { wheel } = this.#state;
+    const { readMs, writeMs } = this.#state.progress;
     const slotMs = this.#slotOf(dueMs, storeTimestamp);
     const occupant = wheel.occupant(slotMs);
     return occupant >= readMs && occupant < writeMs && occupant !== slotMs;
@@ -114,7 +118,7 @@ export class TimerSlots {
    */
   count(topic: string, slotMs: number, count: number): void {
     const { metrics, statistics, precisionMs } = this.#state;
-    if (!this.#state.follows) metrics.add(topic, count);
+    if (!this.#state.progress.follows) metrics.add(topic, count);
     statistics.enqueued++;
     this.#wakeBy(slotMs + precisionMs);
   }
@@ -122,8 +126,8 @@ export class TimerSlots {
   /** Returns the slot of the timer wheel, some ticks from now, to which currently unreadable messages are postponed. */
   laterSlot(): number {
     const state = this.#state;
-    state.advance();
-    return Math.max(state.openFrom, state.writeMs) + POSTPONE_TICKS * state.precisionMs;
+    state.progress.advance();
+    return Math.max(state.progress.openFrom, state.progress.writeMs) + POSTPONE_TICKS * state.precisionMs;
   }
 
   /**
@@ -131,12 +135,13 @@ export class TimerSlots {
    * messages: it is 1 for a message, and -1 for a cancellation.
    */
   postpone(due: DueUnits, i: number, slotMs: number, count: number, why: Move = 'unreadable'): void {
-    this.#state.noteMove(slotMs, why);
+    this.#state.progress.noteMove(slotMs, why);
     this.#append(slotMs, due.magics[i]!, due.offsets[i]!, due.sizes[i]!, 0, count);
   }
 
   #append(slotMs: number, magic: number, offset: number, size: number, topicHash: number, count: number): void {
-    const { wheel, log, writeMs } = this.#state;
+    const { wheel, log } = this.#state;
+    const { writeMs } = this.#state.progress;
     const slot = this.#slot;
     const unit = this.#unit;
     wheel.read(slotMs, slot);

@@ -27,7 +27,8 @@ export interface TopicChoice {
  * @throws GantryError IO if a message can't be read now, or the timer stops
  */
 export async function* undeliveredMessages({ queue, state }: SlotDependencies, topics: TopicChoice): Batches {
-  const { queueOffset, store, timeline } = state;
+  const { store, timeline } = state;
+  const { queueOffset } = state.progress;
   yield* inWheel(state, topics);
   if (timeline !== undefined && state.running) {
     yield* messagesAt(state, pagesOfRows(state, timeline, timeline.doneMs), topics);
@@ -90,7 +91,7 @@ async function slotsByKind(
     if (kind !== undefined) getOrCreate(byKind, kind, () => new Set()).add(unit.slotTime);
     return false;
   };
-  for await (const _ of unitsIn(state, Float64Array.from(state.wheel.from(state.readMs)).sort(), note));
+  for await (const _ of unitsIn(state, Float64Array.from(state.wheel.from(state.progress.readMs)).sort(), note));
   return byKind;
 }
 

@@ -5,13 +5,13 @@ import { type Clock, TimeSlice } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type MessageStore, QueueUnits, type TimerUnit } from '../../../store/index.ts';
 import type { CopyMark } from './copy-mark.ts';
-import type { TimerProgress } from './timer-retention.ts';
+import type { DeliveredTimers } from './timer-retention.ts';
 
 /** `timeMs` is the record's slot in the wheel, or the due time of its row. Returns false to end the search. */
 export type WaitingVisitor = (offset: number, size: number, timeMs: number, isRow: boolean) => boolean;
 
 export class WaitingRecords {
-  readonly #progress: TimerProgress;
+  readonly #progress: DeliveredTimers;
   readonly #store: MessageStore;
   readonly #mark: CopyMark;
   readonly #clock: Clock;
@@ -20,7 +20,7 @@ export class WaitingRecords {
   /** The row with the lowest offset. New rows have higher ones, so it stays the first for as long as it waits. */
   #firstRow: { offset: number; timeMs: number; id: string } | undefined;
 
-  constructor(progress: TimerProgress, store: MessageStore, mark: CopyMark, clock: Clock) {
+  constructor(progress: DeliveredTimers, store: MessageStore, mark: CopyMark, clock: Clock) {
     this.#progress = progress;
     this.#store = store;
     this.#mark = mark;

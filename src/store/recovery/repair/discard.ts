@@ -1,6 +1,8 @@
-// Gives up damage that no copy can repair, once the operator has agreed to the loss. Until then, no replica gets the
-// log from there on. `doctor` names the messages that would be lost, and a number that stands for exactly this loss.
-// When gantryDiscardDamage has that number, each corrupt record is replaced by a placeholder of the same length.
+// Replaces corrupt records of a running broker's log with placeholders of the same length, if no copy can repair them
+// and the operator has agreed to lose their messages. Until then, no replica gets the log past those records.
+//
+// `doctor` names the messages that would be lost, and a number that stands for exactly this loss. The operator agrees
+// by setting gantryDiscardDamage to that number.
 //
 // The queues were built before the damage, so they witness what each record was. A record in a corrupt block stays if
 // its body passes its CRC and its head agrees with its queue.
