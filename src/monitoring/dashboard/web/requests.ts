@@ -108,7 +108,7 @@ export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, inter
       const took = performance.now() - start;
       const restMs = Math.min(MAX_INTERVAL_MS, Math.max(intervalMs, 10 * Math.min(took, tookBefore)));
       tookBefore = took;
-      if (intervalMs > 0) timer = setTimeout(poll, document.hidden ? MAX_INTERVAL_MS : restMs);
+      if (intervalMs > 0) timer = window.setTimeout(poll, document.hidden ? MAX_INTERVAL_MS : restMs);
     };
     void poll();
     const events = intervalMs > 0 ? [CHANGED, 'visibilitychange'] : [CHANGED];
