@@ -51,7 +51,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   'settings: peers': 'common/config/peers MAX_PEERS',
   'start: brokers': 'server/container/brokers MAX_BROKERS',
   'start: replicas': 'server/container/replicas MAX_REPLICAS',
-  'store: queue id': 'store/embedded/appender MAX_QUEUE_ID',
+  'store: queue id': 'store/embedded/new-message MAX_QUEUE_ID',
   'test cluster: brokers': 'testing/start-options MAX_BROKERS',
   'test cluster: replicas': 'testing/start-options MAX_REPLICAS',
   'topic: length of a name': 'protocol/names MAX_TOPIC_LENGTH',

@@ -190,6 +190,9 @@ export async function storeSettled(
   const { physicalOffset: offset } = await admin.viewMessage(sent[0]!.offsetMsgId, 'orders');
   const deadLetter = { group: 'billing', offset, delayLevel: -1, originTopic: 'orders', unitMode: false };
   await deployment.ask(master, 'CONSUMER_SEND_MSG_BACK', deadLetter);
+  // Consumers that send back also read their retry topic. A replay is refused while nothing shows that.
+  const retries = { consumerGroup: 'billing', topic: '%RETRY%billing', queueId: 0, commitOffset: 0 };
+  await deployment.ask(master, 'UPDATE_CONSUMER_OFFSET', retries);
   await deployment.ask(master, 'UPDATE_AND_GET_GROUP_FORBIDDEN', { group: 'barred', topic: 'orders', readable: false });
   const mode = { topic: 'jobs', consumerGroup: 'workers', mode: 'POP', popShareQueueNum: 2 };
   await deployment.ask(master, 'SET_MESSAGE_REQUEST_MODE', {}, mode);
