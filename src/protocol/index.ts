@@ -2,6 +2,7 @@ export { type Checks, checksIn } from './access-checks.ts';
 export * from './broadcast-names.ts';
 export type * from './drain.ts';
 export * from './error-kinds.ts';
+export * from './expected.ts';
 export * from './group-offsets.ts';
 export * from './group-order.ts';
 export * from './jobs.ts';

@@ -1,5 +1,7 @@
 // Defines the requests about a group's jobs: the popped messages that run or wait for a retry. Times are in ms since 1970.
 
+import type { PreviewMoment } from './expected.ts';
+
 /** Chooses among the jobs of a group. A job must match every field that is given. */
 export interface JobSelection {
   /** The topic that the job was sent to. */
@@ -231,6 +233,8 @@ export interface BrokerJobs extends Omit<JobCounts, 'dead' | 'errors' | 'notes' 
   pulled: string[];
   pops: boolean;
   resume?: string | undefined;
+  /** Gantry 0.11.0 lacks it. */
+  moment?: PreviewMoment;
 }
 
 /** Says where a replay has stored the copy of the dead letter at the physical offset `letterOffset`. */

@@ -45,6 +45,7 @@ export { KeptBody } from './kept-body.ts';
 export { PROBE_FIELD } from './link-watch.ts';
 export { type AnswerListener, LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
 export { budgetFor, MemoryBudget, type Reservation } from './memory-budget.ts';
+export { isOutdated, refuseOutdated } from './outdated.ts';
 export { confirmExit } from './peer-exit.ts';
 export { expectCurrentBuild, isVersionRefusal } from './peer-protocol.ts';
 export { WithdrawnError } from './pending-calls.ts';

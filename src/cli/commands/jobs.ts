@@ -207,13 +207,15 @@ async function changeJobs(cluster: Cluster, action: JobAction, group: string, op
   const scope = await scopeOf(cluster, group, options);
   const selection = { ...selectionOf(options), withHeld: options.withHeld, limit: options.limit };
   // The preview also shows that every master can answer, before the first of them changes anything.
-  let change = await operations.changeJobs(scope, action, { ...selection, dryRun: true });
+  const preview = await operations.previewJobs(scope, action, selection);
+  let { change } = preview;
   await expectTopicOfLetters(cluster, options, change);
   if (options.yes) {
     const { changed: total } = change;
     const progress = new Progress(`jobs ${action}`);
     const onProgress = (changed: number): void => progress.update(changed, total);
-    change = await operations.changeJobs(scope, action, { ...selection, onProgress }).finally(() => progress.end());
+    const applied = { ...selection, expected: preview.expected, onProgress };
+    change = await operations.changeJobs(scope, action, applied).finally(() => progress.end());
   }
   for (const note of change.notes) warn(note);
   const failure = whatStays(action, change, options);

@@ -83,7 +83,7 @@ export async function resetGroup(
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
   }
   const spec = { group, topic, to: options.to, queue: options.queue, offset: options.offset };
-  const { broadcastRisks, expectMasters, planReset } = await loadOperations();
+  const { broadcastRisks, expectMasters, holdReset, planReset } = await loadOperations();
   if (cluster.onlyAddress === undefined) await expectMasters(cluster, await cluster.routes(), topic);
   // Most groups without offsets are new, so a preview does not warn of them.
   const plan = await planReset(cluster, await cluster.addresses(), spec, { suspectsNew: options.yes });
@@ -97,7 +97,7 @@ export async function resetGroup(
   }
   const warnings = broadcastRisks(plan, hasTable);
   for (const text of new Set([...plan.risks, ...warnings])) warn(text);
-  const outcome = await (options.dropRetries ? resetAndDrop : resetOffsets)(cluster, plan, options);
+  const outcome = await (options.dropRetries ? resetAndDrop : resetOffsets)(cluster, holdReset(plan), options);
   if (!hasTable) for (const remark of outcome.remarks) warn(remark);
   return { warnings, ...outcome };
 }

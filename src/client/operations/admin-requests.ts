@@ -31,7 +31,12 @@ export type QueueProgress = Record<'brokerOffset' | 'consumerOffset' | 'pullOffs
 
 /** The answer to GET_CONSUMER_CONNECTION_LIST. */
 export interface Members {
-  readonly connectionSet: ReadonlyArray<{ readonly clientId: string; readonly version?: number }>;
+  readonly connectionSet: ReadonlyArray<{
+    readonly clientId: string;
+    readonly clientAddr?: string;
+    readonly language?: string;
+    readonly version?: number;
+  }>;
   readonly subscriptionTable?: Readonly<Record<string, { subString: string; expressionType?: string }>>;
   readonly messageModel?: string;
   readonly consumeType?: string;

@@ -1,8 +1,15 @@
 // Resets a consumer group in a topic, in two steps: a plan that only reads, and the change.
 
 import { errorText, GantryError, parseJson, sumBy } from '../../common/index.ts';
-import { isLightQueue, type QueueReset } from '../../protocol/index.ts';
-import { MASTER_ID, ResponseCode } from '../../remoting/index.ts';
+import {
+  EXPECTED_FIELD,
+  type Expectations,
+  type Expected,
+  isLightQueue,
+  type QueueReset,
+  targetsOf,
+} from '../../protocol/index.ts';
+import { isOutdated, MASTER_ID, ResponseCode, refuseOutdated } from '../../remoting/index.ts';
 import { isNetworkError } from '../connection/client-errors.ts';
 import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
@@ -47,6 +54,11 @@ export interface ResetPlan {
   /** Where the group broadcasts, `from` and the counts are those of its slowest member. */
   readonly broadcasts: ReadonlyArray<BroadcastReset & { readonly brokerName: string }>;
   readonly risks: readonly string[];
+  /** The addresses of the masters that hold a reset to its preview themselves. */
+  readonly obeying: readonly string[];
+  /** `holdReset` sets these two. The targets are those of the masters on which the reset differs from `spec`. */
+  readonly expected?: Expectations;
+  readonly corrected?: ReadonlyMap<string, ReadonlyMap<number, number>>;
 }
 
 interface ResetOptions {
@@ -74,10 +86,13 @@ export async function planReset(
   const moves: Move[] = [];
   const broadcasts: Array<ResetPlan['broadcasts'][number]> = [];
   const risks = new Set<string>();
+  const obeying: string[] = [];
   const planAt = async (address: string): Promise<void> => {
     const queues = await requests.queuesAt(address, topic);
-    const steps = queues.length === 0 ? [] : await previewReset(requests, address, spec);
+    if (queues.length === 0) return;
+    const { obeys, steps } = await previewAt(requests, address, spec);
     if (steps.length === 0) return;
+    if (obeys) obeying.push(address);
     const place = { address, brokerName: steps[0]!.brokerName, queueIds: steps.map(({ queueId }) => queueId) };
     const broadcast = await reviewBroadcast(requests, place, spec, suspectsNew);
     if (broadcast !== undefined) broadcasts.push({ ...broadcast, brokerName: place.brokerName });
@@ -106,7 +121,44 @@ export async function planReset(
     lacking,
     broadcasts,
     risks: [...risks],
+    obeying,
   };
+}
+
+/** Returns what the reset must carry to do no other than this plan. A broadcasting group has no offsets to compare. */
+export function expectationsOf({ broadcasts, moves }: ResetPlan): Expectations {
+  const entries = Array.from(
+    Map.groupBy(moves, ({ address }) => address),
+    ([address, own]): [string, Expected] =>
+      broadcasts.some(({ brokerName }) => brokerName === own[0]!.brokerName)
+        ? [address, {}]
+        : [address, { moves: own.map(({ from, queueId, to }) => [queueId, from, to]) }],
+  );
+  return Object.fromEntries(entries);
+}
+
+/**
+ * Holds a plan to a preview, which by default is the plan itself.
+ * @throws GantryError RESPONSE if the preview no longer holds
+ */
+export function holdReset(plan: ResetPlan, expected: Expectations = expectationsOf(plan)): ResetPlan {
+  const { offset, to = QUEUE_END } = plan.spec;
+  const kind = offset !== undefined ? 'offset' : to >= 0 ? 'time' : 'end';
+  const corrected = new Map<string, ReadonlyMap<number, number>>();
+  for (const [address, own] of Map.groupBy(plan.moves, (move) => move.address)) {
+    const { moves } = expected[address] ?? refuseOutdated(`the preview has not shown the master ${address}`);
+    if (moves === undefined) continue;
+    const targets = targetsOf(own, moves, kind);
+    if (typeof targets === 'string') refuseOutdated(targets);
+    if (own.some((move) => targets.get(move.queueId) !== move.to)) corrected.set(address, targets);
+  }
+  const moves = plan.moves.map((move) => {
+    const targets = corrected.get(move.address);
+    const target = targets === undefined ? move.to : targets.get(move.queueId);
+    if (target === move.to) return move;
+    return { ...move, ...byOffsets(move, move.hasOffset ? move.from : undefined, target ?? move.from) };
+  });
+  return { ...plan, moves, expected, corrected };
 }
 
 /**
@@ -114,9 +166,18 @@ export async function planReset(
  * counts.
  */
 export async function previewReset(requests: AdminRequests, address: string, spec: ResetSpec): Promise<QueueReset[]> {
+  return (await previewAt(requests, address, spec)).steps;
+}
+
+async function previewAt(
+  requests: AdminRequests,
+  address: string,
+  spec: ResetSpec,
+): Promise<{ steps: QueueReset[]; obeys: boolean }> {
   const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
-  const { body, code } = await requests.ask(address, 'GANTRY_PREVIEW_RESET', fieldsOf(spec), { allowed });
-  if (code === ResponseCode.SUCCESS) return parseJson(body) as unknown as QueueReset[];
+  const { body, code, ext } = await requests.ask(address, 'GANTRY_PREVIEW_RESET', fieldsOf(spec), { allowed });
+  const obeys = ext[EXPECTED_FIELD] !== undefined;
+  if (code === ResponseCode.SUCCESS) return { steps: parseJson(body) as unknown as QueueReset[], obeys };
   const { group, offset, to: timestamp = QUEUE_END, topic } = spec;
   const { readQueueNums = 0 } = (await requests.topicConfig<{ readQueueNums: number }>(address, topic)) ?? {};
   const steps: QueueReset[] = [];
@@ -128,7 +189,7 @@ export async function previewReset(requests: AdminRequests, address: string, spe
     const to = offset ?? (timestamp < 0 ? maxOffset : Number((await search()).ext['offset']));
     steps.push(byOffsets(queue, await requests.storedOffset(group, queue), to));
   }
-  return steps;
+  return { steps, obeys };
 }
 
 function byOffsets(queue: QueueRange, offset: number | undefined, to: number): QueueReset {
@@ -196,6 +257,8 @@ export async function resetMasters(
       // The error keeps its class and its codes, which programs match on.
       if (done.size > 0 && error instanceof GantryError) {
         error.message = `the reset is done only on ${[...done.keys()].map(nameOf).join(', ')}: ${error.message}`;
+        // That refusal would say that nothing has changed.
+        if (isOutdated(error)) refuse(error.message);
       }
       throw error;
     }
@@ -218,21 +281,40 @@ async function applyAt(
   }
   if (!isForce && moves.some((move) => move.address === address && move.to > move.from)) {
     const own = await requests.settings(address);
-    if (own.get('useServerSideResetOffset') === 'true') return resetBackwards(requests, plan, address);
+    // A Java broker that resets offsets itself ignores `isForce`.
+    if (own.get('useServerSideResetOffset') === 'true') {
+      return resetQueues(requests, plan, address, ({ from, to }) => to < from);
+    }
   }
   if (settings !== undefined && lacking.includes(address)) {
     await applyGroup(requests, groupChange({ address, model: settings }, spec.group, {}));
   }
-  return resetAt(requests, address, { ...spec, queue }, isForce);
+  if (plan.obeying.includes(address)) {
+    return resetAt(requests, address, { ...spec, queue }, isForce, plan.expected?.[address]);
+  }
+  const targets = plan.corrected?.get(address);
+  if (targets === undefined) return resetAt(requests, address, { ...spec, queue }, isForce);
+  if ((await requests.settings(address)).get('useServerSideResetOffset') !== 'true') {
+    refuseOutdated(
+      `the group has moved on, and ${address} can leave out a queue only with useServerSideResetOffset=true`,
+    );
+  }
+  return resetQueues(requests, plan, address, ({ queueId }) => targets.has(queueId));
 }
 
-/** A Java broker that resets offsets itself ignores `isForce`. So only the queues that go back are named, one by one. */
-async function resetBackwards(requests: AdminRequests, plan: ResetPlan, address: string): Promise<MasterReset> {
+/** Names the queues one by one, for a broker that would move all of them. */
+async function resetQueues(
+  requests: AdminRequests,
+  plan: ResetPlan,
+  address: string,
+  isMoved: (move: Move) => boolean,
+): Promise<MasterReset> {
   const offsets: MasterReset['offsets'] = [];
   let atMs: number | undefined;
-  for (const { brokerName, from, queueId, to, topic } of plan.moves.filter((move) => move.address === address)) {
-    const done =
-      to < from ? await resetAt(requests, address, { ...plan.spec, queue: queueId, offset: to }, true) : undefined;
+  for (const move of plan.moves.filter((one) => one.address === address)) {
+    const { brokerName, from, queueId, to, topic } = move;
+    const spec = { ...plan.spec, queue: queueId, offset: to };
+    const done = isMoved(move) ? await resetAt(requests, address, spec, true) : undefined;
     offsets.push(...(done?.offsets ?? [[{ topic, brokerName, queueId }, from]]));
     atMs ??= done?.atMs;
   }
@@ -255,9 +337,10 @@ export async function resetAt(
   address: string,
   spec: ResetSpec,
   isForce: boolean,
+  expected?: Expected,
 ): Promise<MasterReset> {
   const more = { what: `the reset of ${spec.group}` };
-  const fields = { ...fieldsOf(spec), isForce, gantryWantsTime: true };
+  const fields = { ...fieldsOf(spec), isForce, gantryWantsTime: true, [EXPECTED_FIELD]: JSON.stringify(expected) };
   const { body, ext } = await requests.ask(address, 'INVOKE_BROKER_TO_RESET_OFFSET', fields, more);
   const table = body.length === 0 ? [] : queueEntries(jsonField(parseJson(body), 'offsetTable'));
   const atMs = ext['gantryResetMs'] === undefined ? undefined : Number(ext['gantryResetMs']);

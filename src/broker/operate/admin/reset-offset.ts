@@ -7,7 +7,7 @@
 
 import { errorText, GantryError, isJsonObject, isSlaveRole, listText } from '../../../common/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
-import { broadcastGroup } from '../../../protocol/index.ts';
+import { broadcastGroup, targetsOf } from '../../../protocol/index.ts';
 import {
   type JsonValue,
   PeerVersion,
@@ -15,9 +15,11 @@ import {
   type Request,
   RequestCode,
   ResponseCode,
+  refuseOutdated,
   toJson,
   toJsonBytes,
 } from '../../../remoting/index.ts';
+import { expectedIn } from '../../base/requests/expected.ts';
 import {
   answerJson,
   answerLater,
@@ -31,7 +33,7 @@ import { Reset } from '../../consume/unordered/recent-resets.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
-import { type PreviewContext, previewReset, recordReset } from './reset-preview.ts';
+import { type PreviewContext, prepareEvent, previewReset } from './reset-preview.ts';
 
 type Context = PreviewContext & Pick<BrokerContext, 'consumers' | 'limits' | 'logger' | 'moves' | 'pop' | 'state'>;
 
@@ -77,6 +79,30 @@ function timeFieldOf(
   };
 }
 
+/**
+ * Returns a function that corrects a reset's targets by what its preview has shown, or refuses the reset. Nothing may be
+ * awaited between its call and the change of the offsets.
+ */
+function holdToPreview(
+  { offsets, store }: Context,
+  request: Request,
+  group: string,
+  topic: string,
+): (targets: ReadonlyMap<number, number>) => Map<number, number> {
+  const { header } = request;
+  const { moves } = expectedIn(request);
+  const kind = header.longOr('offset', -1) >= 0 ? 'offset' : header.longOr('timestamp', -1) >= 0 ? 'time' : 'end';
+  return (targets) => {
+    if (moves === undefined) return new Map(targets);
+    const present = Array.from(targets, ([queueId, to]) => {
+      const from = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
+      return { queueId, from, to };
+    });
+    const held = targetsOf(present, moves, kind);
+    return typeof held === 'string' ? refuseOutdated(held) : held;
+  };
+}
+
 /** Returns the target of a reset to a given offset, and refuses one outside the queue. */
 function offsetInRange({ store }: Context, topic: string, queueId: number, offset: number): number {
   const min = store.minOffsetInQueue(topic, queueId);
@@ -115,19 +141,20 @@ function resetHere(context: Context, request: Request): void {
   const goesOnlyBack = onlyId < 0 && !header.bool('isForce', true);
   const by = senderOf(request);
   const timeOfReset = timeFieldOf(context, request, group, topic);
+  const hold = holdToPreview(context, request, group, topic);
   const queueIds = onlyId < 0 ? Array.from({ length: config.readQueueNums }, (_, id) => id) : [onlyId];
   answerLater(request, async (responder) => {
     if (!dryRun) await rowsCopied(context, group, topic);
-    const targets = new Map<number, number>();
-    if (onlyId >= 0 && wanted !== -1) targets.set(onlyId, offsetInRange(context, topic, onlyId, wanted));
-    else for (const id of queueIds) targets.set(id, await offsetByTime(context, topic, id, timestamp));
-    if (targets.size === 0) refuse(ResponseCode.SYSTEM_ERROR, 'No queues to reset.');
+    const asked = new Map<number, number>();
+    if (onlyId >= 0 && wanted !== -1) asked.set(onlyId, offsetInRange(context, topic, onlyId, wanted));
+    else for (const id of queueIds) asked.set(id, await offsetByTime(context, topic, id, timestamp));
+    if (asked.size === 0) refuse(ResponseCode.SYSTEM_ERROR, 'No queues to reset.');
     const offsetTable = new Map<MessageQueue, number>();
-    for (const [queueId, target] of goesOnlyBack ? targets : []) {
+    for (const [queueId, target] of goesOnlyBack ? asked : []) {
       const before = context.offsets.query(group, topic, queueId);
       const from = Math.max(before, context.store.minOffsetInQueue(topic, queueId));
       if (target <= from) continue;
-      targets.delete(queueId);
+      asked.delete(queueId);
       offsetTable.set(messageQueue(topic, context.config.brokerName, queueId), from);
     }
     const online = context.consumers.find(group);
@@ -138,7 +165,10 @@ function resetHere(context: Context, request: Request): void {
     const warning = broadcastWarning(context, group, topic);
     if (warning !== undefined && !dryRun) context.logger.warn(warning);
     const moves: string[] = [];
-    if (!dryRun) await recordReset(context, { by, group, topic }, targets, isBroadcast || warning !== undefined);
+    const differsByMember = isBroadcast || warning !== undefined;
+    const record = dryRun ? undefined : await prepareEvent(context, { by, group, topic }, hold(asked), differsByMember);
+    const targets = hold(asked);
+    record?.(targets);
     const time = timeOfReset(targets);
     if (!dryRun && !isBroadcast) noteReset(context, group, topic, targets);
     for (const [queueId, offset] of targets) {
@@ -201,15 +231,15 @@ function resetAtClients(context: Context, request: Request): void {
   const asList = header.language === 'CPP';
   const by = senderOf(request);
   const timeOfReset = timeFieldOf(context, request, group, topic);
+  const hold = holdToPreview(context, request, group, topic);
   answerLater(request, async (responder) => {
     await rowsCopied(context, group, topic);
-    const offsetTable = new Map<MessageQueue, number>();
+    const asked = new Map<number, number>();
     for (let queueId = 0; queueId < writeQueueNums; queueId++) {
       const before = context.offsets.query(group, topic, queueId);
       if (before === -1) refuse(ResponseCode.SYSTEM_ERROR, `THe consumer group <${group}> not exist`);
       const target = Math.max(0, await offsetByTime(context, topic, queueId, timestamp));
-      const offset = isForce || target < before ? target : before;
-      offsetTable.set(messageQueue(topic, context.config.brokerName, queueId), offset);
+      asked.set(queueId, isForce || target < before ? target : before);
     }
     const clients = [...(context.consumers.find(group)?.channels.values() ?? [])];
     if (clients.length === 0) {
@@ -218,8 +248,13 @@ function resetAtClients(context: Context, request: Request): void {
     }
     // If any client is too old, no client is notified. RocketMQ still notifies the clients that precede it in the list.
     refuseOldClients(clients);
-    const targets = new Map(Array.from(offsetTable, ([{ queueId }, offset]) => [queueId, offset]));
-    await recordReset(context, { by, group, topic }, targets, context.consumers.find(group)!.isBroadcasting);
+    const { isBroadcasting } = context.consumers.find(group)!;
+    const record = await prepareEvent(context, { by, group, topic }, hold(asked), isBroadcasting);
+    const targets = hold(asked);
+    record(targets);
+    const offsetTable = new Map(
+      Array.from(targets, ([queueId, offset]) => [messageQueue(topic, context.config.brokerName, queueId), offset]),
+    );
     noteReset(context, group, topic, targets);
     // A consumer that pops has no offset of its own. Unlike Gantry, RocketMQ reports success and leaves it where it is.
     const isMovedHere = popsHere(context, group, topic);

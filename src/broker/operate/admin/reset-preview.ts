@@ -2,10 +2,10 @@
 // leave out what the group's filter rejects, and know what it has finished beyond its offset.
 
 import { countOf, GantryError, sumBy } from '../../../common/index.ts';
-import type { QueueReset } from '../../../protocol/index.ts';
-import { type Request, ResponseCode } from '../../../remoting/index.ts';
+import { EXPECTED_FIELD, type QueueReset } from '../../../protocol/index.ts';
+import { type Request, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
-import { answerJson, answerLater, refuse } from '../../base/requests/handler-registry.ts';
+import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { FilterScan } from '../../state/unconsumed/filter-scan.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
@@ -40,31 +40,35 @@ export function previewReset(context: PreviewContext, request: Request): void {
     }
     await context.pop.pending.queries.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
     const retries = await stayingRetries(context, { group, topic }, steps);
-    answerJson(
-      responder,
-      steps.map((step, at) => (at === 0 ? { ...step, retries } : step)),
-    );
+    const body = toJsonBytes(steps.map((step, at) => (at === 0 ? { ...step, retries } : step)));
+    responder.respond(ResponseCode.SUCCESS, null, { [EXPECTED_FIELD]: true }, body);
   });
 }
 
-/** Adds a reset to the history. It must be called before the offsets change. */
-export async function recordReset(
+/**
+ * Counts what a reset does, before the offsets change. The returned function adds the reset to the history, and gets the
+ * queues that are really moved.
+ */
+export async function prepareEvent(
   context: PreviewContext,
   { by, group, topic }: Record<'by' | 'group' | 'topic', string>,
   targets: ReadonlyMap<number, number>,
   isBroadcast: boolean,
-): Promise<void> {
+): Promise<(moved: ReadonlyMap<number, number>) => void> {
   if (isBroadcast) {
     const text = `Group ${group} is reset in ${topic}. It broadcasts, so what is skipped or repeated differs by member.`;
-    return context.recordEvent({ kind: 'reset', text, topic, group, by });
+    return () => context.recordEvent({ kind: 'reset', text, topic, group, by });
   }
-  const steps: QueueReset[] = [];
-  for (const [queueId, to] of targets) steps.push(await stepOf(context, { group, topic, queueId }, to));
-  const ranges = steps.filter(({ from, to }) => from < to).map(({ queueId, from, to }) => ({ queueId, from, to }));
-  const count = sumBy(steps, (step) => step.skipped);
-  const repeated = sumBy(steps, (step) => step.repeated);
-  const text = `Group ${group} is reset in ${topic}. It skips ${countOf(count, 'message')}, and gets ${repeated} again.`;
-  context.recordEvent({ kind: 'reset', text, topic, group, by, count, ranges });
+  const all: QueueReset[] = [];
+  for (const [queueId, to] of targets) all.push(await stepOf(context, { group, topic, queueId }, to));
+  return (moved) => {
+    const steps = all.filter(({ queueId }) => moved.has(queueId));
+    const ranges = steps.filter(({ from, to }) => from < to).map(({ queueId, from, to }) => ({ queueId, from, to }));
+    const count = sumBy(steps, (step) => step.skipped);
+    const repeated = sumBy(steps, (step) => step.repeated);
+    const text = `Group ${group} is reset in ${topic}. It skips ${countOf(count, 'message')}, and gets ${repeated} again.`;
+    context.recordEvent({ kind: 'reset', text, topic, group, by, count, ranges });
+  };
 }
 
 async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): Promise<QueueReset> {

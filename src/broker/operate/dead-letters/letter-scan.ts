@@ -2,7 +2,7 @@
 // scans only for a limited time, and the next request resumes at its position.
 //
 // A replayed letter may fail again while the command still runs. So the scan considers only the letters that were in the
-// log when the command began.
+// log when the command, or its preview, began.
 
 import { attempt, TimeSlice } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
@@ -55,7 +55,8 @@ export class LetterScan {
     this.#context = context;
     this.#selector = selector;
     const first = { queueId: selector.place?.queueId ?? 0, offset: 0, addedRanges: 0, lastChosen: -1 };
-    this.position = resume === undefined ? { ...first, logEnd: context.store.watermarks.wrote } : positionIn(resume);
+    const logEnd = Math.min(context.store.watermarks.wrote, selector.jobs.previewed?.logEnd ?? Infinity);
+    this.position = resume === undefined ? { ...first, logEnd } : positionIn(resume);
   }
 
   /** The token with which the next request continues this scan, or undefined if the scan is complete. */

@@ -75,6 +75,11 @@ export class JobScan {
     return this.#position.logEnd;
   }
 
+  /** When the first request of the command arrived. */
+  get startMs(): number {
+    return this.#position.startMs;
+  }
+
   /** Returns the group's queues in the selected topics and their retry topics, in the order of the scan. */
   queues(): GroupQueue[] {
     const all = this.#context.pop.pending.queries.queuesOf(this.group);

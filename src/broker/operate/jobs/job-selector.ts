@@ -16,8 +16,11 @@ import {
   type KeyUses,
   MAX_SELECTED_NAMES,
   matcherOfKind,
+  type PreviewMoment,
+  TIMER_TOPIC,
 } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
+import { expectedIn } from '../../base/requests/expected.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { messageOf, originOf, type ReadContext } from '../../consume/pending/found-job.ts';
@@ -36,6 +39,8 @@ export class JobSelector {
   readonly state: JobState | undefined;
   /** The offset reset, if the request drops retries as part of such a reset, or previews that drop. */
   readonly reset: Reset | undefined;
+  /** When the preview of the action was made, if the request carries that. */
+  readonly previewed: PreviewMoment | undefined;
   /** Whether the request has keys, and neither ids nor sharding keys that say which use of a key it means. */
   readonly isOnlyByKey: boolean;
   /** Whether a topic of the group was left out, because the user lacks the right to it. */
@@ -67,6 +72,7 @@ export class JobSelector {
     this.topic = reset === undefined ? header.get('topic') : header.required('topic');
     this.state = state;
     this.reset = reset === undefined ? undefined : resetIn(context, request);
+    this.previewed = expectedIn(request).moment;
     this.isOnlyByKey = keys.length > 0 && msgIds.length + shardingKeys.length === 0;
     this.#isSelectedError = errorMatcherOf(header.get('error'), header.get('kind'));
     this.#ids = new SelectedIds(context.store, msgIds);
@@ -190,7 +196,19 @@ export class JobSelector {
 
   #matchesDelivery(job: FoundJob): boolean {
     if (this.state !== undefined && (this.state === 'waiting') !== (job.state === 'waiting')) return false;
-    return this.reset === undefined || mayBeOld(this.reset, job);
+    return !this.#isAfterPreview(job) && (this.reset === undefined || mayBeOld(this.reset, job));
+  }
+
+  /**
+   * Returns whether a job has failed for the first time after the preview. A job that fails again and again stays selected,
+   * or a short retry delay would let it escape every action.
+   */
+  #isAfterPreview(job: FoundJob): boolean {
+    if (this.previewed === undefined || job.state === 'running') return false;
+    const { atMs, logEnd } = this.previewed;
+    if (job.kind !== 'delayed') return job.popTime > atMs && job.attempts <= 1 && !isRetryTopic(job.queue.topic);
+    const { failures, level, queueOffset } = job.retry;
+    return failures <= 1 && level === 0 && queueOffset >= this.#context.store.offsetAtPosition(TIMER_TOPIC, 0, logEnd);
   }
 
   #matchesError(lastError: string | undefined): boolean {

@@ -49,12 +49,16 @@ export class JobTally {
   changed = 0;
   repeated = 0;
   isUnconfirmed = false;
+  /** The latest pop time of the counted jobs. It can be a little ahead of the clock. */
+  lastPopTime = 0;
   /** The ids of the first few running jobs. They are collected only for a reset. */
   readonly runningIds: string[] = [];
   readonly #errors = new ErrorCounts();
   readonly #left = new Map<string, JobsLeft>();
 
-  count({ lastError, state }: FoundJob): void {
+  count(job: FoundJob): void {
+    const { lastError, state } = job;
+    if (job.kind !== 'delayed' && state !== 'running') this.lastPopTime = Math.max(this.lastPopTime, job.popTime);
     if (state === 'held') this.held++;
     if (state !== 'waiting') {
       this.running++;

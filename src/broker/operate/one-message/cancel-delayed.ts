@@ -5,7 +5,7 @@
 import { crc32, listText, timeText } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { type CancelledMessage, isWaitingTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
-import { type Request, ResponseCode } from '../../../remoting/index.ts';
+import { type Request, ResponseCode, refuseOutdated } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
@@ -32,6 +32,7 @@ const TELLING_PROPERTIES = [
 ];
 
 const fail = (text: string): never => refuse(ResponseCode.SYSTEM_ERROR, text);
+const tooLate = (reason: string): never => refuseOutdated(`it is too late to cancel, because ${reason}`);
 
 export function cancelDelayed(
   context: CancelContext,
@@ -55,13 +56,14 @@ export function cancelDelayed(
     const withId = found.filter(({ messageId }) => messageId === named.messageId);
     for (const copy of withId) context.rights.expectMessage(caller, code, copy, ['Update']);
     const copies = copiesOf(context, named, id, withId);
-    if (copies.some((copy) => !isWaitingTopic(copy.topic))) fail('the message is in its topic already');
+    if (copies.some((copy) => !isWaitingTopic(copy.topic))) tooLate('the message is in its topic already');
     // A producer that has repeated its send may have stored the message twice, and the timer rolls one with a long delay.
     const waiting = copies.filter((copy) => [SCHEDULE_TOPIC, TIMER_TOPIC].includes(copy.topic) && !isRecall(copy));
     if (waiting.length === 0) fail('the message is not delayed');
     const open = waiting.filter((copy) => !isCancelled(context, copy, copies));
     const dueMs = Math.min(...waiting.map((copy) => dueOf(context, copy)));
-    if (open.length > 0 && dueMs < context.clock.now() + MIN_LEFT_MS) fail(`the message is due at ${timeText(dueMs)}`);
+    if (open.length > 0 && dueMs < context.clock.now() + MIN_LEFT_MS)
+      tooLate(`the message is due at ${timeText(dueMs)}`);
     const { messageId: msgId } = named;
     // An earlier attempt may have failed to make its cancellation durable, so all of them are repeated.
     if (!isPreview) await cancelAll(context, waiting, deduplication);

@@ -63,7 +63,7 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
       (blocking && [blocking.message]) ??
       (await findFromHead(context, group, id, 1)) ??
       (await findFromHead(context, group, id, MAX_BATCH)) ??
-      refuse(ResponseCode.QUERY_NOT_FOUND, 'it blocks no queue');
+      refuse(ResponseCode.QUERY_NOT_FOUND, 'the message blocks no queue of the group');
     for (const message of messages) context.rights.expectMessage(caller, code, message, CHANGE_JOBS, group);
     const { messageId: msgId, queueId, queueOffset, topic } = messages.at(-1)!;
     const earlier = messages.slice(0, -1).map(({ messageId }) => messageId);
