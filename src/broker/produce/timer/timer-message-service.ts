@@ -39,6 +39,7 @@ import { Cancellations } from './cancellations.ts';
 import { CopyMark } from './copy-mark.ts';
 import { FinishedPops } from './finished-pops.ts';
 import { MetricsRevision } from './metrics-revision.ts';
+import { type DuePage, type DueQuery, nextDue } from './next-due.ts';
 import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { RollCheck } from './roll-check.ts';
@@ -192,6 +193,11 @@ export class TimerMessageService implements RetentionFloor {
   async countWaiting(topics: TopicChoice, queueIds?: ReadonlySet<string>): Promise<Map<string, WaitingCount>> {
     if (this.#work === undefined) throw new GantryError('IO', 'the timer is not loaded');
     return await waitingCounts(this.#work, topics, queueIds);
+  }
+
+  /** Finds the messages that are due first (see `nextDue`). Finds none if the timer is off. @throws GantryError IO */
+  async nextDue(query: DueQuery): Promise<DuePage> {
+    return this.#work === undefined ? { offsets: [], isWhole: true } : await nextDue(this.#work, query);
   }
 
   /** Returns the checkpoint file's content, for a slave, or undefined if the timer is off. */

@@ -26,20 +26,30 @@ export interface TopicChoice {
  * missing. Cancellations are included. A batch is valid only until the next batch is requested.
  * @throws GantryError IO if a message can't be read now, or the timer stops
  */
-export async function* undeliveredMessages({ queue, state }: SlotDependencies, topics: TopicChoice): Batches {
-  const { queueOffset, store, timeline } = state;
+export async function* undeliveredMessages(deps: SlotDependencies, topics: TopicChoice): Batches {
+  const { state } = deps;
+  const { queueOffset, timeline } = state;
   yield* inWheel(state, topics);
   if (timeline !== undefined && state.running) {
     yield* messagesAt(state, pagesOfRows(state, timeline, timeline.doneMs), topics);
   }
   if (!state.running) throw new GantryError('IO', 'the timer has stopped');
+  // The unread part of the timer's queue is read last, so that it includes the long-delayed messages that the timer has
+  // stored again in the meantime.
+  yield* unreadMessages(deps, topics, queueOffset);
+}
+
+/** Yields the messages in the timer's queue from `queueOffset` on that have not been delivered. */
+export async function* unreadMessages(
+  { queue, state }: SlotDependencies,
+  topics: TopicChoice,
+  queueOffset: number,
+): Batches {
   const isPending = (message: StoredMessage): boolean =>
     topics.has(message.properties.get(PropertyName.REAL_TOPIC) ?? '') &&
     message.physicalOffset >= state.copyMark.below &&
     !queue.wasHandled(message.queueOffset, dueOf(message));
-  // The unread part of the timer's queue is read last, so that it includes the long-delayed messages that the timer has
-  // stored again in the meantime.
-  for await (const batch of batchesFrom(store, TIMER_TOPIC, 0, queueOffset)) yield batch.filter(isPending);
+  for await (const batch of batchesFrom(state.store, TIMER_TOPIC, 0, queueOffset)) yield batch.filter(isPending);
 }
 
 /**
@@ -69,7 +79,7 @@ async function* inWheel(state: TimerState, topics: TopicChoice): Batches {
  * An entry of the timer log has only the hash of its topic. Returns the hashes whose records need not be read. The hash
  * of an unknown topic is not among them, because messages can wait for a topic that the broker lacks.
  */
-function unwantedHashes(state: TimerState, topics: TopicChoice): Set<number> {
+export function unwantedHashes(state: TimerState, topics: TopicChoice): Set<number> {
   const known = [...state.topics.names(), ...state.metrics.topics];
   const hashes = new Set(known.map((topic) => javaStringHash(topic)));
   for (const topic of known) if (topics.has(topic)) hashes.delete(javaStringHash(topic));
@@ -110,7 +120,7 @@ async function* earliestFirst(streams: readonly Batches[]): Batches {
   }
 }
 
-async function* unitsIn(
+export async function* unitsIn(
   state: TimerState,
   slots: Iterable<number>,
   isWanted: (unit: TimerUnit) => boolean,
@@ -125,7 +135,7 @@ async function* unitsIn(
   }
 }
 
-async function* messagesAt(state: TimerState, places: AsyncIterable<DueUnits>, topics: TopicChoice): Batches {
+export async function* messagesAt(state: TimerState, places: AsyncIterable<DueUnits>, topics: TopicChoice): Batches {
   const fetch = new RecordFetch(state.store, state.clock);
   const slice = new TimeSlice(state.clock);
   const message = new TimerRecord();
@@ -147,6 +157,15 @@ async function* messagesAt(state: TimerState, places: AsyncIterable<DueUnits>, t
   }
 }
 
-function dueOf({ properties }: StoredMessage): number {
+export function dueOf({ properties }: StoredMessage): number {
   return Number(properties.get(PropertyName.TIMER_OUT_MS));
+}
+
+/** Returns the slot, topic and id by which a cancellation names a message. It is the same for both of them. */
+export function cancellationKey(state: TimerState, message: StoredMessage): string {
+  const { properties } = message;
+  const topic = properties.get(PropertyName.REAL_TOPIC) ?? '';
+  const target = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
+  const id = target?.startsWith(`${topic}+`) ? target.slice(topic.length + 1) : target;
+  return `${state.tick(dueOf(message))} ${topic} ${id ?? properties.get(PropertyName.UNIQ_KEY) ?? ''}`;
 }

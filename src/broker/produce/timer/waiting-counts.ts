@@ -5,7 +5,7 @@ import { getOrCreate, sumBy } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import type { SlotDependencies } from './slot-delivery.ts';
-import { type TopicChoice, undeliveredMessages } from './undelivered-messages.ts';
+import { cancellationKey, dueOf, type TopicChoice, undeliveredMessages } from './undelivered-messages.ts';
 
 /** If the statistics count more messages than this, they are taken as they are. Reading so many would take seconds. */
 const MAX_READ = 100_000;
@@ -40,14 +40,13 @@ export async function waitingCounts(
   // A cancellation is usually read after its message, but the two can wait in different slots on their way.
   const cancelled = new Set<string>();
   for await (const batch of undeliveredMessages(deps, topics)) {
-    for (const { physicalOffset, properties } of batch) {
+    for (const message of batch) {
+      const { physicalOffset, properties } = message;
       const topic = properties.get(PropertyName.REAL_TOPIC) ?? '';
-      const dueMs = Number(properties.get(PropertyName.TIMER_OUT_MS));
-      const target = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
-      const id = target?.startsWith(`${topic}+`) ? target.slice(topic.length + 1) : target;
-      const key = `${state.tick(dueMs)} ${topic} ${id ?? properties.get(PropertyName.UNIQ_KEY) ?? ''}`;
+      const dueMs = dueOf(message);
+      const key = cancellationKey(state, message);
       const isForQueue = queueIds?.has(properties.get(PropertyName.REAL_QID) ?? '') ?? true;
-      if (id !== undefined) {
+      if (properties.has(PropertyName.TIMER_DEL_UNIQKEY)) {
         if (!waiting.delete(key)) cancelled.add(key);
       } else if (isForQueue && !cancelled.has(key) && !isOfDeletedTopic(store, topic, physicalOffset)) {
         const ofTopic = getOrCreate(counts, topic, () => ({ count: 0, lastDueMs: 0 }));
