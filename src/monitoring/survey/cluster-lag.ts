@@ -7,7 +7,8 @@
 import type { BrokerReport, GroupSnapshot, QueueLag, TopicLag } from '../../broker/index.ts';
 import type { AdminRequests, QueueProgress, QueueRange } from '../../client/index.ts';
 import { type Lag, NOT_READ_MS, sumBy, totalLag, worstState } from '../../common/index.ts';
-import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
+import { BUILT_IN_GROUP, dlqTopic, isRetryTopic, REPLAY_GROUP_PREFIX } from '../../protocol/index.ts';
+import { BrokerError } from '../../remoting/index.ts';
 import { PROMPT_MS, promptReport } from './reports.ts';
 
 /** The groups on one broker. */
@@ -154,7 +155,7 @@ function untouchedLag(topic: string, { queues, oldestMs }: Untouched, nowMs: num
   return { ...topicLag(topic, lags), isUntouched: true };
 }
 
-/** Asks a Java broker, whose answers hold no ages, clients or dead letters. */
+/** Asks a Java broker, whose answers hold no ages. */
 async function groupsOfJava(requests: AdminRequests, address: string, only?: string): Promise<GroupSnapshot[]> {
   const groups: GroupSnapshot[] = [];
   for (const [group, config] of await requests.groups(address)) {
@@ -167,10 +168,50 @@ async function groupsOfJava(requests: AdminRequests, address: string, only?: str
       ),
     );
     const consumeEnable = config['consumeEnable'] !== false;
-    const unknown = { mode: undefined, clients: [], deadLetters: 0 };
-    groups.push({ group, isSystem: false, consumeEnable, ...unknown, topics, ...totalLag(topics) });
+    const [clients, letters] = await Promise.all([
+      clientsOfJava(requests, address, group).catch(ifDenied([])),
+      lettersOfJava(requests, address, group).catch(ifDenied({ deadLetters: 0 })),
+    ]);
+    const more = { mode: undefined, clients, ...letters };
+    groups.push({ group, isSystem: false, consumeEnable, ...more, topics, ...totalLag(topics) });
   }
   return groups;
+}
+
+/** A user may see the lag without the right to a group's connections or dead letters. */
+function ifDenied<T>(fallback: T): (error: unknown) => T {
+  return (error) => {
+    if (error instanceof BrokerError) return fallback;
+    throw error;
+  };
+}
+
+async function clientsOfJava(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+): Promise<GroupSnapshot['clients']> {
+  const { connectionSet = [] } = (await requests.members(address, group)) ?? {};
+  return connectionSet.map(({ clientAddr = '', clientId, language = '', version = 0 }) => ({
+    clientId,
+    address: clientAddr,
+    language,
+    version,
+  }));
+}
+
+async function lettersOfJava(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+): Promise<Pick<GroupSnapshot, 'deadLetters' | 'deadLettersWaiting'>> {
+  const counts = { deadLetters: 0, deadLettersWaiting: 0 };
+  for (const queue of await requests.queuesAt(address, dlqTopic(group))) {
+    const replayed = (await requests.storedOffset(REPLAY_GROUP_PREFIX + group, queue)) ?? 0;
+    counts.deadLetters += queue.maxOffset - queue.minOffset;
+    counts.deadLettersWaiting += Math.max(0, queue.maxOffset - Math.max(queue.minOffset, replayed));
+  }
+  return counts;
 }
 
 function queueOfJava(queueId: number, { brokerOffset, consumerOffset, pullOffset = 0 }: QueueProgress): QueueLag {
