@@ -6,11 +6,12 @@ import { makeDeadLetterTopic } from '../broker/operate/one-message/dead-letter-c
 import { PropertyName } from '../message/index.ts';
 import { dlqTopic } from '../protocol/index.ts';
 
-/** Stores one dead letter of `topic` for each error. The body, the key and the id of letter n are `letter-n`. */
+/** Stores one dead letter of `topic` for each error. The body, the key and by default the id of letter n are `letter-n`. */
 export async function storeLetters(
   context: BrokerContext,
   { group, topic }: { group: string; topic: string },
   errors: readonly string[],
+  idOf?: (n: number) => string,
 ): Promise<void> {
   const { clock, store, storeHost } = context;
   await makeDeadLetterTopic(context, group);
@@ -21,7 +22,7 @@ export async function storeLetters(
     const name = `letter-${first + at}`;
     const properties = new Map<string, string>([
       [PropertyName.RETRY_TOPIC, topic],
-      [PropertyName.UNIQ_KEY, name],
+      [PropertyName.UNIQ_KEY, idOf?.(first + at) ?? name],
       [PropertyName.KEYS, name],
       [PropertyName.LAST_ERROR, error],
     ]);

@@ -132,7 +132,6 @@ const READS: Record<keyof Reads, Effect> = {
 const WRITES: Record<Exclude<keyof Writes, 'login' | 'logout'>, Effect> = {
   send: 'changes',
   resend: 'neither',
-  replay: 'neither',
   move: 'changes',
   cancel: 'changes',
   reset: 'changes',
@@ -354,7 +353,7 @@ function valuesFor(name: string, { group, record, topic }: Aim): Array<Record<st
   if (['message', 'body', 'cancel', 'resend'].includes(name)) return [place];
   if (name === 'move') return [{ ...place, group }];
   if (name === 'send') return [{ topic, body: 'new' }];
-  return [{ name: group, group, order: 'none', resource: `Topic:${DENIED}`, until: Date.now() + 60_000 }];
+  return [{ name: group, group, order: 'none', resource: `Topic:${DENIED}`, sendMessages: 1 }];
 }
 
 function dashboardSender(w: DeniedTopicBroker, api: ApiClient): Sender {
@@ -365,7 +364,7 @@ function dashboardSender(w: DeniedTopicBroker, api: ApiClient): Sender {
     tokens.set(user, api.token);
     const answers = new Answers();
     const all = aimsAt(w.records).flatMap((aim) => valuesFor(name, aim));
-    for (const values of new Map(all.map((one) => [JSON.stringify({ ...one, until: 0 }), one])).values()) {
+    for (const values of new Map(all.map((one) => [JSON.stringify(one), one])).values()) {
       const asked = name in READS ? api.get(name as keyof Reads, values) : api.post(name as keyof Writes, values);
       const text = await asked.then(JSON.stringify, (error: Error) => error.message);
       const body = /^\{"base64":"(.*)"/.exec(text)?.[1];

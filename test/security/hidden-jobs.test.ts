@@ -186,12 +186,14 @@ test('the dead letters of a denied topic are hidden in commands, look-ups, pulls
     [page.rows.length, newest.rows.length, JSON.stringify([page, newest]).includes(MARK)],
     [1, 1, false],
   );
-  const chosen = { ...page.brokers[0], name: 'long' };
   await assert.rejects(
-    api.post('resend', { ...chosen, topic: '%DLQ%long', queue: 0, offset: hidden!.queueOffset }),
+    api.post('resend', { topic: '%DLQ%long', queue: 0, offset: hidden!.queueOffset }),
     /403 .*Topic:payroll/,
   );
-  assert.deepEqual(await api.post('replay', chosen), { count: 1 });
+  assert.equal(
+    (await api.post('changeJobs', { group: 'long', state: 'dead', action: 'retry', apply: true })).changed,
+    1,
+  );
   assert.equal((await (await w.clientOf(ADMIN)).listDeadJobs('long')).dead, 1);
 
   await w.setRights([rule('Group:long', 'Allow', 'Get,Update'), rule('Topic:%DLQ%long', 'Allow', 'Get')]);

@@ -149,7 +149,8 @@ test('a preview changes nothing, and its reset does not skip later messages', as
   assert.equal(mq.committedOffset(group, topic, 0), 1);
   await mq.advance('1s');
   await api.post('send', { topic, body: 'later', queue: 0 });
-  assert.deepEqual(await api.post('reset', { group, topic, time: preview.time, apply: true }), preview);
+  const { expected, ...shown } = preview;
+  assert.deepEqual(await api.post('reset', { group, topic, time: preview.time, expected, apply: true }), shown);
   assert.equal(mq.committedOffset(group, topic, 0), 3);
   await assert.rejects(api.post('reset', { group, topic, queue: 0, offset: 99, apply: true }), /409.*range/);
   await assert.rejects(api.post('reset', { group, topic, offset: 0, apply: true }), /400 queue is missing/);

@@ -5,14 +5,17 @@
 import type {
   CancelledMessage,
   ClusterQuota,
+  Expectations,
   JobChange,
   ListedJobs,
+  MessageFate,
   MessageTrace,
   MovedMessage,
 } from '../../protocol/index.ts';
 
 export type {
   ClusterQuota,
+  Expectations,
   FateEvent,
   GroupFate,
   JobAction,
@@ -52,18 +55,28 @@ export interface Writes {
   logout: object;
   send: Sent;
   resend: Sent;
-  replay: Replayed;
   move: MovedMessage;
   cancel: CancelledMessage;
   reset: Reset;
-  changeJobs: JobChange;
-  setQuota: object;
-  setOrder: { risks: string[] };
+  changeJobs: JobChange & Previewed;
+  setQuota: Saved;
+  setOrder: Saved;
+}
+
+/** A request that applies a preview passes its `expected` on. It gets the status 412 if the preview no longer holds. */
+export interface Previewed {
+  expected?: Expectations;
+}
+
+export interface Saved {
+  /** It is false if all was as asked already. */
+  isChanged: boolean;
+  risks: string[];
 }
 
 /**
  * A POST that accepts `application/x-ndjson` may get such lines while it runs. The status is 200 then, and the last line
- * is the answer or `{ error }`. A line without `changed` only shows that the work goes on.
+ * is the answer or `{ error, status }`. A line without `changed` only shows that the work goes on.
  */
 export interface ProgressLine {
   progress: { changed?: number };
@@ -339,6 +352,8 @@ export interface MessageRow {
   keys: string;
   /** The start of the body, if that is text. */
   preview?: Maybe<string>;
+  /** A search has this for a message that is not in its topic. `place` is then in one of the broker's own topics. */
+  fate?: Maybe<Pick<MessageFate, 'state' | 'topic'>>;
 }
 
 export interface MessageList extends Joined {
@@ -367,12 +382,8 @@ export interface DeadLetterList extends Listing<DeadLetterRow> {
   waiting: number;
   read: number;
   kinds: Array<{ kind: string; count: number; lastAt: number }>;
-  /** A replay passes each of these, until its count is 0. */
-  brokers: Array<{ broker: string; until: number }>;
-}
-
-export interface Replayed {
-  count: number;
+  /** The brokers whose letters are listed. An action on the list passes them on. */
+  brokers: string[];
 }
 
 export interface RecordField {
@@ -395,6 +406,8 @@ export interface MessageDetail extends MessageRow {
   groups: Array<{ name: string; passed: boolean }>;
   /** It has this message only, or none if the message could not be looked up. */
   trace: MessageTrace;
+  /** The topic for which the broker keeps the message, if `place` is in one of the broker's own topics. */
+  heldFor?: Maybe<string>;
   deadLetter?: Maybe<{ group: string; topic?: Maybe<string> }>;
 }
 
@@ -412,10 +425,18 @@ export interface WaitingList {
   rows: WaitingMessage[];
 }
 
+/** One page of the timed messages, by due time. */
+export interface TimedList extends WaitingList {
+  /** It is true only if no message of this page can be missing. */
+  isWhole?: Maybe<boolean>;
+  /** The `after` of the next page. */
+  next?: Maybe<string>;
+}
+
 export interface Waiting extends Joined {
   now: number;
   delayed: WaitingList;
-  timed: WaitingList;
+  timed: TimedList;
   half: WaitingList;
   /** Half messages that the broker no longer checks. */
   parked: WaitingList;
@@ -437,7 +458,7 @@ export interface Sent {
   offsetId: string;
 }
 
-export interface Reset {
+export interface Reset extends Previewed {
   /** A request that applies this preview must pass this `time`. */
   time: number;
   /** `broker` is absent for the queues of this broker. */

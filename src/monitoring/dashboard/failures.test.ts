@@ -8,6 +8,7 @@ import { brokerOf } from '../../testing/whole.test.support.ts';
 import { guardedDashboard, PASSWORD, position, world } from './dashboard.test.support.ts';
 
 const name = 'billing';
+const REPLAY = { group: name, state: 'dead', action: 'retry', apply: true };
 const POLL = { everyMs: 10 };
 
 for (const order of [undefined, 'key'] as const) {
@@ -33,16 +34,15 @@ for (const order of [undefined, 'key'] as const) {
     await worker.start();
     await until(async () => (await api.get('deadLetters', { name })).total === 5, POLL);
     isFixed = true;
-    const { kinds, brokers, rows } = await api.get('deadLetters', { name, filter: 'http 503' });
+    const { kinds, rows } = await api.get('deadLetters', { name, filter: 'http 503' });
     assert.deepEqual([kinds.length, rows.length], [5, 1]);
 
     await api.logIn();
     await api.post('resend', rows[0]!.place);
-    const chosen = { name, kind: 'Error: no order #', ...brokers[0] };
-    assert.deepEqual(await api.post('replay', { ...chosen, until: 1 }), { count: 0 });
+    const chosen = { ...REPLAY, kind: 'Error: no order #' };
     assert.deepEqual(
-      [await api.post('replay', chosen), await api.post('replay', chosen)],
-      [{ count: 2 }, { count: 0 }],
+      [(await api.post('changeJobs', chosen)).changed, (await api.post('changeJobs', chosen)).changed],
+      [2, 0],
     );
     assert.equal((await api.get('group', { name })).group.deadLettersWaiting, 2);
     await until(() => handled.length === 3, POLL);
@@ -68,9 +68,13 @@ test('the page finds and replays dead letters behind thousands of others, and dr
   assert.equal((await api.get('deadLetters', { name, filter: 'LETTER-249' })).total, 11);
 
   await api.logIn();
-  const chosen = { ...brokers[0], name, kind: 'away' };
-  await assert.rejects(api.post('replay', chosen), /409 .*cannot tell whether the group reads a retry topic/);
-  assert.deepEqual(await api.post('replay', { ...chosen, to: 'topic' }), { count: 400 });
+  const chosen = { ...REPLAY, brokers, kind: 'away' };
+  assert.match(
+    (await api.post('changeJobs', chosen)).left[0]!.reason,
+    /cannot tell whether the group reads a retry topic/,
+  );
+  assert.equal((await api.post('changeJobs', { ...chosen, to: 'topic' })).changed, 400);
+  assert.equal((await api.post('changeJobs', { ...REPLAY, kind: '–', to: 'topic', apply: false })).changed, 1);
   assert.equal((await mq.messages('orders')).length, 400);
   const [withoutError] = (await api.get('deadLetters', { name, kind: '–' })).rows;
   const drop = { group: name, state: 'dead', msgId: withoutError!.offsetId, action: 'drop', apply: true };
@@ -87,8 +91,8 @@ test('a replay says so if the broker refuses one letter, and replays the others'
   await storeLetters(mq.broker.internals, { group: name, topic: 'orders' }, ['away']);
   await storeLetters(mq.broker.internals, { group: name, topic: '' }, ['away']);
   await api.logIn();
-  const { brokers } = await api.get('deadLetters', { name });
-  await assert.rejects(api.post('replay', { ...brokers[0], name, to: 'topic' }), /409 Some .* 1 other was replayed/);
+  const { changed, left } = await api.post('changeJobs', { ...REPLAY, to: 'topic' });
+  assert.deepEqual([changed, left.map(({ count }) => count)], [1, [1]]);
   assert.equal((await mq.messages('orders')).length, 1);
 });
 
@@ -122,5 +126,5 @@ test('a user who may only look can neither move nor cancel, nor read the dead le
   await assert.rejects(api.post('move', { ...place, group: name }), /403 .* Update on Group/);
   await assert.rejects(api.post('cancel', place), /403 .* Update on Topic/);
   await assert.rejects(api.get('deadLetters', { name: 'secret-group' }), /403 /);
-  await assert.rejects(api.post('replay', { name: 'secret-group', until: 1 }), /403 /);
+  await assert.rejects(api.post('changeJobs', { ...REPLAY, group: 'secret-group' }), /403 /);
 });

@@ -29,8 +29,15 @@ test('quotas are set on all masters, summed over them, and survive a failover', 
   const lists = t.mock.method(QuotaTable.prototype, 'list');
   await admin.setQuota('Topic:orders', { sendMessages: 5 });
   assert.deepEqual(new Set(lists.mock.calls.map(({ result }) => result!.length)), new Set([1]));
-  await api.post('setQuota', { resource: 'Topic:orders', sendMessages: '20', deliverBytes: 'unlimited' });
-  await api.post('setQuota', { resource: 'Group:*' });
+  const changes = [
+    { resource: 'Topic:orders', sendMessages: '20', sendBytes: null },
+    { resource: 'Topic:orders', sendMessages: '', deliverBytes: 'unlimited' },
+    { resource: 'Group:*', deliverMessages: null },
+  ];
+  for (const change of changes) assert.equal((await api.post('setQuota', change)).isChanged, true);
+  for (const change of [...changes, { resource: 'Topic:orders' }]) {
+    assert.equal((await api.post('setQuota', change)).isChanged, false);
+  }
   await assert.rejects(api.post('setQuota', { resource: 'Group:g', sendBytes: 1 }), /a group has no limit sendBytes/);
   await assert.rejects(admin.setQuota('Topic:orders', { sendMessages: 0 }), { code: 'CONFIG_VALUE' });
   const limits = { sendMessages: 20, deliverBytes: 'unlimited' };

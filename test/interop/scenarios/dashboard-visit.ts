@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
-import { PASSWORD } from '../../../src/monitoring/dashboard/dashboard.test.support.ts';
+import { type ApiClient, PASSWORD } from '../../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { launchBrowser } from '../browser.ts';
 import type { Scenario } from '../runner.ts';
 
@@ -56,6 +56,20 @@ export const see = (page: Page, text: string | RegExp): Promise<void> => page.ge
 export async function logIn(page: Page, password: string = PASSWORD): Promise<void> {
   await page.getByLabel('Password').fill(password);
   await page.keyboard.press('Enter');
+}
+
+/** Opens a page with the login of `api`. */
+export async function openAsUser(
+  visit: Visit,
+  api: ApiClient,
+  route: string,
+  look?: BrowserContextOptions,
+): Promise<Page> {
+  if (api.token === '') await api.logIn();
+  const origins = [{ origin: api.url, localStorage: [{ name: 'gantry.token', value: api.token }] }];
+  const page = await visit.open(`${api.url}/#/${route}`, { ...look, storageState: { cookies: [], origins } });
+  await page.getByRole('button', { name: /^(Log out|退出.*)$/ }).waitFor();
+  return page;
 }
 
 export async function checkLayout(page: Page, name: string): Promise<void> {

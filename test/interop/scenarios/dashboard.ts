@@ -9,23 +9,25 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Locator } from 'playwright-core';
-import { AdminClient, Producer, PushConsumer, TransactionProducer, Worker } from '../../../src/client/index.ts';
+import { Producer, PushConsumer, TransactionProducer, Worker } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
 import {
   type ApiClient,
   guardedDashboard,
   position,
-  serveInFront,
   world,
 } from '../../../src/monitoring/dashboard/dashboard.test.support.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
 import { brokerOf } from '../../../src/testing/whole.test.support.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
 import { Child } from '../child.ts';
-import type { Env, Suite } from '../runner.ts';
+import type { Suite } from '../runner.ts';
 import { ROOT } from '../toolchain.ts';
 import { until } from '../wait.ts';
+import { javaScenario } from './dashboard-java.ts';
 import { jobScenarios } from './dashboard-jobs.ts';
+import { narrowScenario } from './dashboard-narrow.ts';
+import { previewScenarios } from './dashboard-previews.ts';
 import { button, checkLayout, inBrowser, LOOKS, logIn, PHONE, see, type Visit } from './dashboard-visit.ts';
 
 const topic = 'orders';
@@ -251,13 +253,13 @@ async function workOffFailures(visit: Visit): Promise<void> {
   await checkLayout(page, 'dead-letters');
   await button(page, 'Replay those that match').click();
   await logIn(page);
-  await button(page, 'Send').click();
+  await button(page, 'Replay 8 dead letters').click();
   await see(page, 'Not replayed: 4');
   await until('the dead letters arrive', () => handled === 8);
   await page.goto(`${api.url}/#/waiting`);
   await button(page, 'Cancel delivery').click();
   await button(page, 'Apply').click();
-  await page.getByRole('link', { name: 'reminder' }).waitFor({ state: 'detached' });
+  await page.locator('td').getByText('reminder').waitFor({ state: 'detached' });
 }
 
 async function repairConsumer(visit: Visit): Promise<void> {
@@ -483,42 +485,6 @@ async function failover({ dir, open, after }: Visit): Promise<void> {
   await see(page, 'The record, byte by byte');
 }
 
-async function withJavaMember(env: Env): Promise<void> {
-  const { addr: namesrvAddr } = await env.startNamesrv('java');
-  const admin = new AdminClient({ namesrvAddr, logger: silentLogger });
-  const producer = new Producer({ namesrvAddr, group: 'checkout', logger: silentLogger });
-  const ends: Array<() => unknown> = [() => admin.close(), () => producer.close()];
-  try {
-    await Promise.all([admin.start(), producer.start()]);
-    for (const kind of ['java', 'gantry'] as const) {
-      const { brokerAddr } = await env.startBroker(kind, { namesrvAddr, brokerName: kind, smallFiles: true });
-      await admin.createTopic(topic, { brokerAddr, readQueueNums: 1, writeQueueNums: 1 });
-    }
-    await until('the route names both brokers', async () => (await admin.topicRoute(topic))?.brokerDatas.length === 2);
-    const sent = [];
-    for (const body of 'abcd') sent.push(await producer.send({ topic, body, keys: 'all' }));
-    const api = await serveInFront({ after: (end) => ends.push(end) }, namesrvAddr);
-    const found = async (query: object) => (await api.get('messages', { topic, ...query })).rows;
-    await until('both brokers have indexed', async () => (await found({ by: 'key', key: 'all' })).length === 4);
-    for (const query of [{}, { by: 'time', time: 0 }]) assert.equal((await found(query)).length, 4);
-    const { msgId, offsetMsgId } = sent.find(({ queue }) => queue.brokerName === 'java')!;
-    for (const query of [{ id: msgId }, { id: offsetMsgId, topic: '' }]) {
-      const [row] = await found({ by: 'id', ...query });
-      assert.deepEqual([row?.place.broker, (await api.get('message', row!.place)).id], ['java', msgId]);
-    }
-    assert.equal((await api.get('topic', { name: topic })).topic.messages, 4);
-    const { cluster, missing } = await api.get('overview');
-    const roles = cluster?.groups.map(({ name, copies: [one] }) => [name, one!.role, one!.logEnd! > 0]);
-    assert.deepEqual(roles, [
-      ['gantry', 'master', true],
-      ['java', 'master', true],
-    ]);
-    assert.equal(missing?.[0]?.broker, 'java');
-  } finally {
-    for (const end of ends) await end();
-  }
-}
-
 export const dashboard: Suite = {
   name: 'dashboard',
   needs: ['chromium'],
@@ -529,6 +495,8 @@ export const dashboard: Suite = {
     inBrowser('from the packed tarball: log in, send and find by keyboard', packedByKeyboard),
     inBrowser('skip a message with a preview, and send a dead letter again', repairConsumer),
     ...jobScenarios,
+    ...previewScenarios,
+    narrowScenario,
     inBrowser('replay dead letters by their error, and cancel a delayed message', workOffFailures),
     inBrowser('a stalled disk turns its mark amber and says why', stalledDisk),
     inBrowser('HTML, terminal codes and formulas stay text', textStaysText),
@@ -542,8 +510,5 @@ export const dashboardOfCluster: Suite = {
   needs: ['chromium', 'java'],
   shared: 'none',
   long: true,
-  scenarios: [
-    inBrowser('the page follows a failover, and names the brokers that are away', failover),
-    { name: 'a search finds the messages of a Java member', run: withJavaMember },
-  ],
+  scenarios: [inBrowser('the page follows a failover, and names the brokers that are away', failover), javaScenario],
 };

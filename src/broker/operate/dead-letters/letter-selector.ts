@@ -1,16 +1,11 @@
 // Decides which dead letters a request selects. It applies the selection of jobs, and the further fields of the
 // dashboard's page of dead letters.
 
-import { decompressBody } from '../../../client/index.ts';
-import { attempt } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import type { Request } from '../../../remoting/index.ts';
+import { excerptOf } from '../../base/message-excerpt.ts';
 import { JobSelector, type SelectorContext } from '../jobs/job-selector.ts';
 import { originOf } from '../one-message/replay-target.ts';
-
-/** `contains` looks at as much of a body as the dashboard shows in a row. */
-const SEARCHED_BYTES = 200;
-const MAX_UNPACKED_BYTES = 256 * 1024;
 
 export class LetterSelector {
   readonly jobs: JobSelector;
@@ -41,7 +36,7 @@ export class LetterSelector {
     const topic = this.topicOf(letter);
     if (letter.storeTimestamp > this.#untilMs || !this.#includes(topic)) return false;
     if (this.#withoutError && letter.properties.get(PropertyName.LAST_ERROR)) return false;
-    if (this.#text !== undefined && !contains(letter, topic, this.#text)) return false;
+    if (this.#text !== undefined && !shows(letter, this.jobs.group, this.#text)) return false;
     return await this.jobs.matchesRecord(letter, topic);
   }
 
@@ -54,9 +49,10 @@ export class LetterSelector {
   }
 }
 
-function contains({ body, messageId, properties, sysFlag }: StoredMessage, topic: string, text: string): boolean {
-  const labels = [PropertyName.LAST_ERROR, PropertyName.TAGS, PropertyName.KEYS].map((name) => properties.get(name));
-  if ([topic, messageId, ...labels].some((label) => label?.toLowerCase().includes(text))) return true;
-  const start = attempt(() => decompressBody(body, sysFlag, MAX_UNPACKED_BYTES))?.subarray(0, SEARCHED_BYTES);
-  return start !== undefined && Buffer.from(start).toString().toLowerCase().includes(text);
+/** Returns whether a letter's row in the dashboard shows a text. A row shows no id, so only a whole id matches. */
+function shows(letter: StoredMessage, group: string, text: string): boolean {
+  if ([letter.messageId, letter.offsetMessageId].some((id) => id.toLowerCase() === text)) return true;
+  const { keys, preview, tag } = excerptOf(letter);
+  const shown = [originOf(letter, group), letter.properties.get(PropertyName.LAST_ERROR), tag, keys, preview];
+  return shown.some((one) => one?.toLowerCase().includes(text));
 }

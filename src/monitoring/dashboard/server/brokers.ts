@@ -9,6 +9,7 @@ import type { BrokerGroup, Copy, Missing } from '../api.ts';
 import type { SiteCall } from './call.ts';
 import { userFields } from './changes.ts';
 import { type Deployment, MAX_ANSWER_BYTES, withLoopback } from './deployment.ts';
+import { mayHaveArrived, refuse } from './failures.ts';
 import { type Input, Refusal } from './input.ts';
 import { javaPart } from './java-parts.ts';
 import type { Part, PartName, Parts } from './parts.ts';
@@ -24,6 +25,7 @@ const QUICK: ReadonlySet<PartName> = new Set(['log', 'pulse']);
  * slave.
  */
 const IN_EVERY_COPY: ReadonlySet<PartName> = new Set(['topic', 'messages', 'message', 'body']);
+export const CHANGING: ReadonlySet<string> = new Set(['send', 'resend', 'replay', 'move', 'cancel']);
 const NO_PARTS = 'it is RocketMQ, of which the dashboard can only show a single topic or group';
 
 export interface Answer<Value> {
@@ -115,7 +117,7 @@ export class Brokers {
     const header = { part, visitorIp: user.ip };
     const response = await this.#clientOf(user)
       .invoke(address, RequestCode.GANTRY_DASHBOARD_PART, header, body, QUICK.has(part) ? ANSWER_MS : TIMEOUT_MS)
-      .catch(asRefusal);
+      .catch(CHANGING.has(part) ? (error) => (mayHaveArrived(error) ? refuse(error) : asRefusal(error)) : asRefusal);
     const { code, ext, remark = `it has answered with code ${code}` } = response;
     if (code === ResponseCode.SUCCESS) return JSON.parse(Buffer.from(response.body).toString());
     if (code === ResponseCode.NO_PERMISSION) throw new Refusal(403, remark);
@@ -163,6 +165,9 @@ export class Brokers {
     const requests = new AdminRequests((...request) => this.#clientOf(user).invoke(...request));
     const copies = group.copies.map((copy) => copy.address);
     const value = await javaPart({ requests, name: group.name, address, copies }, part, input, user).catch(asRefusal);
+    if (value === undefined && CHANGING.has(part)) {
+      throw new Refusal(501, `${group.name} runs RocketMQ, on which the dashboard cannot do this.`);
+    }
     if (value === undefined) throw new NoAnswer(NO_PARTS);
     return value as Part<Name>;
   }
@@ -209,6 +214,18 @@ export function answering({ copies }: BrokerGroup): Copy[] {
   return copies
     .filter(({ error }) => error === undefined)
     .sort((a, b) => rank(a) - rank(b) || (b.logEnd ?? 0) - (a.logEnd ?? 0));
+}
+
+/** Returns the addresses of the masters that answer, and the groups without one. */
+export function mastersOf(topology: Topology): { masters: string[]; missing: Missing[] } {
+  const masters: string[] = [];
+  const missing = silentGroups(topology);
+  for (const group of topology.groups) {
+    const [first] = answering(group);
+    if (first?.role === 'master') masters.push(first.address);
+    else if (first !== undefined) missing.push({ broker: group.name, reason: 'it has no master now' });
+  }
+  return { masters, missing };
 }
 
 /** Returns the groups in which no broker answers. */

@@ -4,7 +4,7 @@
 import { callerFields } from '../../../auth/index.ts';
 import { type Broker, topicNames } from '../../../broker/index.ts';
 import { AdminRequests, type EncodedMessage, encodeMessage, sendHeader } from '../../../client/index.ts';
-import { errorText, type Logger } from '../../../common/index.ts';
+import { countOf, errorText, type Logger } from '../../../common/index.ts';
 import { UniqueIds } from '../../../message/index.ts';
 import {
   addressText,
@@ -19,7 +19,8 @@ import {
 } from '../../../remoting/index.ts';
 import type { Sent } from '../api.ts';
 import type { Call } from './call.ts';
-import { MAX_QUEUE_ID, Refusal } from './input.ts';
+import { sentence } from './failures.ts';
+import { MAX_QUEUE_ID, OUTDATED, Refusal } from './input.ts';
 import type { User } from './user.ts';
 
 const NO_LIMIT = Number.POSITIVE_INFINITY;
@@ -31,6 +32,8 @@ export async function send(call: Call): Promise<Sent> {
   const topic = input.required('topic');
   user.requireChange('Pub', 'Topic', topic);
   const delaySeconds = input.whole('delay');
+  const queue = input.whole('queue', MAX_QUEUE_ID);
+  expectAccepted(call, topic, queue, delaySeconds);
   const message = {
     topic,
     body: input.required('body', NO_LIMIT),
@@ -43,7 +46,21 @@ export async function send(call: Call): Promise<Sent> {
   const encoded = await encodeMessage(message, newId(call), limits).catch((error) => {
     throw new Refusal(400, errorText(error));
   });
-  return sendEncoded(call, encoded, input.whole('queue', MAX_QUEUE_ID));
+  return sendEncoded(call, encoded, queue);
+}
+
+/** The broker would refuse these too, but only after it has created the topic. */
+function expectAccepted({ context: { config, topics } }: Call, topic: string, queue = -1, delaySeconds = 0): void {
+  const inherited = topics.select(topicNames.AUTO_CREATE_TOPIC_KEY_TOPIC)?.writeQueueNums ?? NEW_TOPIC_QUEUES;
+  const existing = topics.select(topic)?.writeQueueNums;
+  const queues = existing ?? Math.min(NEW_TOPIC_QUEUES, inherited);
+  if (queue >= queues) {
+    const has = existing === undefined ? 'is new, and would have' : 'has';
+    throw new Refusal(400, `There is no queue ${queue}: ${topic} ${has} ${countOf(queues, 'queue')}, counted from 0.`);
+  }
+  if (delaySeconds > config.timerMaxDelaySec) {
+    throw new Refusal(400, `The delay may be at most ${config.timerMaxDelaySec} seconds (timerMaxDelaySec).`);
+  }
 }
 
 /**
@@ -96,6 +113,10 @@ export async function ask(
   const channel = loopbackFrom(broker, user.ip, user.port);
   const response = await channel.ask(code, { ...header, ...userFields(user) }, body).finally(() => channel.close());
   if (STORED.some((name) => ResponseCode[name] === response.code)) return response;
+  // The broker has looked for the message where the page has shown it.
+  if (([ResponseCode.ILLEGAL_OPERATION, ResponseCode.QUERY_NOT_FOUND] as number[]).includes(response.code)) {
+    throw new Refusal(OUTDATED, sentence(response.remark ?? ''));
+  }
   const isDenied = response.code === ResponseCode.NO_PERMISSION && requestRow(code).kind !== 'send';
   throw new Refusal(isDenied ? 403 : 409, response.remark ?? `The broker refused with code ${response.code}.`);
 }

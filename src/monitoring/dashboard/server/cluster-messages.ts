@@ -1,14 +1,13 @@
 // Finds, shows and sends messages on all brokers. The work on a single broker is done by the functions in parts.ts.
 
 import { traceWith } from '../../../client/index.ts';
-import { sumBy } from '../../../common/index.ts';
-import type { MessageDetail, MessageList, MessageRow, Sent, WaitingList, WaitingPage } from '../api.ts';
+import { PropertyName } from '../../../message/index.ts';
+import { isInternalTopic, isNotAllowedSendTopic, isSystemTopic, isWaitingTopic } from '../../../protocol/index.ts';
+import type { MessageDetail, MessageList, MessageRow, MessageTrace, Place, Sent } from '../api.ts';
 import { type Answer, named } from './brokers.ts';
 import type { SiteCall } from './call.ts';
-import { Refusal } from './input.ts';
+import { Input, Refusal } from './input.ts';
 import { MAX_MATCHES, type MessagePart, PAGE_MESSAGES } from './message-search.ts';
-import { groupRow, visibleGroups } from './views.ts';
-import { MAX_ROWS } from './waiting.ts';
 
 /** A search with this as its `broker` asks all brokers, even if it names a queue. */
 const ALL = '*';
@@ -32,7 +31,7 @@ export async function messages(call: SiteCall): Promise<MessageList> {
   const { rows, taken } = interleave(answers, backwards, isIndexed ? MAX_MATCHES : PAGE_MESSAGES);
   const hasMore = answers.some(({ value }, at) => value.hasMore || taken[at]! < value.rows.length);
   const list = { rows, missing: named(missing) };
-  if (isIndexed) return { ...list, cut: hasMore };
+  if (isIndexed) return { ...list, rows: await withFates(call, rows), cut: hasMore };
   if (answers.some(({ value }) => value.cursors === undefined)) {
     return { ...list, someTopics: answers.some(({ value }) => value.someTopics) || undefined };
   }
@@ -83,54 +82,82 @@ function cursorText({ brokers }: SiteCall, cursors: ReadonlyMap<string, string>)
   return text;
 }
 
-function labelled<Row extends MessageRow>(row: Row, broker: string | undefined): Row {
+export function labelled<Row extends MessageRow>(row: Row, broker: string | undefined): Row {
   return { ...row, place: { ...row.place, broker } };
 }
 
-export async function message(call: SiteCall): Promise<MessageDetail> {
-  const { label, name, value } = await call.brokers.one(call, 'message');
-  const { sentTo: topic = value.place.topic, ...detail } = value;
-  const trace = await traceWith(detail.id, async (key) => {
-    const input = call.input.with({ topic, key });
+/** Says of each found message that is not in its topic where it belongs, and what has become of it. */
+async function withFates(call: SiteCall, rows: MessageRow[]): Promise<MessageRow[]> {
+  const { input } = call;
+  const isHeld = ({ place: { topic } }: MessageRow): boolean => isWaitingTopic(topic) && topic !== input.text('topic');
+  const first = rows.find(isHeld);
+  if (first === undefined) return rows;
+  const isByKey = input.text('by') === 'key';
+  const topic = isByKey ? input.required('topic') : (await recordAt(call, first.place)).sentTo;
+  const { messages } = await traceOf(call, topic, isByKey ? input.required('key') : first.id);
+  return rows.map((row) => {
+    const state = messages.find(({ msgId }) => msgId === row.id)?.state ?? 'unknown';
+    return isHeld(row) ? { ...row, fate: { topic, state } } : row;
+  });
+}
+
+async function recordAt(
+  call: SiteCall,
+  place: Place,
+): Promise<Omit<MessageDetail, 'groups' | 'trace'> & { sentTo: string }> {
+  const { label, value } = await call.brokers.one({ ...call, input: new Input(Object.entries(place)) }, 'message');
+  return { ...labelled(value, label), sentTo: value.sentTo ?? value.place.topic };
+}
+
+function traceOf(call: SiteCall, topic: string, key: string): Promise<MessageTrace> {
+  return traceWith(key, async (name) => {
+    const input = new Input(Object.entries({ topic, key: name }));
     const { answers, missing } = await call.brokers.all({ ...call, input }, 'trace').catch((error) => {
-      if (error instanceof Refusal) return { answers: [], missing: [{ broker: name, reason: error.message }] };
-      throw error;
+      if (!(error instanceof Refusal)) throw error;
+      const broker = call.input.text('broker') ?? call.brokers.homeOf(call.topology) ?? '';
+      return { answers: [], missing: [{ broker, reason: error.message }] };
     });
     const silent = missing.map(({ broker, reason }) => ({ brokerName: broker, messages: [], notes: [reason] }));
     return [...answers.map((one) => ({ ...one.value, brokerName: one.name })), ...silent];
   });
+}
+
+/** The place at which a message has waited leads to the message in its topic, once it has arrived there. */
+export async function message(call: SiteCall): Promise<MessageDetail> {
+  const { input } = call;
+  const asked = await recordAt(call, { ...input.place(), broker: input.text('broker') });
+  const trace = await traceOf(call, asked.sentTo, asked.id);
+  const [fate] = trace.messages;
+  const hasArrived = fate?.state === 'visible' && heldFor(asked) === fate.topic;
+  const { sentTo: _, ...detail } = (hasArrived && (await arrivalOf(call, asked, fate))) || asked;
   const pending = ['waiting', 'in-flight', 'retrying'];
-  const groups = trace.messages[0]?.groups.map(({ group, state }) => ({
-    name: group,
-    passed: !pending.includes(state),
-  }));
-  return { ...labelled(detail, label), groups: groups ?? [], trace };
+  const groups = fate?.groups.map(({ group, state }) => ({ name: group, passed: !pending.includes(state) }));
+  return { ...detail, heldFor: heldFor(detail), groups: groups ?? [], trace };
+}
+
+function heldFor({ place, properties }: Pick<MessageDetail, 'place' | 'properties'>): string | undefined {
+  return isWaitingTopic(place.topic) ? new Map(properties).get(PropertyName.REAL_TOPIC) : undefined;
+}
+
+/** A producer can give one id to several messages, so the record must also have the same content. */
+async function arrivalOf(
+  call: SiteCall,
+  held: MessageRow,
+  { brokerName: broker, offsetMsgId: id }: MessageTrace['messages'][number],
+): Promise<Awaited<ReturnType<typeof recordAt>> | undefined> {
+  try {
+    const input = new Input(Object.entries({ broker, by: 'id', id }));
+    const [row] = (await call.brokers.one({ ...call, input }, 'messages')).value.rows;
+    const isSame = row !== undefined && row.preview === held.preview && row.keys === held.keys;
+    return isSame ? await recordAt(call, { ...row.place, broker }) : undefined;
+  } catch (error) {
+    if (error instanceof Refusal) return undefined;
+    throw error;
+  }
 }
 
 export async function body(call: SiteCall): Promise<{ base64: string }> {
   return (await call.brokers.one(call, 'body')).value;
-}
-
-export async function waiting(call: SiteCall): Promise<WaitingPage> {
-  call.user.requireVisible('Cluster', call.deployment.clusterName);
-  const { answers, missing } = await call.brokers.all(call, 'waiting');
-  const joined = (kind: 'delayed' | 'timed' | 'half' | 'parked'): WaitingList => ({
-    count: answers.reduce((sum, { value }) => sum + value[kind].count, 0),
-    rows: answers
-      .flatMap(({ label, value }) => value[kind].rows.map((row) => labelled(row, label)))
-      .sort((a, b) => a.time - b.time)
-      .slice(0, MAX_ROWS),
-  });
-  const lists = { delayed: joined('delayed'), timed: joined('timed'), half: joined('half'), parked: joined('parked') };
-  // Most retries of pops wait as check points, which are in none of these lists. So they are counted as by `gantry lag`.
-  const groups = await visibleGroups(call, await call.cluster.get());
-  const rows = groups.all.map(groupRow).sort((a, b) => b.retrying - a.retrying);
-  const retries = {
-    count: sumBy(rows, ({ retrying }) => retrying),
-    uncounted: groups.all.some(({ hasUncountedRetries }) => hasUncountedRetries),
-    groups: rows.filter(({ retrying }) => retrying > 0).slice(0, MAX_ROWS),
-  };
-  return { now: answers[0]!.value.now, ...lists, retries, missing: named(missing, groups.missing) };
 }
 
 /**
@@ -139,9 +166,15 @@ export async function waiting(call: SiteCall): Promise<WaitingPage> {
 export async function send(call: SiteCall): Promise<Sent> {
   const { brokers, input, topology, deployment } = call;
   const topic = input.required('topic');
+  // For RocketMQ's clients, a broker accepts some of these.
+  if (isSystemTopic(topic) || isInternalTopic(topic) || isNotAllowedSendTopic(topic)) {
+    throw new Refusal(400, `${topic} is one of the broker's own topics. Choose another.`);
+  }
   let broker = input.text('broker');
   if (broker === undefined && deployment.broker === undefined) {
-    const writable = topology.groups.filter(({ copies }) => copies.some(({ role }) => role === 'master'));
+    const writable = topology.groups.filter(({ copies }) =>
+      copies.some(({ gantry, role }) => role === 'master' && gantry),
+    );
     const having = await Promise.all(
       writable.map(({ copies }) =>
         deployment.requests.queuesAt(copies.find(({ role }) => role === 'master')!.address, topic).catch(() => []),

@@ -1,9 +1,15 @@
 // Reads and checks the values of a request to the API.
 
+import { isRecord } from '../../../common/index.ts';
+import { type Expectations, isExpected } from '../../../protocol/index.ts';
 import type { Listing, Place } from '../api.ts';
 
 export const PAGE_ROWS = 50;
 export const MAX_QUEUE_ID = 65_535;
+
+/** The status of an action whose preview no longer holds, and of one that may or may not have been carried out. */
+export const OUTDATED = 412;
+export const UNKNOWN = 504;
 
 /** Ends a request with an HTTP status and a sentence for the user. */
 export class Refusal extends Error {
@@ -68,6 +74,13 @@ export class Input {
     const value = this.#values.get(name);
     if (value === undefined || (Array.isArray(value) && value.every((one) => typeof one === 'string'))) return value;
     throw new Refusal(400, `${name} must be a list of texts.`);
+  }
+
+  expectations(): Expectations | undefined {
+    const value = this.#values.get('expected');
+    if (value === undefined || (isRecord(value) && Object.values(value).every(isExpected)))
+      return value as Expectations;
+    throw new Refusal(400, 'expected must be what a preview has returned.');
   }
 
   required(name: string, maxLength?: number): string {

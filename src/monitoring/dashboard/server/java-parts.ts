@@ -5,13 +5,13 @@
 import type { AdminRequests, QueueRange } from '../../../client/index.ts';
 import { askForTrace } from '../../../client/index.ts';
 import { getOrCreate } from '../../../common/index.ts';
-import { decodeMessages, PropertyName } from '../../../message/index.ts';
+import { decodeMessages } from '../../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { type Input, Refusal } from './input.ts';
 import { body, message } from './message-detail.ts';
 import { search } from './message-search.ts';
-import type { MessageSource } from './message-source.ts';
+import { isNamed, type MessageSource } from './message-source.ts';
 import type { Part, PartName } from './parts.ts';
 import { foundIn } from './records.ts';
 import type { User } from './user.ts';
@@ -84,10 +84,8 @@ function messageSourceAt({ address, copies, requests }: JavaBroker): MessageSour
       const times = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
       const kind = { indexType: by === 'id' ? 'U' : 'K', _UNIQUE_KEY_QUERY: by === 'id' };
       const found = await requests.find(address, 'QUERY_MESSAGE', { topic, key, maxNum, ...times, ...kind });
-      // Java's index compares only hashes, so check the real topic and key here.
-      const name = by === 'id' ? PropertyName.UNIQ_KEY : PropertyName.KEYS;
       return decodeMessages(found ?? new Uint8Array())
-        .filter((one) => one.topic === topic && one.properties.get(name)?.split(' ').includes(key))
+        .filter((one) => one.topic === topic && isNamed(one, by, key))
         .sort((a, b) => a.physicalOffset - b.physicalOffset);
     },
     async recordAt({ address: named, offset }) {

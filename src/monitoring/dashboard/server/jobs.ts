@@ -1,7 +1,15 @@
 // Lists and changes the jobs of a group on all masters, as `gantry jobs` does.
 
-import { changeJobs, HIDDEN_TOPICS_NOTE, HiddenTopicsError, type JobScope, listJobs } from '../../../client/index.ts';
-import { errorText, GantryError } from '../../../common/index.ts';
+import {
+  changeJobs,
+  HIDDEN_TOPICS_NOTE,
+  HiddenTopicsError,
+  type JobScope,
+  listJobs,
+  previewJobs,
+  type ToolActionOptions,
+} from '../../../client/index.ts';
+import { GantryError } from '../../../common/index.ts';
 import {
   JOB_ACTIONS,
   JOB_STATES,
@@ -10,13 +18,14 @@ import {
   NAMING_FIELDS,
   type WithAnyState,
 } from '../../../protocol/index.ts';
-import { BrokerError, ResponseCode } from '../../../remoting/index.ts';
-import type { JobPage, Missing } from '../api.ts';
-import { answering, named, silentGroups } from './brokers.ts';
+import type { JobPage, Previewed } from '../api.ts';
+import { mastersOf, named } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { logChange } from './changes.ts';
+import { chosenIn } from './dead-letters.ts';
+import { refuse } from './failures.ts';
 import { type Input, Refusal } from './input.ts';
-import { STOPPED, type Topology } from './roster.ts';
+import { STOPPED } from './roster.ts';
 
 /** The list is short, because the group's queues follow below it. */
 const PAGE_JOBS = 20;
@@ -28,6 +37,7 @@ const ACTION_FIELDS = [
   'group',
   'action',
   'apply',
+  'expected',
   'withHeld',
   'limit',
   ...SELECTION_FIELDS,
@@ -35,6 +45,8 @@ const ACTION_FIELDS = [
   'keys',
   'shardingKeys',
 ];
+/** The page of dead letters adds these. */
+const LETTER_FIELDS = ['filter', 'to', 'brokers'];
 
 export async function jobs(call: SiteCall): Promise<JobPage> {
   const { brokers, input, topology, user } = call;
@@ -65,32 +77,43 @@ export async function jobs(call: SiteCall): Promise<JobPage> {
 }
 
 /** Changes the jobs if `apply` is true, and otherwise returns a preview. */
-export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
+export async function changeGroupJobs(call: SiteCall): Promise<JobChange & Previewed> {
   const { brokers, deployment, input, report, topology, user } = call;
   const group = input.required('group');
   user.requireChange('Update', 'Group', group);
-  input.expectOnly(ACTION_FIELDS);
+  const isOfLetters = input.text('state') === 'dead';
+  input.expectOnly(isOfLetters ? [...ACTION_FIELDS, ...LETTER_FIELDS] : ACTION_FIELDS);
   input.required('action');
   const action = input.oneOf('action', JOB_ACTIONS);
   const isApplied = input.flag('apply');
   const limit =
     'limit' in input.toJSON() ? input.whole('limit') || refuseValue('limit must be at least 1.') : undefined;
-  const options = { ...selectionIn(input), withHeld: input.flag('withHeld'), limit };
-  const { masters, missing } = mastersOf(topology);
+  const selection = { ...selectionIn(input), ...(isOfLetters && lettersIn(input)) };
+  const options = { ...selection, withHeld: input.flag('withHeld'), limit, expected: input.expectations() };
+  const only = input.texts('brokers');
+  const groups = topology.groups.filter(({ name }) => only?.includes(name) ?? true);
+  const { masters, missing } = mastersOf({ ...topology, groups });
   // As for a reset, a broker that was shut down gracefully is no obstacle, because it may have been retired.
   const away = missing.find(({ reason }) => reason !== STOPPED || masters.length === 0);
   if (away !== undefined) throw new Refusal(409, `The jobs of ${away.broker} cannot be changed: ${away.reason}.`);
   const scope: JobScope = { requests: brokers.requestsOf(user, () => report({})), masters, group };
   // The preview also shows that every master can answer, before the first of them changes anything.
-  const preview = await changeJobs(scope, action, { ...options, dryRun: true }).catch(refuse);
+  const { change: preview, expected } = await previewJobs(scope, action, options).catch(refuse);
   // A script would take a success to mean that all jobs of the group are changed.
-  if (options.topic === undefined && options.state !== 'dead' && preview.notes.includes(HIDDEN_TOPICS_NOTE)) {
+  if (options.topic === undefined && !isOfLetters && preview.notes.includes(HIDDEN_TOPICS_NOTE)) {
     throw new Refusal(403, 'You may not see all topics of this group. Choose one.');
   }
-  if (!isApplied) return preview;
+  if (!isApplied) return { ...preview, expected };
   // The log comes first, because an action that fails may still have changed some jobs.
   logChange(deployment.logger, user, `asked to ${action} jobs of ${group}`);
-  return changeJobs(scope, action, { ...options, onProgress: (changed) => report({ changed }) }).catch(refuse);
+  const onProgress = (changed: number): void => report({ changed });
+  return changeJobs(scope, action, { ...options, expected: options.expected ?? expected, onProgress }).catch(refuse);
+}
+
+function lettersIn(input: Input): Pick<ToolActionOptions, 'kind' | 'letters'> {
+  const { kind: _, ...chosen } = chosenIn(input);
+  const letters = { ...chosen, toTopic: input.oneOf('to', ['group', 'topic']) === 'topic' };
+  return { letters, ...(chosen.withoutError && { kind: undefined }) };
 }
 
 function selectionIn(input: Input): WithAnyState<JobSelection> {
@@ -111,28 +134,10 @@ function refuseValue(text: string): never {
   throw new Refusal(400, text);
 }
 
-function mastersOf(topology: Topology): { masters: string[]; missing: Missing[] } {
-  const masters: string[] = [];
-  const missing = silentGroups(topology);
-  for (const group of topology.groups) {
-    const [first] = answering(group);
-    if (first?.role === 'master') masters.push(first.address);
-    else if (first !== undefined) missing.push({ broker: group.name, reason: 'it has no master now' });
-  }
-  return { masters, missing };
-}
-
 /** The page has sentences of its own for these cases, in both languages. */
 function whyUnlisted(error: unknown): JobPage['unlisted'] {
   if (!(error instanceof GantryError) || error.code !== 'RESPONSE') return undefined;
   if (error.detail === 'jobs-uncounted') return 'uncounted';
   if (error.detail === 'jobs-unsupported') return 'unsupported';
   return error.detail === 'group-pulls' ? 'pulls' : undefined;
-}
-
-function refuse(error: unknown): never {
-  if (!(error instanceof GantryError)) throw error;
-  if (error instanceof BrokerError && error.responseCode === ResponseCode.NO_PERMISSION)
-    throw new Refusal(403, error.remark);
-  throw new Refusal(error.code === 'CONFIG_VALUE' ? 400 : 409, `${errorText(error)}.`);
 }

@@ -1,13 +1,13 @@
 // Builds what the page shows of one message, and the download of its body.
 
-import { copyIn, traceOnBroker } from '../../../broker/index.ts';
+import { copyIn, textOf, traceOnBroker } from '../../../broker/index.ts';
 import { describeRecord, SysFlag, withRealId } from '../../../message/index.ts';
 import type { BrokerTrace } from '../../../protocol/index.ts';
 import type { MessageDetail } from '../api.ts';
 import type { Call } from './call.ts';
 import { deadLetterOrigin } from './dead-letters.ts';
 import type { MessageSourceCall } from './message-source.ts';
-import { messageRow, requested, textOf, unpacked } from './records.ts';
+import { messageRow, requested, unpacked } from './records.ts';
 
 const MAX_UNPACKED_BYTES = 16 * 1024 * 1024;
 const SHOWN_BODY_BYTES = 64 * 1024;
@@ -15,7 +15,7 @@ const SHOWN_FIELD_BYTES = 256;
 
 export async function message(
   call: MessageSourceCall,
-): Promise<Omit<MessageDetail, 'groups' | 'trace'> & { sentTo?: string }> {
+): Promise<Omit<MessageDetail, 'groups' | 'heldFor' | 'trace'> & { sentTo?: string }> {
   const { record, message: stored } = await requested(call);
   const { bytes, fault } = unpacked(stored, MAX_UNPACKED_BYTES);
   const text = textOf(bytes, SHOWN_BODY_BYTES);

@@ -3,7 +3,7 @@
 
 import { type BrokerContext, isRecall, Search } from '../../../broker/index.ts';
 import { nextTurn } from '../../../common/index.ts';
-import type { StoredMessage } from '../../../message/index.ts';
+import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import type { Place } from '../api.ts';
 import { type Input, Refusal } from './input.ts';
 import { type Found, readFrom } from './records.ts';
@@ -27,6 +27,11 @@ export interface MessageSourceCall {
   readonly messageSource: MessageSource;
 }
 
+/** An index keeps keys and ids together, and Java's compares only hashes. */
+export function isNamed({ messageId, properties }: StoredMessage, by: 'id' | 'key', name: string): boolean {
+  return by === 'id' ? messageId === name : (properties.get(PropertyName.KEYS)?.split(' ').includes(name) ?? false);
+}
+
 export function messageSourceOf(context: BrokerContext): MessageSource {
   const { clock, store, topics } = context;
   return {
@@ -42,9 +47,10 @@ export function messageSourceOf(context: BrokerContext): MessageSource {
       return readFrom(store, place);
     },
     offsetAt: async (topic, queue, time) => store.offsetInQueueByTime(topic, queue, time, 'LOWER'),
-    async indexed(topic, _by, key, count) {
+    async indexed(topic, by, key, count) {
       const search = new Search(context);
-      const copies = (await search.copies(key, topic)).filter((copy) => copy.group === undefined && !isRecall(copy));
+      const found = await search.copies(key, topic);
+      const copies = found.filter((copy) => copy.group === undefined && !isRecall(copy) && isNamed(copy, by, key));
       if (!search.isComplete && copies.length === 0) throw new Refusal(503, [...search.notes].join(' '));
       // A message that is not in its topic yet is listed with its newest copy.
       const newest = new Map(copies.map((copy) => [copy.messageId, copy]));

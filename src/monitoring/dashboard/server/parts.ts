@@ -4,6 +4,7 @@
 import type { Broker } from '../../../broker/index.ts';
 import type { Clock } from '../../../common/index.ts';
 import { log, pulse, topic, topics } from './broker-views.ts';
+import { CHANGING } from './brokers.ts';
 import type { Call } from './call.ts';
 import { send } from './changes.ts';
 import { deadLetters, replay, resend } from './dead-letters.ts';
@@ -66,7 +67,6 @@ const TABLE: Table = {
   setOrder: setOrderPart,
   setQuota: setQuotaPart,
 };
-const CHANGING: ReadonlySet<string> = new Set(['send', 'resend', 'replay', 'move', 'cancel']);
 const MAX_RUNNING = 64;
 
 export class Parts {

@@ -1,15 +1,16 @@
-// Lists and changes quotas: on one broker as a part (parts.ts), and on the masters of all groups for the API.
+// Lists and changes quotas: on one broker as a part (parts.ts), and on all masters for the API.
 
 import { brokerQuotas } from '../../../broker/index.ts';
-import { deleteQuota, saveQuota } from '../../../client/index.ts';
-import { attempt } from '../../../common/index.ts';
+import { deleteQuota, reviewQuota, saveQuota } from '../../../client/index.ts';
+import { attempt, errorText } from '../../../common/index.ts';
 import { type BrokerQuotas, QUOTA_LIMITS, type QuotaChange } from '../../../protocol/index.ts';
 import { mergeQuotas, quotaResource } from '../../../protocol/quotas/index.ts';
-import type { QuotaList } from '../api.ts';
-import { named } from './brokers.ts';
+import type { QuotaList, Saved } from '../api.ts';
+import { mastersOf, named } from './brokers.ts';
 import type { Call, SiteCall } from './call.ts';
 import { logChange, ownRequests } from './changes.ts';
-import { type Input, Refusal } from './input.ts';
+import { mayHaveArrived, refuse, sentence } from './failures.ts';
+import { type Input, Refusal, UNKNOWN } from './input.ts';
 
 /** A user sees the defaults, and the quotas of the topics and groups that it sees, and of its own user. */
 export function quotasPart({ context, user }: Call): BrokerQuotas {
@@ -24,7 +25,7 @@ export function quotasPart({ context, user }: Call): BrokerQuotas {
   return { brokerName, quotas: quotas.filter(isVisible), uses: uses.filter(isVisible) };
 }
 
-/** Replaces all limits of a quota. One that is left empty is removed, and so is a quota without any. */
+/** Replaces all limits of a quota. Only a dashboard of 0.11.0 asks for this. Delete it after the next release. */
 export async function setQuotaPart(call: Call): Promise<object> {
   const { context, input, user } = call;
   user.requireChange('Update', 'Cluster', context.config.brokerClusterName);
@@ -52,10 +53,44 @@ export async function quotas(call: SiteCall): Promise<QuotaList> {
   return { ...call.input.pageOf(mergeQuotas(answers.map(({ value }) => value))), missing: named(missing) };
 }
 
-export async function setQuota(call: SiteCall): Promise<object> {
-  const { answers, missing } = await call.brokers.all(call, 'setQuota');
-  if (missing.length === 0) return {};
-  const left = missing.map(({ broker, reason }) => `${broker} (${reason})`);
-  const done = answers.map(({ name }) => name);
-  throw new Refusal(503, `The quota is changed on ${done.join(', ')}, but not on ${left.join(', ')}.`);
+/** Changes only the limits that the request names. `null` removes a limit, and a quota without any is removed too. */
+export async function setQuota({ brokers, deployment, input, topology, user }: SiteCall): Promise<Saved> {
+  user.requireChange('Update', 'Cluster', deployment.clusterName);
+  const { resource } = await Promise.try(quotaResource, input.required('resource', 2048)).catch(refuse);
+  const removed = QUOTA_LIMITS.filter((limit) => input.toJSON()[limit] === null).map((limit) => [limit, null]);
+  const change: QuotaChange = { ...limitsIn(input), ...Object.fromEntries(removed) };
+  if (Object.keys(change).length === 0) return { isChanged: false, risks: [] };
+  const { masters: all, missing } = mastersOf(topology);
+  const groupAt = (address: string) =>
+    topology.groups.find(({ copies }) => copies.some((one) => one.address === address))!;
+  const masters = all.filter((address) => groupAt(address).copies.some((one) => one.address === address && one.gantry));
+  const left = [
+    ...missing.map(({ broker, reason }) => `${broker} (${reason})`),
+    ...all.flatMap((address) => (masters.includes(address) ? [] : `${groupAt(address).name} (it runs RocketMQ)`)),
+  ];
+  const requests = brokers.requestsOf(user);
+  const before = await reviewQuota(requests, masters, resource);
+  const done: string[] = [];
+  const failures: unknown[] = [];
+  for (const address of masters) {
+    await saveQuota(requests, address, resource, change).then(
+      () => done.push(groupAt(address).name),
+      (error) => failures.push(error) && left.push(`${groupAt(address).name} (${errorText(error)})`),
+    );
+  }
+  if (done.length === 0 && failures.length > 0) refuse(failures.find(mayHaveArrived) ?? failures[0]);
+  if (done.length === 0) throw new Refusal(503, `No broker can take the quota: ${left.join(', ')}.`);
+  logChange(deployment.logger, user, `changed the quota of ${JSON.stringify(resource)}`);
+  if (left.length > 0) {
+    const text = `The quota is changed on ${done.join(', ')}, but not on ${left.join(', ')}.`;
+    throw new Refusal(failures.some(mayHaveArrived) ? UNKNOWN : 503, text);
+  }
+  const after = await reviewQuota(requests, masters, resource);
+  // A user who may not read the quotas can't learn that nothing has changed.
+  const isChanged = after.found.length < masters.length || limitsOf(after) !== limitsOf(before);
+  return { isChanged, risks: after.risks.map(sentence) };
+}
+
+function limitsOf({ found }: { found: readonly BrokerQuotas[] }): string {
+  return JSON.stringify(found.map(({ quotas }) => QUOTA_LIMITS.map((limit) => quotas[0]?.[limit])));
 }

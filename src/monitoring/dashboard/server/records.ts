@@ -1,23 +1,14 @@
 // Reads single messages through their queues, without moving any group's offset.
 
-import { copyLater, selectLater } from '../../../broker/index.ts';
+import { copyLater, excerptOf, MAX_PREVIEWED_BYTES, selectLater } from '../../../broker/index.ts';
 import { decompressBody } from '../../../client/index.ts';
 import { attempt, errorText } from '../../../common/index.ts';
-import {
-  decodeMessages,
-  innerMessages,
-  isInnerBatch,
-  PropertyName,
-  type StoredMessage,
-} from '../../../message/index.ts';
+import { decodeMessages, innerMessages, isInnerBatch, type StoredMessage } from '../../../message/index.ts';
 import { GetMessageStatus, type MessageStore } from '../../../store/index.ts';
 import type { MessageRow, Place } from '../api.ts';
 import { Refusal } from './input.ts';
 import type { MessageSource, MessageSourceCall } from './message-source.ts';
 
-const PREVIEW_LENGTH = 200;
-/** A compressed body that unpacks to more than this has no preview. */
-const PREVIEW_UNPACKED_BYTES = 256 * 1024;
 const MAX_DAMAGED_IN_A_ROW = 100;
 
 export interface Found {
@@ -58,7 +49,7 @@ export function foundIn(record: Uint8Array, offset: number, next: number): Found
 function memberAt(batch: StoredMessage, offset: number): StoredMessage | undefined {
   if (!isInnerBatch(batch)) return undefined;
   return attempt(
-    () => innerMessages(batch, unpacked(batch, PREVIEW_UNPACKED_BYTES).bytes)[Math.max(0, offset - batch.queueOffset)],
+    () => innerMessages(batch, unpacked(batch, MAX_PREVIEWED_BYTES).bytes)[Math.max(0, offset - batch.queueOffset)],
   );
 }
 
@@ -92,16 +83,12 @@ export function placeOf({ topic, queueId, queueOffset }: StoredMessage): Place {
 }
 
 export function messageRow(message: StoredMessage): MessageRow {
-  const property = (name: string): string => message.properties.get(name)?.slice(0, PREVIEW_LENGTH) ?? '';
-  const { bytes, fault } = unpacked(message, PREVIEW_UNPACKED_BYTES);
   return {
     place: placeOf(message),
     id: message.messageId,
     storedAt: message.storeTimestamp,
     bytes: message.storeSize,
-    tag: property(PropertyName.TAGS),
-    keys: property(PropertyName.KEYS),
-    preview: fault === undefined ? textOf(bytes, PREVIEW_LENGTH) : undefined,
+    ...excerptOf(message),
   };
 }
 
@@ -112,13 +99,4 @@ export function unpacked({ body, sysFlag }: StoredMessage, maxBytes: number): { 
   } catch (error) {
     return { bytes: body, fault: errorText(error) };
   }
-}
-
-/** Returns the start of a UTF-8 text without half a character at its end, or undefined if the bytes are not text. */
-export function textOf(bytes: Uint8Array, maxBytes: number): string | undefined {
-  return attempt(() =>
-    new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(0, maxBytes), {
-      stream: bytes.length > maxBytes,
-    }),
-  );
 }

@@ -8,8 +8,10 @@ import {
   applyReset,
   ClusterView,
   chosenRoutes,
+  expectationsOf,
   expectDroppable,
   expectMasters,
+  holdReset,
   type Move,
   movesMade,
   planReset,
@@ -21,11 +23,11 @@ import {
   retryTotals,
   scopeOf,
 } from '../../../client/index.ts';
-import { errorText, GantryError } from '../../../common/index.ts';
 import type { Reset } from '../api.ts';
 import { silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { logChange } from './changes.ts';
+import { refuse } from './failures.ts';
 import { MAX_QUEUE_ID, missing, Refusal } from './input.ts';
 import { STOPPED } from './roster.ts';
 
@@ -59,11 +61,7 @@ export async function reset(call: SiteCall): Promise<Reset> {
     );
   }
   const requests = brokers.requestsOf(user, () => call.report({}));
-  try {
-    return { time, ...(await moveAll(call, requests, { group, topic, to: time, queue, offset }, only)) };
-  } catch (error) {
-    throw error instanceof GantryError ? new Refusal(409, `${errorText(error)}.`) : error;
-  }
+  return { time, ...(await moveAll(call, requests, { group, topic, to: time, queue, offset }, only).catch(refuse)) };
 }
 
 async function moveAll(
@@ -74,9 +72,10 @@ async function moveAll(
 ): Promise<Omit<Reset, 'time'>> {
   const { brokers, deployment, user } = call;
   const masters = await mastersOf(call, requests, spec.topic, only);
-  const plan = await planReset(requests, masters, spec, { home: deployment.broker?.address });
-  if (plan.moves.length === 0) throw new Refusal(404, `There is no such ${spec.queue ? 'queue' : 'topic'}.`);
-  if (plan.settings === undefined) throw new Refusal(404, 'There is no such group.');
+  const present = await planReset(requests, masters, spec, { home: deployment.broker?.address });
+  if (present.moves.length === 0) throw new Refusal(404, `There is no such ${spec.queue ? 'queue' : 'topic'}.`);
+  if (present.settings === undefined) throw new Refusal(404, 'There is no such group.');
+  const plan = holdReset(present, call.input.expectations());
   const { made, ...retries } = await previewOrApply(call, requests, plan);
   if (made) logChange(deployment.logger, user, `reset the offsets of ${spec.group} in ${spec.topic}`);
   const moves = (made ?? plan.moves).map(({ brokerName, from, hasOffset, queueId: queue, to }) => {
@@ -89,6 +88,7 @@ async function moveAll(
     ...resetTotals(made ?? plan.moves),
     ...retries,
     risks: plan.risks,
+    ...(!made && { expected: expectationsOf(plan) }),
     ...(broadcasts.length > 0 && { broadcasts }),
   };
 }

@@ -8,8 +8,9 @@ import type { ProgressLine, Reads, Writes } from '../api.ts';
 import { Brokers } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { deadLetters } from './cluster-dead-letters.ts';
-import { body, message, messages, send, waiting } from './cluster-messages.ts';
+import { body, message, messages, send } from './cluster-messages.ts';
 import { ClusterView } from './cluster-view.ts';
+import { waiting } from './cluster-waiting.ts';
 import type { DashboardOptions } from './dashboard.ts';
 import { deploymentOf } from './deployment.ts';
 import { events } from './events.ts';
@@ -53,7 +54,6 @@ const CHANGES: Handlers<Omit<Writes, 'login' | 'logout'>> = {
   setOrder,
   setQuota,
   resend: atOneBroker('resend'),
-  replay: atOneBroker('replay'),
   move: atOneBroker('move'),
   cancel: atOneBroker('cancel'),
 };
@@ -114,9 +114,9 @@ export class Site {
       const query = request.url!.slice(path.length);
       sendJson(response, 200, await this.#api(path.slice('/api/'.length), query, request, report));
     } catch (error) {
-      if (error instanceof Refusal) return sendJson(response, error.status, { error: error.message });
+      if (error instanceof Refusal) return sendFailure(response, error.status, error.message);
       this.#options.logger.error(`the dashboard could not answer: ${errorText(error)}`);
-      sendJson(response, 500, { error: 'That failed. The log of the broker says why.' });
+      sendFailure(response, 500, 'That failed. The log of the broker says why.');
     }
   }
 
@@ -175,6 +175,10 @@ function sendProgress(response: ServerResponse, line: ProgressLine): void {
     response.writeHead(200, { 'content-type': JSON_LINES, 'cache-control': 'no-store', 'x-accel-buffering': 'no' });
   }
   response.write(`${JSON.stringify(line)}\n`);
+}
+
+function sendFailure(response: ServerResponse, status: number, error: string): void {
+  sendJson(response, status, response.headersSent ? { error, status } : { error });
 }
 
 function sendJson(response: ServerResponse, status: number, value: unknown): void {

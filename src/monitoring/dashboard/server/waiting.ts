@@ -3,18 +3,22 @@
 import { brokerSnapshot, topicNames } from '../../../broker/index.ts';
 import { sumBy } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, withRealId } from '../../../message/index.ts';
-import { isRetryTopic } from '../../../protocol/index.ts';
+import { isRetryTopic, isReviveTopic } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
-import type { Place, Waiting, WaitingMessage } from '../api.ts';
+import type { Place, TimedList, Waiting, WaitingMessage } from '../api.ts';
 import type { Call } from './call.ts';
+import { refuse } from './failures.ts';
+import { type Input, Refusal } from './input.ts';
 import { messageRow, readFrom } from './records.ts';
-import { UserTimers } from './user-timers.ts';
 
 const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
 export const MAX_ROWS = 25;
 const ROWS_PER_LEVEL = 5;
 /** One list reads only this much, because the page asks again and again. */
 const MAX_READ_BYTES = 4 * 1024 * 1024;
+/** The search for a page of timed messages gives up after this time, well before the request times out. */
+const MAX_SEARCH_MS = 4000;
+const RANK_DIGITS = 16;
 
 export async function waiting(call: Call): Promise<Waiting> {
   const { context, user } = call;
@@ -40,7 +44,7 @@ export async function waiting(call: Call): Promise<Waiting> {
       count: delayLevels.reduce((sum, level) => sum + level.waiting, 0),
       rows: rowsOf(call, await messagesAt(call, nextOfLevels(call)), due),
     },
-    timed: { count: timed, rows: timed === 0 ? [] : await timedRows(call, withoutRetries) },
+    timed: { count: timed, ...(await timedPage(call, withoutRetries)) },
     half: { count: transactions.open, rows: rowsOf(call, halves, born) },
     parked: {
       count: store.maxOffsetInQueue(parked, 0) - store.minOffsetInQueue(parked, 0),
@@ -76,39 +80,52 @@ function rowsOf(
   return found
     .sort((a, b) => a.time - b.time)
     .slice(0, MAX_ROWS)
-    .map(({ message, time }) => ({
-      ...messageRow(withRealId(message)),
-      time,
-      target: message.properties.get(PropertyName.REAL_TOPIC) ?? '',
-      producerGroup: message.properties.get(PropertyName.PGROUP) ?? '',
-      checks: Number(message.properties.get(PropertyName.TRANSACTION_CHECK_TIMES)) || 0,
-    }));
+    .map(({ message, time }) => rowOf(message, time));
 }
 
-const allTimers = new WeakMap<MessageStore, UserTimers>();
-const timersWithoutRetries = new WeakMap<MessageStore, UserTimers>();
+function rowOf(message: StoredMessage, time: number): WaitingMessage {
+  return {
+    ...messageRow(withRealId(message)),
+    time,
+    target: message.properties.get(PropertyName.REAL_TOPIC) ?? '',
+    producerGroup: message.properties.get(PropertyName.PGROUP) ?? '',
+    checks: Number(message.properties.get(PropertyName.TRANSACTION_CHECK_TIMES)) || 0,
+  };
+}
 
-async function timedRows(call: Call, withoutRetries: boolean): Promise<WaitingMessage[]> {
-  const { peerClock, store, timer } = call.context;
-  const userTimers = withoutRetries ? timersWithoutRetries : allTimers;
-  if (!userTimers.has(store)) userTimers.set(store, new UserTimers(peerClock, store, withoutRetries));
-  const places = (await userTimers.get(store)!.newest()).map((offset) => ({ topic: TIMER_TOPIC, queue: 0, offset }));
-  const { readMs = 0, queueOffset: unreadFrom = 0 } = timer.position ?? {};
-  // A recall, or a newer copy of a message with a long delay, has the same id and hides the older record.
-  const seen = new Set<string>();
-  const keyOf = ({ messageId, properties }: StoredMessage): string =>
-    `${properties.get(PropertyName.REAL_TOPIC)} ${properties.get(PropertyName.TIMER_OUT_MS)} ${messageId}`;
-  const messages = await messagesAt(call, places);
-  // A message may have been stored again after its recall.
-  for (const one of messages) if (one.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) seen.add(keyOf(one));
-  return rowsOf(call, messages, (message) => {
-    const { properties, queueOffset } = message;
-    const slotMs = Number(properties.get(PropertyName.TIMER_OUT_MS));
-    const key = keyOf(message);
-    if (seen.has(key)) return undefined;
-    seen.add(key);
-    return slotMs >= readMs || queueOffset >= unreadFrom ? slotMs + timer.precisionMs : undefined;
-  });
+/** Returns the text that orders a timed message among those of all brokers. A page begins after such a rank. */
+export function rankOf(dueMs: number, offset: number, brokerName: string): string {
+  return [...[dueMs, offset].map((value) => String(value).padStart(RANK_DIGITS, '0')), brokerName].join();
+}
+
+export function afterIn(input: Input): string {
+  const after = input.text('after') ?? '';
+  if (/^(\d{16},|$)/.test(after)) return after;
+  throw new Refusal(400, 'after must be the next of the page before.');
+}
+
+/** Returns one row more than a page has, which shows that another page follows. */
+async function timedPage({ context, input, user }: Call, withoutRetries: boolean): Promise<Omit<TimedList, 'count'>> {
+  const { config, peerClock, store, timer } = context;
+  const after = afterIn(input);
+  const endMs = peerClock.monotonic() + MAX_SEARCH_MS;
+  const dueOf = ({ properties }: StoredMessage): number =>
+    Number(properties.get(PropertyName.TIMER_OUT_MS)) + timer.precisionMs;
+  const { isWhole, offsets } = await timer
+    .nextDue({
+      topics: { has: (topic) => !isReviveTopic(topic) && !(withoutRetries && isRetryTopic(topic)) },
+      count: MAX_ROWS + 1,
+      fromMs: Math.max(0, Number(after.slice(0, RANK_DIGITS)) - timer.precisionMs),
+      isWanted: (one) => rankOf(dueOf(one), one.queueOffset, config.brokerName) > after && user.reads(one),
+      isOver: () => peerClock.monotonic() >= endMs,
+    })
+    .catch(refuse);
+  const rows: WaitingMessage[] = [];
+  for (const offset of offsets) {
+    const message = (await readFrom(store, { topic: TIMER_TOPIC, queue: 0, offset }))?.message;
+    if (message?.queueOffset === offset) rows.push(rowOf(message, dueOf(message)));
+  }
+  return { rows, isWhole };
 }
 
 function* newestFirst(store: MessageStore, topic: string, count: number): Iterable<Place> {

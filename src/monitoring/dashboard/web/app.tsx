@@ -1,7 +1,7 @@
 // Draws the frame around all pages: navigation, login, language, theme, and the broker's health in the browser's tab.
 
 import { render } from 'preact';
-import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Overview, Session } from '../api.ts';
 import { merged } from './merge-problems.ts';
 import { ClusterPage } from './pages/cluster.tsx';
@@ -48,12 +48,13 @@ const focusMain = () => document.querySelector('main')?.focus({ preventScroll: t
 function App() {
   const [paused, setPaused] = useState(false);
   const [afterLogin, setAfterLogin] = useState<{ action(): void }>();
-  const { data: session, error } = usePolling<Session>(saved('token'), () => get('session', {}), 5000);
+  const { data: session, error } = usePolling<Session>('', () => get('session', {}), 5000);
   const mayRead = session?.broker !== undefined;
+  const reader = useReader(session);
   const { page, query } = currentRoute();
   const overview = usePolling<Overview | undefined>(
-    `${mayRead} ${session?.user} ${query.member}`,
-    async (last) => (mayRead ? loadOverview(last, query.member) : undefined),
+    `${reader !== undefined} ${query.member}`,
+    async (last) => (reader ? loadOverview(last, query.member) : undefined),
     paused ? 0 : 1000,
   );
   const Page = PAGES.get(page);
@@ -64,12 +65,18 @@ function App() {
   }, [subject]);
   const brokers = overview.data?.cluster?.groups.map(({ name }) => name) ?? [];
   const asUser = (action: () => void) => (session?.user === undefined ? setAfterLogin({ action }) : action());
+  const logIn = () => setAfterLogin({ action() {} });
+  const hasLapsed = reader !== undefined && !mayRead;
+  const closeLogin = () => {
+    setAfterLogin(undefined);
+    if (hasLapsed) change('token', '');
+  };
   const loggedIn = () => {
     setAfterLogin(undefined);
     afterLogin?.action();
   };
   return (
-    <Shared.Provider value={{ paused, brokers, home: session?.broker?.name ?? '', asUser }}>
+    <Shared.Provider value={{ paused, brokers, home: reader?.broker?.name ?? '', asUser, logIn }}>
       <button type="button" class="skip" onClick={focusMain}>
         {t('Skip to content')}
       </button>
@@ -84,28 +91,40 @@ function App() {
         <div class="tools">
           {mayRead && <Health name={session.broker!.name} overview={overview} paused={paused} onPause={setPaused} />}
           <Preferences />
-          {mayRead && <Account session={session} onLogin={() => asUser(() => {})} />}
+          {mayRead && <Account session={session} onLogin={logIn} />}
         </div>
       </header>
-      <main tabIndex={-1} key={subject}>
+      <main tabIndex={-1} key={`${subject} ${reader?.acl && reader.user}`} hidden={hasLapsed}>
         {session === undefined && <Failure error={error} />}
-        {session && !mayRead && (
+        {session && !reader && (
           <div class="narrow">
             <Card title={t('Log in')}>
               <Login session={session} onDone={loggedIn} />
             </Card>
           </div>
         )}
-        {mayRead && (Page ? <Page query={query} /> : <OverviewPage loaded={overview} broker={session.broker!} />)}
+        {reader && (Page ? <Page query={query} /> : <OverviewPage loaded={overview} broker={reader.broker!} />)}
       </main>
       <footer>{t('Keys: 1 to 8 open the pages, / searches, Esc closes.')}</footer>
-      {afterLogin && session && (
-        <Dialog title={t('Log in')} onClose={() => setAfterLogin(undefined)}>
+      {(afterLogin || hasLapsed) && session && (
+        <Dialog title={t('Log in')} onClose={closeLogin}>
+          {hasLapsed && <p class="notice">{t('Your login has ended. Log in again to go on where you were.')}</p>}
           <Login session={session} onDone={loggedIn} />
         </Dialog>
       )}
     </Shared.Provider>
   );
+}
+
+/**
+ * Returns the session for which the page is drawn. If a login ends by itself, that is the session before, so that open
+ * forms keep what was typed. The page is hidden meanwhile.
+ */
+function useReader(session: Session | undefined): Session | undefined {
+  const reader = useRef<Session | undefined>(undefined);
+  if (session?.broker !== undefined) reader.current = session;
+  else if (saved('token') === '') reader.current = undefined;
+  return reader.current;
 }
 
 function Tabs({ page }: { page: string }) {

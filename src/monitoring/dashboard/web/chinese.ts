@@ -30,10 +30,42 @@ export const CHINESE = {
   Change: '修改',
   Save: '保存',
   'Saved.': '已保存。',
+  'Your login has ended. Log in again to go on where you were.': '登录已失效。重新登录后可继续之前的操作。',
+  'Nothing was done, because your login had ended. Try again.': '登录已失效，未执行任何操作。请重试。',
+  'Unknown: no answer has come, so this may or may not have been done.':
+    '结果未知：未收到响应，操作可能已执行，也可能未执行。',
+  'Close this, and check the page before you repeat it.': '请关闭此窗口并查看页面，再决定是否重试。',
+  'Look for the message before you send it again.': '再次发送前，请先查找该消息。',
+  'Nothing was changed.': '未做任何更改。',
+  'Nothing was changed, because the preview no longer held. This is a new one.':
+    '预览已过时，未做任何更改。以下是新的预览。',
+  'It is too late to cancel this message. It has been delivered to its topic.': '已来不及取消：该消息已投递到主题。',
+  'This message is cancelled already.': '该消息此前已被取消。',
+  'The message will not be delivered.': '该消息不会被投递。',
+  'This message will not be delivered. This cannot be undone.': '该消息将不会被投递。此操作无法撤销。',
+  'This message no longer waits, so it cannot be cancelled.': '该消息已不在等待中，无法取消。',
+  'The group has finished this message.': '消费组已处理完该消息。',
+  'The message blocks no queue of the group.': '该消息没有阻塞消费组的任何队列。',
+  'It may have been replayed or dropped before.': '该死信可能已被重放或丢弃过。',
+  'It has been replayed or dropped, or has expired.': '该死信已被重放、丢弃或已过期。',
+  'the row shows “{0}”': '行内容包含“{0}”',
+  'Replay {0}': '重放 {0}',
+  'Replayed {0}.': '已重放 {0}。',
+  'No replay will send a dropped letter. It stays readable until it expires.':
+    '被丢弃的死信不会再被批量重放，过期前仍可查看。',
+  '{0} dead letter': '{0} 条死信',
+  '{0} dead letters': '{0} 条死信',
+  'Dead letters that stay because {1}: {0}.': '{0} 条死信保持不变，原因：{1}。',
+  'Also drop the retries: {0}, and those of jobs that fail until the reset. This cannot be undone.':
+    '同时丢弃 {0} 个重试，以及重置前新失败任务的重试。此操作无法撤销。',
+  'The name * is the default. Enter numbers or "unlimited".': '名称 * 表示默认配额。请输入数字或 "unlimited"。',
+  'Empty a limit to remove it, or all to delete the quota.': '清空某项即移除该限制，全部清空即删除配额。',
+  'A limit that you leave empty stays as it is.': '留空的限制保持不变。',
+  'By the time at which they are due.': '按到期时间排序。',
+  'This list may lack some messages. The page Messages finds each by its key or id.':
+    '此列表可能不完整。可在“消息”页按 Key 或 ID 查找任意一条。',
   'Each limit holds for each broker. The sum over the cluster is in brackets.':
     '每项限制针对单个 Broker，括号内为集群总和。',
-  'The name * is the default. Enter numbers or "unlimited". Empty all limits to delete the quota.':
-    '名称 * 表示默认配额。请输入数字或 "unlimited"。清空全部限制即删除配额。',
   Controllers: '控制器',
   'Name servers': 'NameServer',
   State: '状态',
@@ -220,7 +252,6 @@ export const CHINESE = {
     '要让队列越过下一条消息继续消费，请使用下方的“移入死信”。',
   'Also change the jobs that a simple consumer holds. One that it still works on may run twice.':
     '同时更改 SimpleConsumer 持有的任务。仍在处理中的任务可能运行两次。',
-  'Matching jobs that fail meanwhile are changed too.': '在此期间新失败且符合条件的任务也会一并处理。',
   'Changed so far: {0} of {1}. It goes on if you close this.': '已更改 {0} / {1} 个。关闭此窗口后操作仍会继续。',
   'Running jobs stay as they are: {0}.': '{0} 个运行中的任务保持不变。',
   'Jobs that a simple consumer holds stay as they are: {0}. It cannot report a failure.':
@@ -251,10 +282,7 @@ export const CHINESE = {
   'a consumer received them while this action was running': '操作执行期间，它们已被消费者取走',
   'a consumer received them while this action was running, so they were both delivered and stored as dead letters':
     '操作执行期间，它们已被消费者取走，因此既被投递，也被存为死信',
-  'The answer has broken off. A change may still go on, so check the figures before you repeat it.':
-    '响应已中断。更改可能仍在进行，请先核对数字再重试。',
   'Working…': '正在执行…',
-  'Also drop the retries: {0}. This cannot be undone.': '同时丢弃 {0} 个重试。此操作无法撤销。',
   'Retries dropped: {0}.': '已丢弃 {0} 个重试。',
   'Retries that stay and will still run: {0}.': '{0} 个重试会保留，并且仍会运行。',
   'There may be more, because a broker has not counted them.': '有 Broker 尚未统计，实际数量可能更多。',
@@ -368,10 +396,6 @@ export const CHINESE = {
   'Last seen': '最近一次',
   Action: '操作',
   dead: '死信',
-  'Dropped dead letters: {0}': '已丢弃的死信：{0}',
-  'No replay will send this dead letter. It stays readable until it expires.':
-    '此后任何重放都不会再发送这条死信。它在过期之前仍可查看。',
-  'Replayed: {0}': '已重放：{0}',
   'To their topics, for all groups': '发送到原 Topic，所有消费组都会收到',
   'A message blocks its queue.': '有消息阻塞了所在队列。',
   'Most of its deliveries fail.': '大部分投递失败。',
@@ -387,7 +411,6 @@ export const CHINESE = {
   'The queue continues after offset {0}, and you can replay that message later. Later messages that a consumer has fetched may be repeated.':
     '队列将从位点 {0} 之后继续，该消息可以稍后重放。消费者已拉取的后续消息可能会重复。',
   'Cancel delivery': '取消投递',
-  'Message {0} will not be delivered. This cannot be undone.': '消息 {0} 将不会被投递。此操作无法撤销。',
   'Send again': '重新发送',
   Details: '详情',
   'Offset id': '位点 ID',
@@ -484,7 +507,6 @@ export const CHINESE = {
   'new role': '角色变更',
   'start after a crash': '崩溃后启动',
   Timed: '定时消息',
-  'Those that still wait among the 200 sent last.': '最近发送的 200 条中仍在等待的消息。',
   'Half messages': '半事务消息',
   'The oldest open transactions. End one with: gantry transactions commit ID':
     '最早的未决事务。提交命令：gantry transactions commit ID',

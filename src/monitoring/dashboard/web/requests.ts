@@ -10,50 +10,50 @@ const TIMEOUT_MS = 15_000;
 const MAX_INTERVAL_MS = 10_000;
 const CHANGED = 'gantry-changed';
 export const NO_ANSWER = 'The broker does not answer.';
-const INTERRUPTED = 'The answer has broken off. A change may still go on, so check the figures before you repeat it.';
+export const LOG_IN = 'Please log in.';
+/** An error has the HTTP status as its `cause`. These say that a preview no longer holds, and that no answer has come. */
+export const OUTDATED = 412;
+export const UNKNOWN = 504;
 
 /**
  * Every page can use this state. `brokers` names the groups of brokers, and `home` is the group that is meant by a row
- * without a `broker`. `asUser` runs an action, after a login if one is needed.
+ * without a `broker`. `asUser` runs an action, after a login if one is needed. `logIn` asks for a login in any case.
  */
 export const Shared = createContext({
   paused: false,
   brokers: [] as string[],
   home: '',
   asUser: (action: () => void) => action(),
+  logIn: () => {},
 });
 
 type OnProgress = (progress: ProgressLine['progress']) => void;
 
 /** The time limit begins again whenever a part of the answer arrives, so a long change may take as long as it needs. */
 async function request<T>(path: string, init: RequestInit = {}, onProgress?: OnProgress): Promise<T> {
-  const isChange = init.method === 'POST';
   const headers = {
-    accept: isChange ? 'application/x-ndjson' : 'application/json',
+    accept: init.method === 'POST' ? 'application/x-ndjson' : 'application/json',
     'content-type': 'application/json',
     'x-gantry-token': saved('token'),
   };
   const limit = new AbortController();
   let timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
-  let hasBegun = false;
   let response: Response;
-  let json: T & { error?: string };
+  let json: T & { error?: string; status?: number };
   try {
     response = await fetch(`api/${path}`, { ...init, headers, signal: limit.signal });
     const last = await lastLine(response, (line) => {
-      hasBegun = true;
       clearTimeout(timer);
       timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
       onProgress?.((JSON.parse(line) as ProgressLine).progress);
     });
     json = JSON.parse(last);
   } catch {
-    throw new Error(hasBegun ? INTERRUPTED : NO_ANSWER);
+    throw new Error(NO_ANSWER, { cause: UNKNOWN });
   } finally {
     clearTimeout(timer);
   }
-  if (!response.ok || json.error !== undefined) throw new Error(json.error, { cause: response.status });
-  if (isChange) document.dispatchEvent(new Event(CHANGED));
+  if (!response.ok || json.error !== undefined) throw new Error(json.error, { cause: json.status ?? response.status });
   return json;
 }
 
@@ -75,14 +75,19 @@ export const get = <Name extends keyof Reads>(name: Name, values: Values) =>
 export const post = <Name extends keyof Writes>(name: Name, values: object, onProgress?: OnProgress) =>
   request<Writes[Name]>(name, { method: 'POST', body: JSON.stringify(values) }, onProgress);
 
+/** Posts a change, and then has the page load its data again. A change that has failed may be done in part. */
+export const change = <Name extends keyof Writes>(name: Name, values: object, onProgress?: OnProgress) =>
+  post(name, values, onProgress).finally(() => document.dispatchEvent(new Event(CHANGED)));
+
 export interface Loaded<T> {
   data?: T | undefined;
   error?: string;
 }
 
 /**
- * Loads data immediately, and again when `key` changes, after each change by the user, and every `intervalMs` unless
- * that is 0. After a failure the old data stays, unless the server has refused the request.
+ * Loads data immediately, and again when `key` or the login changes, after each change by the user, and every `intervalMs`
+ * unless that is 0. After a failure the old data stays, unless the server has refused the request. It also stays when the
+ * login has ended, because an open dialog would vanish with it.
  */
 export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, intervalMs: number): Loaded<T> {
   const [state, setState] = useState<Loaded<T>>({});
@@ -97,7 +102,10 @@ export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, inter
       const start = performance.now();
       const next: Loaded<T> = await load(last.current).then(
         (data) => ({ data }),
-        ({ message, cause: status = 500 }) => ({ error: message, data: status >= 500 ? last.current : undefined }),
+        ({ message, cause: status = 500 }) => ({
+          error: message,
+          data: status >= 500 || message === LOG_IN ? last.current : undefined,
+        }),
       );
       if (own !== newest) return;
       last.current = next.data;
@@ -118,7 +126,7 @@ export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, inter
       clearTimeout(timer);
       for (const name of events) document.removeEventListener(name, poll);
     };
-  }, [key, intervalMs]);
+  }, [key, intervalMs, saved('token')]);
   return state;
 }
 

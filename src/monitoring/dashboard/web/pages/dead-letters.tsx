@@ -1,10 +1,10 @@
-import { useContext, useEffect, useRef, useState } from 'preact/hooks';
-import type { DeadLetterList, DeadLetterRow } from '../../api.ts';
+import { useContext, useEffect, useState } from 'preact/hooks';
+import type { DeadLetterRow } from '../../api.ts';
 import { Amount, Card, Heading, Name, Progress } from '../parts/basics.tsx';
-import { Dialog, Form } from '../parts/forms.tsx';
-import { ReplayChoice, ResendForm } from '../parts/send.tsx';
+import { Dialog } from '../parts/forms.tsx';
+import { LetterForm, type LetterRequest } from '../parts/letter-actions.tsx';
 import { Pager, Table } from '../parts/table.tsx';
-import { post, Shared, useRead } from '../requests.ts';
+import { Shared, useRead } from '../requests.ts';
 import { link, type Query, refine } from '../route.ts';
 import { count, dateTime, t, visible } from '../text.ts';
 import { BODY_COLUMN, messageLink } from './messages.tsx';
@@ -16,9 +16,7 @@ const MANY_LETTERS = 10_000;
 
 export function DeadLettersPage({ query }: { query: Query }) {
   const { asUser } = useContext(Shared);
-  const [one, setOne] = useState<DeadLetterRow>();
-  const [many, setMany] = useState<DeadLetterList>();
-  const [dropped, setDropped] = useState<DeadLetterRow>();
+  const [asked, setAsked] = useState<LetterRequest & { title: string }>();
   const [areMany, setAreMany] = useState(false);
   const loaded = useRead('deadLetters', query, areMany ? LONG_INTERVAL_MS : INTERVAL_MS);
   const { data } = loaded;
@@ -26,6 +24,8 @@ export function DeadLettersPage({ query }: { query: Query }) {
   if (data === undefined) return <Progress of={loaded} />;
   const { name = '', kind, filter } = query;
   const title = kind || filter ? t('Replay those that match') : t('Replay all');
+  const ask = (what: Omit<LetterRequest, 'brokers' | 'group'> & { title: string }) => () =>
+    asUser(() => setAsked({ ...what, group: name, brokers: data.brokers }));
   const counts = data.kinds.map((row) => row.count);
   const search = (
     <search class="row">
@@ -54,7 +54,7 @@ export function DeadLettersPage({ query }: { query: Query }) {
           {t('Include replayed ones')}
         </a>
         {data.total > 0 && (
-          <button type="button" class="primary" onClick={() => asUser(() => setMany(data))}>
+          <button type="button" class="primary" onClick={ask({ title, action: 'retry', chosen: { kind, filter } })}>
             {title}
           </button>
         )}
@@ -78,7 +78,7 @@ export function DeadLettersPage({ query }: { query: Query }) {
                   </a>
                 ),
               },
-              { title: 'Last seen', class: 'extra', cell: (row) => dateTime(row.lastAt) },
+              { title: 'Last seen', cell: (row) => dateTime(row.lastAt) },
               { title: 'Messages', class: 'number', cell: (row) => <Amount value={row.count} among={counts} /> },
             ]}
           />
@@ -89,19 +89,22 @@ export function DeadLettersPage({ query }: { query: Query }) {
           rows={data.rows}
           id={messageLink}
           columns={[
-            { title: 'Stored', class: 'extra', cell: (row) => dateTime(row.storedAt) },
-            { title: 'Topic', class: 'clipped extra', cell: (row) => <Name of="topic" name={row.origin} /> },
-            { title: 'Error', class: 'error extra', cell: (row) => row.error },
-            BODY_COLUMN,
+            { title: 'Stored', cell: (row) => dateTime(row.storedAt) },
+            // The filter searches these columns, so none of them is clipped.
+            { title: 'Topic', class: 'whole', cell: (row) => <Name of="topic" name={row.origin} /> },
+            { title: 'Tag', class: 'whole', cell: (row) => row.tag },
+            { title: 'Keys', class: 'whole', cell: (row) => row.keys },
+            { title: 'Error', class: 'sentence', cell: (row) => row.error },
+            { ...BODY_COLUMN, class: 'sentence' },
             {
               title: 'Action',
-              class: 'number',
+              class: 'number actions',
               cell: (row) => (
                 <span class="row">
-                  <button type="button" onClick={() => asUser(() => setOne(row))}>
+                  <button type="button" onClick={ask({ title: t('Replay'), action: 'retry', letter: row })}>
                     {t('Replay')}
                   </button>
-                  <button type="button" onClick={() => asUser(() => setDropped(row))}>
+                  <button type="button" onClick={ask({ title: t('Drop'), action: 'drop', letter: row })}>
                     {t('Drop')}
                   </button>
                 </span>
@@ -111,77 +114,11 @@ export function DeadLettersPage({ query }: { query: Query }) {
         />
         <Pager of={data} />
       </Card>
-      {one && (
-        <Dialog title={t('Replay')} onClose={() => setOne(undefined)}>
-          <ResendForm message={{ place: one.place, deadLetter: { group: name, topic: one.origin } }} />
-        </Dialog>
-      )}
-      {dropped && (
-        <Dialog title={t('Drop')} onClose={() => setDropped(undefined)}>
-          <DropForm group={name} row={dropped} />
-        </Dialog>
-      )}
-      {many && (
-        <Dialog title={title} onClose={() => setMany(undefined)}>
-          <ReplayForm query={query} list={many} />
+      {asked && (
+        <Dialog title={asked.title} onClose={() => setAsked(undefined)}>
+          <LetterForm {...asked} />
         </Dialog>
       )}
     </>
-  );
-}
-
-function DropForm({ group, row }: { group: string; row: DeadLetterRow }) {
-  const [result, setResult] = useState<{ changed: number; notes: readonly string[] }>();
-  const drop = async () => {
-    const selection = { state: 'dead', msgId: row.offsetId };
-    setResult(await post('changeJobs', { group, ...selection, action: 'drop', apply: true }));
-  };
-  if (result !== undefined) {
-    return (
-      <p class={`notice ${result.changed > 0 ? 'good' : 'warn'}`} role="status">
-        {t('Dropped dead letters: {0}', count(result.changed))}
-        {result.changed === 0 && result.notes.map((note) => ` (${note})`)}
-      </p>
-    );
-  }
-  return (
-    <Form action={t('Drop')} isDestructive onSubmit={drop}>
-      <p>{t('No replay will send this dead letter. It stays readable until it expires.')}</p>
-    </Form>
-  );
-}
-
-/** Asks each broker until it has no more to replay, or the dialog is closed. */
-function ReplayForm({ query: { name = '', kind, filter }, list }: { query: Query; list: DeadLetterList }) {
-  const [sent, setSent] = useState(0);
-  const [isDone, setDone] = useState(false);
-  const isOpen = useRef(true);
-  useEffect(
-    () => () => {
-      isOpen.current = false;
-    },
-    [],
-  );
-  const replay = async ({ to }: Query) => {
-    for (const broker of list.brokers) {
-      while (isOpen.current) {
-        const replayed = await post('replay', { ...broker, name, kind, filter, to });
-        if (replayed.count === 0) break;
-        setSent((before) => before + replayed.count);
-      }
-    }
-    setDone(true);
-  };
-  const status = (
-    <p class={`notice ${isDone ? 'good' : ''}`} role="status">
-      {t('Replayed: {0}', count(sent))}
-    </p>
-  );
-  if (isDone) return status;
-  return (
-    <Form action={t('Send')} onSubmit={replay}>
-      <ReplayChoice group={name} toTopic={t('To their topics, for all groups')} />
-      {sent > 0 && status}
-    </Form>
   );
 }

@@ -86,12 +86,12 @@ export function EventsPage({ query }: { query: Query }) {
               { title: 'Event', cell: (row) => <Kind event={row} /> },
               {
                 title: 'Topic',
-                class: 'clipped extra',
+                class: 'clipped',
                 cell: ({ topic }) => topic && <Name of="topic" name={topic} />,
               },
               {
                 title: 'Group',
-                class: 'clipped extra',
+                class: 'clipped',
                 cell: ({ group }) => group && <Name of="group" name={group} />,
               },
               { title: 'Details', class: 'sentence', cell: (row) => <Details event={row} /> },

@@ -6,7 +6,7 @@ import { OrderChange } from '../parts/group-order.tsx';
 import { GroupState, LagTrend, reasonOf } from '../parts/group-state.tsx';
 import { JobSummary } from '../parts/job-summary.tsx';
 import { JOBS_INTERVAL_MS, Jobs } from '../parts/jobs.tsx';
-import { MoveForm } from '../parts/move-form.tsx';
+import { MoveForm } from '../parts/message-actions.tsx';
 import { Plot, remember } from '../parts/plot.tsx';
 import { GroupProblems } from '../parts/problems.tsx';
 import { ResetForm } from '../parts/reset.tsx';
@@ -38,15 +38,15 @@ export function GroupsPage({ query }: { query: Query }) {
 
 /** The overview has no room for these columns. */
 const details: Column<GroupRow>[] = [
-  { title: 'Clients', sort: 'clients', class: 'number extra', cell: (row) => count(row.clients) },
+  { title: 'Clients', sort: 'clients', class: 'number', cell: (row) => count(row.clients) },
   {
     title: 'Dead letters',
     sort: 'deadLettersWaiting',
-    class: 'number extra',
+    class: 'number',
     cell: (row) => (row.deadLetters > 0 ? <a href={deadLettersOf(row)}>{count(row.deadLettersWaiting)}</a> : 0),
   },
 ];
-const trend: Column<GroupRow> = { title: 'Last 15 minutes', class: 'extra', cell: (row) => <LagTrend group={row} /> };
+const trend: Column<GroupRow> = { title: 'Last 15 minutes', cell: (row) => <LagTrend group={row} /> };
 
 export function GroupTable(props: { rows: GroupRow[]; sortedBy?: string; empty: Phrase }) {
   const lags = props.rows.map((row) => row.lag);
@@ -61,7 +61,7 @@ export function GroupTable(props: { rows: GroupRow[]; sortedBy?: string; empty: 
         {
           title: 'Oldest message',
           sort: 'ageMs',
-          class: 'number extra',
+          class: 'number',
           cell: ({ ageMs }) => (ageMs === undefined ? '–' : duration(ageMs)),
         },
         {
@@ -183,15 +183,15 @@ function Queues({ detail }: { detail: GroupDetail }) {
               </>
             ),
           },
-          { title: 'Offset', class: 'number extra', cell: (row) => count(row.offset) },
-          { title: 'End offset', class: 'number extra', cell: (row) => count(row.max) },
-          { title: 'Running or waiting', class: 'number extra', cell: (row) => count(row.inFlight) },
+          { title: 'Offset', class: 'number', cell: (row) => count(row.offset) },
+          { title: 'End offset', class: 'number', cell: (row) => count(row.max) },
+          { title: 'Running or waiting', class: 'number', cell: (row) => count(row.inFlight) },
           {
             title: 'Lag',
             class: 'number',
             cell: (row) => <Amount value={row.lag} among={lags} isEstimate={row.isEstimate} />,
           },
-          { title: 'Next message', class: 'number', cell: next },
+          { title: 'Next message', class: 'number actions', cell: next },
         ]}
       />
       <Pager of={detail} />

@@ -1,38 +1,39 @@
-import { useState } from 'preact/hooks';
+import { useContext, useState } from 'preact/hooks';
 import type { MessageDetail, Place, RecordField } from '../../api.ts';
 import { BrokerBadge, Card, Facts, Failure, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Fate } from '../parts/fate.tsx';
 import { Change } from '../parts/forms.tsx';
-import { ResendForm } from '../parts/send.tsx';
-import { get, useRead } from '../requests.ts';
+import { LetterForm } from '../parts/letter-actions.tsx';
+import { CancelForm, isOpenLetter, mayCancel, ResendForm } from '../parts/message-actions.tsx';
+import { get, Shared, useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { bytes, dateTime, indented, t, visible } from '../text.ts';
 
 export function MessagePage({ query }: { query: Query }) {
-  const loaded = useRead('message', query, 0);
+  const loaded = useRead('message', query);
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
-  const { place } = data;
+  const { heldFor, place } = data;
   return (
     <>
       <Heading
         title={t(data.deadLetter ? 'Dead letter' : 'Message')}
         note={
           <>
-            <Name of="topic" name={place.topic} /> · {t('Queue')} {place.queue} · {t('Offset')} {place.offset}{' '}
+            <Name of="topic" name={heldFor ?? place.topic} />{' '}
+            {heldFor === undefined && `· ${t('Queue')} ${place.queue} · ${t('Offset')} ${place.offset} `}
             <BrokerBadge name={place.broker} />
           </>
         }
       >
-        <a class="button" href={link('messages', { by: 'offset', ...place })}>
-          {t('Show in its queue')}
-        </a>
-        {data.deadLetter && (
-          <Change title={t('Send again')}>
-            <ResendForm message={data} />
-          </Change>
+        {heldFor === undefined && (
+          <a class="button" href={link('messages', { by: 'offset', ...place })}>
+            {t('Show in its queue')}
+          </a>
         )}
+        <Actions message={data} />
       </Heading>
+      <Progress of={loaded} />
       <Fate trace={data.trace} />
       <div class="columns">
         <Body message={data} />
@@ -58,6 +59,34 @@ export function MessagePage({ query }: { query: Query }) {
           ))}
         </div>
       </Card>
+    </>
+  );
+}
+
+function Actions({ message }: { message: MessageDetail }) {
+  const { home } = useContext(Shared);
+  const { deadLetter, place, properties } = message;
+  const error = new Map(properties).get('GANTRY_LAST_ERROR');
+  return (
+    <>
+      <Change title={t('Cancel delivery')} isOffered={mayCancel(message)}>
+        <CancelForm place={place} />
+      </Change>
+      {deadLetter && (
+        <>
+          <Change title={t('Drop')} isPrimary={false} isOffered={isOpenLetter(message)}>
+            <LetterForm
+              action="drop"
+              group={deadLetter.group}
+              brokers={[place.broker ?? home]}
+              letter={{ ...message, origin: deadLetter.topic, error }}
+            />
+          </Change>
+          <Change title={t('Send again')}>
+            <ResendForm place={place} />
+          </Change>
+        </>
+      )}
     </>
   );
 }

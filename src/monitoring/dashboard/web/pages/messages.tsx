@@ -1,6 +1,7 @@
 import { useContext, useState } from 'preact/hooks';
 import type { MessageRow } from '../../api.ts';
 import { Card, Heading, Name, Progress } from '../parts/basics.tsx';
+import { StateBadge } from '../parts/fate.tsx';
 import { BrokerField, Field, Form, InputField, QueueField, TopicField } from '../parts/forms.tsx';
 import { SendButton } from '../parts/send.tsx';
 import { type Column, Table } from '../parts/table.tsx';
@@ -97,12 +98,17 @@ function Results({ query }: { query: Query }) {
   const topic: Column<MessageRow> = {
     title: 'Topic',
     class: 'clipped',
-    cell: (row) => <Name of="topic" name={row.place.topic} />,
+    cell: (row) => <Name of="topic" name={row.fate?.topic ?? row.place.topic} />,
   };
+  const state: Column<MessageRow> = {
+    title: 'State',
+    cell: (row) => <StateBadge state={row.fate?.state ?? 'visible'} />,
+  };
+  const hasFates = data?.rows.some((row) => row.fate);
   const { brokers, home } = useContext(Shared);
   const broker: Column<MessageRow> = {
     title: 'Broker',
-    class: 'clipped extra',
+    class: 'clipped',
     cell: (row) => row.place.broker ?? home,
   };
   const hasBrokers = brokers.length > 1 || data?.rows.some((row) => row.place.broker !== data.rows[0]!.place.broker);
@@ -119,15 +125,16 @@ function Results({ query }: { query: Query }) {
           id={messageLink}
           empty="No message found."
           columns={[
-            { title: 'Stored', class: isOfAll ? 'extra' : '', cell: (row) => dateTime(row.storedAt) },
-            ...(isOfAll ? [topic] : []),
+            { title: 'Stored', cell: (row) => dateTime(row.storedAt) },
+            ...(hasFates || !query.topic ? [topic] : []),
+            ...(hasFates ? [state] : []),
             ...(hasBrokers ? [broker] : []),
-            { title: 'Queue', class: 'number extra', cell: (row) => row.place.queue },
-            { title: 'Offset', class: 'number extra', cell: (row) => row.place.offset },
-            { title: 'Tag', class: 'clipped extra', cell: (row) => row.tag },
-            { title: 'Keys', class: 'clipped extra', cell: (row) => row.keys },
+            { title: 'Queue', class: 'number', cell: (row) => (row.fate ? '' : row.place.queue) },
+            { title: 'Offset', class: 'number', cell: (row) => (row.fate ? '' : row.place.offset) },
+            { title: 'Tag', class: 'clipped', cell: (row) => row.tag },
+            { title: 'Keys', class: 'clipped', cell: (row) => row.keys },
             BODY_COLUMN,
-            { title: 'Size', class: 'number extra', cell: (row) => bytes(row.bytes) },
+            { title: 'Size', class: 'number', cell: (row) => bytes(row.bytes) },
           ]}
         />
       )}

@@ -1,9 +1,9 @@
-import { useState } from 'preact/hooks';
+import { useContext, useRef, useState } from 'preact/hooks';
 import type { ClusterQuota, QuotaLimit } from '../../api.ts';
 import { Card, Heading, Progress } from '../parts/basics.tsx';
-import { Change, Form, InputField } from '../parts/forms.tsx';
+import { checkThePage, Dialog, Form, InputField, SavedNotice } from '../parts/forms.tsx';
 import { type Column, Pager, Table } from '../parts/table.tsx';
-import { post, useRead } from '../requests.ts';
+import { change, Shared, useRead } from '../requests.ts';
 import type { Query } from '../route.ts';
 import { bytes, count, type Phrase, t } from '../text.ts';
 
@@ -17,9 +17,17 @@ const LIMITS: Array<[QuotaLimit, Phrase]> = [
 ];
 
 export function QuotasPage({ query }: { query: Query }) {
+  const { asUser } = useContext(Shared);
+  // The dialog belongs to no row, so that it can show the result after the quota is deleted.
+  const [edit, setEdit] = useState<{ title: Phrase; quota: ClusterQuota | undefined }>();
   const loaded = useRead('quotas', { page: query.page });
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
+  const opener = (title: Phrase, quota?: ClusterQuota) => (
+    <button type="button" class={quota ? undefined : 'primary'} onClick={() => asUser(() => setEdit({ title, quota }))}>
+      {t(title)}
+    </button>
+  );
   const columns: Column<ClusterQuota>[] = [
     { title: 'Resource', class: 'clipped', cell: (row) => row.resource },
     ...LIMITS.filter(([limit]) => data.rows.some((row) => row[limit] !== undefined)).map(([limit, title]) => ({
@@ -27,9 +35,9 @@ export function QuotasPage({ query }: { query: Query }) {
       class: 'number',
       cell: (row: ClusterQuota) => limitText(row, limit),
     })),
-    { title: 'Brokers', class: 'clipped extra', cell: (row) => row.brokers.join(', ') },
+    { title: 'Brokers', class: 'clipped', cell: (row) => row.brokers.join(', ') },
     { title: 'Limited now', class: 'clipped', cell: (row) => row.limited.join(', ') || '–' },
-    { title: 'Change', cell: (row) => <QuotaChange title="Change" quota={row} /> },
+    { title: 'Action', class: 'number actions', cell: (row) => opener('Change', row) },
   ];
   return (
     <>
@@ -37,13 +45,18 @@ export function QuotasPage({ query }: { query: Query }) {
         title={t('Quotas')}
         note={t('Each limit holds for each broker. The sum over the cluster is in brackets.')}
       >
-        <QuotaChange title="Set a quota" />
+        {opener('Set a quota')}
       </Heading>
       <Progress of={loaded} />
       <Card>
         <Table rows={data.rows} id={(row) => `${row.resource} ${row.brokers[0]}`} columns={columns} />
         <Pager of={data} />
       </Card>
+      {edit && (
+        <Dialog title={t(edit.title)} onClose={() => setEdit(undefined)}>
+          <QuotaForm quota={edit.quota} />
+        </Dialog>
+      )}
     </>
   );
 }
@@ -54,31 +67,41 @@ function limitText(row: ClusterQuota, limit: QuotaLimit): string {
   return row.total[limit] === row[limit] ? text(row[limit]) : `${text(row[limit])} (${text(row.total[limit])})`;
 }
 
-function QuotaChange({ title, quota }: { title: Phrase; quota?: ClusterQuota }) {
-  const [isSaved, setSaved] = useState(false);
+/** Sends only the limits that the user has edited. */
+function QuotaForm({ quota }: { quota: ClusterQuota | undefined }) {
+  const before = useRef<Query>({
+    resource: quota?.resource,
+    ...Object.fromEntries(LIMITS.map(([limit]) => [limit, `${quota?.[limit] ?? ''}`])),
+  });
   const save = async (values: Query) => {
-    await post('setQuota', values);
-    setSaved(true);
+    const shown = values.resource === before.current.resource ? before.current : {};
+    const edited = LIMITS.filter(([limit]) => values[limit] !== (shown[limit] ?? ''));
+    const limits = Object.fromEntries(edited.map(([limit]) => [limit, values[limit] || null]));
+    const saved = await change('setQuota', { resource: values.resource, ...limits });
+    before.current = values;
+    return <SavedNotice saved={saved} />;
   };
   return (
-    <Change title={t(title)}>
-      <Form action={t('Save')} onSubmit={save} onInput={() => setSaved(false)}>
-        <p class="muted">
-          {t('The name * is the default. Enter numbers or "unlimited". Empty all limits to delete the quota.')}
-        </p>
-        <InputField
-          label={t('Resource')}
-          name="resource"
-          placeholder="Topic:orders, Group:*, User:shop"
-          defaultValue={quota?.resource}
-          readOnly={quota !== undefined}
-          required
-        />
-        {LIMITS.map(([limit, label]) => (
-          <InputField key={limit} label={t(label)} name={limit} pattern="\d+|unlimited" defaultValue={quota?.[limit]} />
-        ))}
-        {isSaved && <p role="status">{t('Saved.')}</p>}
-      </Form>
-    </Change>
+    <Form action={t('Save')} onSubmit={save} howToCheck={checkThePage}>
+      <p class="muted">
+        {t('The name * is the default. Enter numbers or "unlimited".')}{' '}
+        {t(
+          quota
+            ? 'Empty a limit to remove it, or all to delete the quota.'
+            : 'A limit that you leave empty stays as it is.',
+        )}
+      </p>
+      <InputField
+        label={t('Resource')}
+        name="resource"
+        placeholder="Topic:orders, Group:*, User:shop"
+        defaultValue={quota?.resource}
+        readOnly={quota !== undefined}
+        required
+      />
+      {LIMITS.map(([limit, label]) => (
+        <InputField key={limit} label={t(label)} name={limit} pattern="\d+|unlimited" defaultValue={quota?.[limit]} />
+      ))}
+    </Form>
   );
 }

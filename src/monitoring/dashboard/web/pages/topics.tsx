@@ -43,7 +43,7 @@ export function TopicTable(props: { rows: TopicRow[]; sortedBy?: string; empty: 
             </>
           ),
         },
-        { title: 'Queues', sort: 'queues', class: 'number extra', cell: (row) => count(row.queues) },
+        { title: 'Queues', sort: 'queues', class: 'number', cell: (row) => count(row.queues) },
         { title: 'Per second', sort: 'rate', class: 'number', cell: (row) => count(row.rate) },
         {
           title: 'Messages',
@@ -116,8 +116,8 @@ function Queues({ detail }: { detail: TopicDetail }) {
             ),
           },
           { title: 'Last message', cell: (row) => dateTime(row.lastAt) },
-          { title: 'First offset', class: 'number extra', cell: (row) => count(row.min) },
-          { title: 'End offset', class: 'number extra', cell: (row) => count(row.max) },
+          { title: 'First offset', class: 'number', cell: (row) => count(row.min) },
+          { title: 'End offset', class: 'number', cell: (row) => count(row.max) },
           { title: 'Messages', class: 'number', cell: (row) => <Amount value={row.max - row.min} among={sizes} /> },
         ]}
       />

@@ -1,18 +1,20 @@
 import { useContext, useState } from 'preact/hooks';
-import type { WaitingList, WaitingMessage } from '../../api.ts';
+import type { TimedList, WaitingList, WaitingMessage } from '../../api.ts';
 import { Card, Heading, Name, Progress, Statistic } from '../parts/basics.tsx';
-import { Dialog, Form } from '../parts/forms.tsx';
-import { type Column, Table } from '../parts/table.tsx';
-import { post, Shared, useRead } from '../requests.ts';
-import { count, dateTime, duration, type Phrase, t, visible } from '../text.ts';
+import { Dialog } from '../parts/forms.tsx';
+import { CancelForm } from '../parts/message-actions.tsx';
+import { type Column, CursorPager, Table } from '../parts/table.tsx';
+import { Shared, useRead } from '../requests.ts';
+import type { Query } from '../route.ts';
+import { count, dateTime, duration, type Phrase, t } from '../text.ts';
 import { BODY_COLUMN, messageLink } from './messages.tsx';
 
 type Columns = Column<WaitingMessage>[];
 
-export function WaitingPage() {
+export function WaitingPage({ query: { after } }: { query: Query }) {
   const { asUser } = useContext(Shared);
   const [chosen, setChosen] = useState<WaitingMessage>();
-  const loaded = useRead('waiting', { withoutRetries: 'true' });
+  const loaded = useRead('waiting', { withoutRetries: 'true', after });
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
   const topic: Columns[0] = { title: 'Topic', class: 'clipped', cell: (row) => <Name of="topic" name={row.target} /> };
@@ -21,16 +23,16 @@ export function WaitingPage() {
       title: 'Due',
       cell: ({ time }) => t(time < data.now ? '{0} ago' : 'in {0}', duration(Math.abs(time - data.now))),
     },
-    { title: 'Time', class: 'extra', cell: (row) => dateTime(row.time) },
+    { title: 'Time', cell: (row) => dateTime(row.time) },
   ];
   const half: Columns = [
     { title: 'Sent', cell: (row) => t('{0} ago', duration(data.now - row.time)) },
-    { title: 'Producer group', class: 'clipped extra', cell: (row) => row.producerGroup },
-    { title: 'Checks', class: 'number extra', cell: (row) => row.checks },
+    { title: 'Producer group', class: 'clipped', cell: (row) => row.producerGroup },
+    { title: 'Checks', class: 'number', cell: (row) => row.checks },
   ];
   const cancel: Columns[0] = {
     title: 'Action',
-    class: 'number',
+    class: 'number actions',
     cell: (row) =>
       !row.target.startsWith('%RETRY%') && (
         <button type="button" onClick={() => asUser(() => setChosen(row))}>
@@ -45,7 +47,7 @@ export function WaitingPage() {
       delayed,
       'The next ones of each level. The retries of groups that pull are among them.',
     ],
-    ['Timed', data.timed, delayed, 'Those that still wait among the 200 sent last.'],
+    ['Timed', data.timed, delayed, 'By the time at which they are due.'],
     ['Half messages', data.half, half, 'The oldest open transactions. End one with: gantry transactions commit ID'],
     ['Given up', data.parked, half, 'Checked too often. Ask again with: gantry transactions recheck ID'],
   ];
@@ -77,23 +79,35 @@ export function WaitingPage() {
       )}
       {lists.map(
         ([title, list, columns, note]) =>
-          list.count > 0 && (
+          list.count + list.rows.length > 0 && (
             <Card key={title} title={t(title)} note={t(note)}>
               <Table
                 rows={list.rows}
                 id={messageLink}
                 columns={[...columns, topic, BODY_COLUMN, ...(columns === delayed ? [cancel] : [])]}
               />
+              {list === data.timed && <TimedPager list={list} after={after} />}
             </Card>
           ),
       )}
       {chosen && (
         <Dialog title={t('Cancel delivery')} onClose={() => setChosen(undefined)}>
-          <Form action={t('Apply')} onSubmit={() => post('cancel', chosen.place).then(() => setChosen(undefined))}>
-            <p>{t('Message {0} will not be delivered. This cannot be undone.', visible(chosen.id))}</p>
-          </Form>
+          <CancelForm place={chosen.place} />
         </Dialog>
       )}
+    </>
+  );
+}
+
+function TimedPager({ list, after }: { list: TimedList; after: string | undefined }) {
+  return (
+    <>
+      {!list.isWhole && (
+        <p class="notice warn">
+          {t('This list may lack some messages. The page Messages finds each by its key or id.')}
+        </p>
+      )}
+      <CursorPager after={after} next={list.next} />
     </>
   );
 }

@@ -36,6 +36,11 @@ const LOOKS: Record<MessageFate['state'] | GroupFate['state'], Look> = {
   passed: ['consumed', 'good', 'no failure was reported'],
 };
 
+export function StateBadge({ state }: { state: MessageFate['state'] }) {
+  const [label, tone = ''] = LOOKS[state];
+  return <span class={`badge ${tone}`}>{t(label)}</span>;
+}
+
 /** Draws what has happened to a message as a time line, which ends in its present state and that of each group. */
 export function Fate({ trace: { messages, notes } }: { trace: MessageTrace }) {
   const [fate] = messages;

@@ -1,8 +1,9 @@
-import type { ComponentProps } from 'preact';
+import type { ComponentChildren, ComponentProps } from 'preact';
 import { useContext, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { Shared, useRead } from '../requests.ts';
+import type { Saved } from '../../api.ts';
+import { LOG_IN, NO_ANSWER, Shared, UNKNOWN, useRead } from '../requests.ts';
 import type { Query } from '../route.ts';
-import { type Phrase, t } from '../text.ts';
+import { type Phrase, t, visible } from '../text.ts';
 import { type Children, Failure } from './basics.tsx';
 
 export function Dialog({ title, onClose, children }: { title: string; onClose(): void } & Children) {
@@ -23,15 +24,24 @@ export function Dialog({ title, onClose, children }: { title: string; onClose():
   );
 }
 
+interface ChangeProps extends Children {
+  title: string;
+  isPrimary?: boolean;
+  /** If it turns false, the button goes, but an open dialog stays. */
+  isOffered?: boolean;
+}
+
 /** A button that opens a dialog for a change, after a login if one is needed. */
-export function Change({ title, isPrimary = true, children }: { title: string; isPrimary?: boolean } & Children) {
+export function Change({ title, isPrimary = true, isOffered = true, children }: ChangeProps) {
   const { asUser } = useContext(Shared);
   const [open, setOpen] = useState(false);
   return (
     <>
-      <button type="button" class={isPrimary ? 'primary' : undefined} onClick={() => asUser(() => setOpen(true))}>
-        {title}
-      </button>
+      {isOffered && (
+        <button type="button" class={isPrimary ? 'primary' : undefined} onClick={() => asUser(() => setOpen(true))}>
+          {title}
+        </button>
+      )}
       {open && (
         <Dialog title={title} onClose={() => setOpen(false)}>
           {children}
@@ -44,30 +54,48 @@ export function Change({ title, isPrimary = true, children }: { title: string; i
 interface FormProps extends Children {
   /** The label of the button. */
   action: string;
-  isDestructive?: boolean;
-  isDisabled?: boolean;
-  onSubmit(values: Query): unknown;
+  isDestructive?: boolean | undefined;
+  isDisabled?: boolean | undefined;
+  isHidden?: boolean;
+  /** What it returns is shown until the form is edited or submitted again. */
+  onSubmit(values: Query): Promise<ComponentChildren | void> | void;
   onInput?(): void;
+  /** A form that changes something says here how to find out whether it has, in case no answer comes. */
+  howToCheck?(values: Query): ComponentChildren;
 }
 
-/** Submits one request at a time, and shows why it failed. */
-export function Form({ action, isDestructive, isDisabled, onSubmit, onInput, children }: FormProps) {
-  const [state, setState] = useState<{ busy?: boolean; error?: string }>({});
+/** Submits one request at a time, and shows how it has ended. */
+export function Form(props: FormProps) {
+  const { action, children, howToCheck, isDestructive, isDisabled, isHidden, onInput, onSubmit } = props;
+  const { logIn } = useContext(Shared);
+  const [state, setState] = useState<{ busy?: boolean; outcome?: ComponentChildren; failure?: ComponentChildren }>({});
   const submit = async (event: Event) => {
     event.preventDefault();
     if (state.busy) return;
+    const values = Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Query;
     setState({ busy: true });
     try {
-      await onSubmit(Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Query);
-      setState({});
+      setState({ outcome: (await onSubmit(values)) ?? undefined });
     } catch (error) {
-      setState({ error: (error as Error).message });
+      const { cause, message } = error as Error;
+      if (message === LOG_IN) {
+        logIn();
+        setState({ failure: <Failure error={t('Nothing was done, because your login had ended. Try again.')} /> });
+      } else if (cause === UNKNOWN && howToCheck) {
+        setState({ failure: <Unknown reason={message}>{howToCheck(values)}</Unknown> });
+      } else setState({ failure: <Failure error={message} /> });
     }
   };
+  const edited = () => {
+    if (state.outcome) setState({});
+    onInput?.();
+  };
   return (
-    <form onSubmit={submit} onInput={onInput}>
+    <form hidden={isHidden} onSubmit={submit} onInput={edited}>
       {children}
-      <Failure error={state.error} />
+      {state.busy && howToCheck && <p role="status">{t('Working…')}</p>}
+      {state.outcome}
+      {state.failure}
       <button
         type="submit"
         class={isDestructive ? 'primary danger' : 'primary'}
@@ -77,6 +105,25 @@ export function Form({ action, isDestructive, isDisabled, onSubmit, onInput, chi
         {action}
       </button>
     </form>
+  );
+}
+
+function Unknown({ reason, children }: { reason: string } & Children) {
+  return (
+    <p class="notice warn" role="alert">
+      <b>{t('Unknown: no answer has come, so this may or may not have been done.')}</b> {children}{' '}
+      {reason !== NO_ANSWER && <span class="muted">{visible(reason)}</span>}
+    </p>
+  );
+}
+
+export const checkThePage = (): string => t('Close this, and check the page before you repeat it.');
+
+export function SavedNotice({ saved: { isChanged, risks } }: { saved: Saved }) {
+  return (
+    <p class={`notice ${isChanged && risks.length === 0 ? 'good' : 'warn'}`} role="status">
+      {visible([t(isChanged ? 'Saved.' : 'Nothing was changed.'), ...risks].join(' '))}
+    </p>
   );
 }
 

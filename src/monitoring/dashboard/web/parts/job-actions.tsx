@@ -1,13 +1,14 @@
 // Retries, drops or dead-letters the selected jobs, after a preview of what would change and what would stay.
 
-import { useEffect, useRef, useState } from 'preact/hooks';
-import type { GroupDetail, JobAction, JobChange, ListedJob, Place } from '../../api.ts';
-import { post } from '../requests.ts';
+import type { ComponentChildren } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import type { GroupDetail, JobAction, JobChange, ListedJob, Place, Previewed } from '../../api.ts';
+import { change, post } from '../requests.ts';
 import type { Query } from '../route.ts';
 import { count, fromServer, type Phrase, t, visible } from '../text.ts';
-import { Progress } from './basics.tsx';
-import { Dialog, Form } from './forms.tsx';
-import { MoveForm } from './move-form.tsx';
+import { Confirm, Done } from './confirm.tsx';
+import { Dialog } from './forms.tsx';
+import { MoveForm } from './message-actions.tsx';
 
 /** Each field of a selection, in words. */
 const CONDITIONS: Record<string, Phrase> = {
@@ -18,10 +19,13 @@ const CONDITIONS: Record<string, Phrase> = {
   msgId: 'the id is “{0}”',
   error: 'the last error matches “{0}”',
   kind: 'the last error is “{0}”',
+  filter: 'the row shows “{0}”',
 };
 
 /** In `confirm` and `done`, {0} is the number of jobs with its noun. */
-const ACTIONS: Record<JobAction, Record<'title' | 'confirm' | 'effect' | 'done', Phrase>> = {
+type Words = Record<'title' | 'confirm' | 'effect' | 'done', Phrase>;
+
+const ACTIONS: Record<JobAction, Words> = {
   retry: {
     title: 'Retry now',
     confirm: 'Retry {0} now',
@@ -42,6 +46,16 @@ const ACTIONS: Record<JobAction, Record<'title' | 'confirm' | 'effect' | 'done',
   },
 };
 
+const LETTER_ACTIONS: Partial<Record<JobAction, Words>> = {
+  retry: {
+    title: 'Replay',
+    confirm: 'Replay {0}',
+    effect: 'The copy keeps id, tag, keys and properties. The dead letter stays where it is.',
+    done: 'Replayed {0}.',
+  },
+  drop: { ...ACTIONS.drop, effect: 'No replay will send a dropped letter. It stays readable until it expires.' },
+};
+
 export interface JobRequest {
   action: JobAction;
   selection: Query;
@@ -50,6 +64,8 @@ export interface JobRequest {
 }
 
 const jobCount = (jobs: number): string => t(jobs === 1 ? '{0} job' : '{0} jobs', count(jobs));
+const letterCount = (letters: number): string =>
+  t(letters === 1 ? '{0} dead letter' : '{0} dead letters', count(letters));
 
 export function ActionButtons({ onAction }: { onAction(action: JobAction): void }) {
   const looks = { retry: 'primary', 'dead-letter': undefined, drop: 'danger' };
@@ -68,7 +84,8 @@ interface DialogProps {
 
 export function ActionDialog({ detail: { group, order = 'none' }, request, onClose }: DialogProps) {
   const hasChanged = useRef(false);
-  const { action, job } = request;
+  const { action, job, selection } = request;
+  const shown = job ? { key: job.key, msgId: job.msgId } : selection;
   // The actions on jobs leave a running job alone. But a hanging job of an ordered group blocks later messages, and
   // "gantry dead-letters move" can remove it.
   const blocking = action === 'dead-letter' && order !== 'none' && job?.state === 'running' && job.place;
@@ -79,7 +96,7 @@ export function ActionDialog({ detail: { group, order = 'none' }, request, onClo
     <Dialog title={t(ACTIONS[action].title)} onClose={() => onClose(hasChanged.current || Boolean(blocking))}>
       {blocking ? (
         <>
-          <Summary total={1} {...request} />
+          <Summary count={jobCount(1)} selection={shown} />
           <p class="notice warn">
             {t(
               'A Worker starts the next message only when its handler has ended. If the handler ignores its abort signal, restart that Worker afterwards.',
@@ -93,89 +110,89 @@ export function ActionDialog({ detail: { group, order = 'none' }, request, onClo
           />
         </>
       ) : (
-        <ActionForm group={group.name} onApply={onApply} {...request} />
+        <ActionForm of="jobs" request={{ ...selection, group: group.name, action }} onApply={onApply}>
+          {(jobs) => <Summary count={jobs} selection={shown} />}
+        </ActionForm>
       )}
     </Dialog>
   );
 }
 
-function ActionForm({ group, onApply, ...asked }: JobRequest & { group: string; onApply(): void }) {
-  const { action, selection } = asked;
+interface ActionProps {
+  of: 'jobs' | 'letters';
+  request: { action: JobAction; [field: string]: unknown };
+  onApply?(): void;
+  /** Says what is selected. It gets the number of jobs with its noun. */
+  children(count: string): ComponentChildren;
+}
+
+export function ActionForm({ of, request: asked, onApply, children }: ActionProps) {
   const [withHeld, setWithHeld] = useState(false);
-  const [preview, setPreview] = useState<{ data?: JobChange; error?: string }>({});
   const [changed, setChanged] = useState<number>();
-  const [done, setDone] = useState<JobChange>();
-  const request = { ...selection, group, action };
-  useEffect(() => {
-    post('changeJobs', request).then(
-      (data) => setPreview({ data }),
-      ({ message: error }) => setPreview({ error }),
-    );
-  }, []);
-  if (done) {
+  const { action } = asked;
+  const request = { ...asked, withHeld };
+  const [words, countOf] = of === 'jobs' ? [ACTIONS[action], jobCount] : [LETTER_ACTIONS[action]!, letterCount];
+  const apply = async ({ expected }: JobChange & Previewed) => {
+    onApply?.();
+    setChanged(0);
+    const done = await change('changeJobs', { ...request, expected, apply: true }, (progress) =>
+      setChanged((before) => progress.changed ?? before),
+    ).finally(() => setChanged(undefined));
     return (
       <>
-        <p class={`notice ${done.changed > 0 ? 'good' : 'warn'}`} role="status">
-          {t(ACTIONS[action].done, jobCount(done.changed))}
-        </p>
+        <Done isWhole={done.changed > 0}>{t(words.done, countOf(done.changed))}</Done>
         <Staying change={done} withHeld={withHeld} />
       </>
     );
-  }
-  const { data } = preview;
-  if (data === undefined) return <Progress of={preview} />;
-  const total = data.changed + (withHeld ? data.held : 0);
-  const apply = async () => {
-    onApply();
-    setChanged(0);
-    const applied = post('changeJobs', { ...request, withHeld, apply: true }, (progress) =>
-      setChanged((before) => progress.changed ?? before),
-    );
-    setDone(await applied.finally(() => setChanged(undefined)));
   };
   return (
-    <Form
-      action={t(ACTIONS[action].confirm, jobCount(total))}
+    <Confirm
+      subject={request}
+      load={() => post('changeJobs', request)}
+      action={(preview) => t(words.confirm, countOf(preview.changed))}
       isDestructive={action === 'drop'}
-      isDisabled={total === 0}
-      onSubmit={apply}
+      isPossible={(preview) => preview.changed > 0}
+      apply={apply}
     >
-      <Summary total={total} {...asked} />
-      <Errors change={data} />
-      <Staying change={data} withHeld={withHeld} />
-      {data.held > 0 && (
-        <label>
-          <input
-            type="checkbox"
-            checked={withHeld}
-            disabled={changed !== undefined}
-            onChange={(event) => setWithHeld(event.currentTarget.checked)}
-          />{' '}
-          {t('Also change the jobs that a simple consumer holds. One that it still works on may run twice.')}
-        </label>
+      {(preview) => (
+        <>
+          {children(countOf(preview.changed))}
+          {!('msgId' in asked && of === 'letters') && <Errors change={preview} />}
+          <Staying change={preview} withHeld={withHeld} />
+          {preview.held > 0 && (
+            <label>
+              <input
+                type="checkbox"
+                checked={withHeld}
+                disabled={changed !== undefined}
+                onChange={(event) => setWithHeld(event.currentTarget.checked)}
+              />{' '}
+              {t('Also change the jobs that a simple consumer holds. One that it still works on may run twice.')}
+            </label>
+          )}
+          <p class={`notice ${action === 'drop' ? 'bad' : ''}`} role="status">
+            {changed === undefined
+              ? t(words.effect)
+              : t('Changed so far: {0} of {1}. It goes on if you close this.', count(changed), count(preview.changed))}
+          </p>
+        </>
       )}
-      <p class={`notice ${action === 'drop' ? 'bad' : ''}`} role="status">
-        {changed === undefined
-          ? `${t(ACTIONS[action].effect)} ${asked.job ? '' : t('Matching jobs that fail meanwhile are changed too.')}`
-          : t('Changed so far: {0} of {1}. It goes on if you close this.', count(changed), count(total))}
-      </p>
-    </Form>
+    </Confirm>
   );
 }
 
 /** Says how many jobs an action would change, and how they are selected. */
-function Summary({ job, selection, total }: JobRequest & { total: number }) {
-  const shown: Query = job ? { key: job.key, msgId: job.msgId } : selection;
+export function Summary({ count: jobs, selection }: { count: string; selection: Query | undefined }) {
   const conditions = Object.entries(CONDITIONS).flatMap(([name, phrase]) => {
-    const value = shown[name];
+    const value = selection?.[name];
     return value ? t(phrase, name === 'state' ? fromServer(value) : visible(value)) : [];
   });
   return (
     <p class="selection" role="status">
-      <strong>{jobCount(total)}</strong>{' '}
+      <strong>{jobs}</strong>{' '}
       {conditions.length > 0
         ? t('where {0}.', conditions.join(t(' and ')))
-        : t('from the whole group, because no filter is set.')}
+        : selection && t('from the whole group, because no filter is set.')}
     </p>
   );
 }
@@ -198,7 +215,8 @@ function Errors({ change: { errors } }: { change: JobChange }) {
 }
 
 function Staying({ change, withHeld }: { change: JobChange; withHeld: boolean }) {
-  const { held, left, notes, ready, repeated, unmatched } = change;
+  const { dead, held, left, notes, ready, repeated, unmatched } = change;
+  const staying = dead === undefined ? 'Jobs that stay because {1}: {0}.' : 'Dead letters that stay because {1}: {0}.';
   const running = change.running - held;
   return (
     <>
@@ -208,7 +226,7 @@ function Staying({ change, withHeld }: { change: JobChange; withHeld: boolean })
       )}
       {left.map(({ count: jobs, msgIds, reason }) => (
         <p key={reason} class="notice warn">
-          {t('Jobs that stay because {1}: {0}.', count(jobs), fromServer(reason))}{' '}
+          {t(staying, count(jobs), fromServer(reason))}{' '}
           <code>{visible([...msgIds, ...(msgIds.length > 0 && jobs > msgIds.length ? ['…'] : [])].join(', '))}</code>
         </p>
       ))}
@@ -221,7 +239,10 @@ function Staying({ change, withHeld }: { change: JobChange; withHeld: boolean })
           )}
         </p>
       )}
-      {unmatched && (
+      {unmatched && dead !== undefined && (
+        <p class="notice warn">{t('It has been replayed or dropped, or has expired.')}</p>
+      )}
+      {unmatched && dead === undefined && (
         <p class="notice warn">
           {t(
             'No selected job has this id or key: {0}. The page Messages shows where a message is.',

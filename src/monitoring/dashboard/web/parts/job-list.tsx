@@ -1,12 +1,13 @@
 // Lists one page of jobs. A row opens in place, and then shows the job's body, its whole error and its actions.
 
-import { useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { GroupDetail, ListedJob, ListedJobs, Place } from '../../api.ts';
 import { get, usePolling } from '../requests.ts';
-import { link, refine, withQuery } from '../route.ts';
+import { link, withQuery } from '../route.ts';
 import { count, dateTime, indented, type Phrase, t, visible } from '../text.ts';
 import { Facts, Failure, Progress } from './basics.tsx';
 import { ActionButtons, type JobRequest } from './job-actions.tsx';
+import { CursorPager } from './table.tsx';
 
 interface ListContext {
   detail: GroupDetail;
@@ -42,7 +43,7 @@ export function JobList({ list, after, ...context }: ListContext & { list: Liste
           {t('Retries that are due and go to the next consumer are not included: {0}.', count(list.ready))}
         </p>
       )}
-      <JobPager after={after} next={list.next} />
+      <CursorPager after={after} next={list.next} />
     </>
   );
 }
@@ -117,26 +118,6 @@ function OpenJob({ detail, job, onRequest }: ListContext & { job: ListedJob }) {
           </a>
         </div>
       )}
-    </div>
-  );
-}
-
-/** The brokers can only go forward, so this remembers the way back. After a reload, that leads to the first page. */
-function JobPager({ after, next }: Record<'after' | 'next', string | undefined>) {
-  const before = useRef(new Map<string | undefined, string | undefined>()).current;
-  if (after === undefined && next === undefined) return null;
-  const forward = () => {
-    before.set(next, after);
-    refine({ after: next });
-  };
-  return (
-    <div class="row end">
-      <button type="button" disabled={after === undefined} onClick={() => refine({ after: before.get(after) })}>
-        {t('Previous')}
-      </button>
-      <button type="button" disabled={next === undefined || next === after} onClick={forward}>
-        {t('Next')}
-      </button>
     </div>
   );
 }

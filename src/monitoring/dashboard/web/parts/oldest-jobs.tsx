@@ -27,7 +27,7 @@ export function OldestJobs({ detail }: { detail: GroupDetail }) {
         empty="No job is running."
         columns={[
           { title: 'Key', class: 'name', cell: (row) => <a href={row.href}>{row.key || row.msgId || '–'}</a> },
-          { title: 'Topic', class: 'extra', cell: (row) => <Name of="topic" name={row.sentTo} /> },
+          { title: 'Topic', cell: (row) => <Name of="topic" name={row.sentTo} /> },
           { title: 'Attempt', class: 'number', cell: ({ attempt }) => (attempt === undefined ? '–' : count(attempt)) },
           {
             title: 'State',

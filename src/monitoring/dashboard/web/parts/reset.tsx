@@ -1,10 +1,11 @@
 // Moves a group's offsets in two steps: a preview, and then exactly what the preview showed.
 
-import { useContext, useRef, useState } from 'preact/hooks';
+import { useContext, useState } from 'preact/hooks';
 import type { GroupQueue, Reset } from '../../api.ts';
-import { post, Shared } from '../requests.ts';
+import { change, post, Shared } from '../requests.ts';
 import type { Query } from '../route.ts';
 import { count, localTime, t, timeLabel, visible } from '../text.ts';
+import { Confirm, Done } from './confirm.tsx';
 import { BrokerField, Field, Form, InputField, QueueField } from './forms.tsx';
 import { Table } from './table.tsx';
 
@@ -12,42 +13,16 @@ import { Table } from './table.tsx';
 export function ResetForm({ group, topics, skip }: { group: string; topics: string[]; skip?: GroupQueue }) {
   const [to, setTo] = useState(skip ? 'offset' : 'time');
   const [anHourAgo] = useState(localTime(Date.now() - 3_600_000));
-  const [preview, setPreview] = useState<{ spec: object; reset: Reset }>();
-  const [done, setDone] = useState<Reset>();
-  const [isApplying, setApplying] = useState(false);
+  const [asked, setAsked] = useState<{ spec: object; turn: number }>();
+  const [isDone, setDone] = useState(false);
   const { brokers, home } = useContext(Shared);
-  const edits = useRef(0);
-  const edited = () => {
-    edits.current++;
-    setPreview(undefined);
-  };
-  const submit = async (values: Query) => {
+  const submit = (values: Query) => {
     const time = to === 'time' ? Date.parse(values.time!) : to === 'start' ? 0 : undefined;
-    const spec = { ...values, group, time };
-    const editsBefore = edits.current;
-    const reset = await post('reset', spec);
-    if (edits.current === editsBefore) setPreview({ spec, reset });
+    setAsked({ spec: { ...values, group, time }, turn: (asked?.turn ?? 0) + 1 });
   };
-  const apply = async ({ dropRetries }: Query) => {
-    setApplying(true);
-    const applied = post('reset', { ...preview!.spec, time: preview!.reset.time, dropRetries, apply: true });
-    setDone(await applied.finally(() => setApplying(false)));
-  };
-  if (done) {
-    return (
-      <>
-        <p class="notice good" role="status">
-          {t('The offsets are reset.')}
-        </p>
-        <Moves reset={done} />
-        <Broadcasts reset={done} />
-        <Retries reset={done} />
-      </>
-    );
-  }
   return (
     <>
-      <Form action={t('Preview')} onSubmit={submit} onInput={edited}>
+      <Form action={t('Preview')} isHidden={isDone} onSubmit={submit} onInput={() => setAsked(undefined)}>
         <div class="row">
           <Field label={t('Topic')}>
             <select name="topic">
@@ -90,13 +65,28 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
           )}
         </div>
       </Form>
-      {preview && (
-        <Form action={t('Apply')} onSubmit={apply}>
-          <Preview reset={preview.reset} />
-          {isApplying && <p role="status">{t('Working…')}</p>}
-        </Form>
-      )}
+      {asked && <ConfirmReset key={asked.turn} spec={asked.spec} onDone={() => setDone(true)} />}
     </>
+  );
+}
+
+function ConfirmReset({ spec, onDone }: { spec: object; onDone(): void }) {
+  const apply = async ({ expected, time }: Reset, { dropRetries }: Query) => {
+    const done = await change('reset', { ...spec, time, expected, dropRetries, apply: true });
+    onDone();
+    return (
+      <>
+        <Done>{t('The offsets are reset.')}</Done>
+        <Moves reset={done} />
+        <Broadcasts reset={done} />
+        <Retries reset={done} />
+      </>
+    );
+  };
+  return (
+    <Confirm subject={spec} load={() => post('reset', spec)} action={() => t('Apply')} apply={apply}>
+      {(reset) => <Preview reset={reset} />}
+    </Confirm>
   );
 }
 
@@ -117,7 +107,10 @@ function Preview({ reset }: { reset: Reset }) {
             checked={drops}
             onChange={(event) => setDrops(event.currentTarget.checked)}
           />{' '}
-          {t('Also drop the retries: {0}. This cannot be undone.', count(retries))}
+          {t(
+            'Also drop the retries: {0}, and those of jobs that fail until the reset. This cannot be undone.',
+            count(retries),
+          )}
         </label>
       )}
       {!(mayDrop && drops) && <Retries reset={reset} />}

@@ -1,6 +1,5 @@
-import { useState } from 'preact/hooks';
-import type { MessageDetail, Sent } from '../../api.ts';
-import { post } from '../requests.ts';
+import type { Sent } from '../../api.ts';
+import { change } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { t, visible } from '../text.ts';
 import { BrokerField, Change, Field, Form, InputField, TopicField } from './forms.tsx';
@@ -14,13 +13,9 @@ export function SendButton({ topic }: { topic?: string | undefined }) {
 }
 
 function SendForm({ topic }: { topic: string | undefined }) {
-  const [sent, setSent] = useState<Sent>();
-  const send = async (values: Query) => {
-    setSent(undefined);
-    setSent(await post('send', values));
-  };
+  const send = async (values: Query) => <Receipt sent={await change('send', values)} />;
   return (
-    <Form action={t('Send')} onSubmit={send}>
+    <Form action={t('Send')} onSubmit={send} howToCheck={whereToLook}>
       <TopicField topic={topic} />
       <Field label={t('Body')}>
         <textarea name="body" rows={4} required autofocus={topic !== undefined} />
@@ -37,40 +32,44 @@ function SendForm({ topic }: { topic: string | undefined }) {
       <Field label={t('Properties')}>
         <textarea name="properties" rows={2} placeholder={t('name=value, one on each line')} />
       </Field>
-      {sent && <Receipt sent={sent} />}
     </Form>
   );
 }
 
-export function ResendForm({ message }: { message: Pick<MessageDetail, 'deadLetter' | 'place'> }) {
-  const [sent, setSent] = useState<Sent>();
-  const { group, topic } = message.deadLetter!;
-  if (sent) return <Receipt sent={sent} />;
+/** The link opens another tab, so that the draft stays. */
+function whereToLook({ delay, keys = '', topic }: Query) {
+  const [key] = keys.trim().split(' ');
+  const ofTopic = Number(delay) > 0 ? link('waiting') : link('messages', { topic });
   return (
-    <Form action={t('Send')} onSubmit={async ({ to }) => setSent(await post('resend', { ...message.place, to }))}>
-      <ReplayChoice group={group} toTopic={topic && t('To the topic {0}, for all of its groups', visible(topic))} />
-    </Form>
+    <a href={key ? link('messages', { topic, by: 'key', key }) : ofTopic} target="_blank" rel="noopener">
+      {t('Look for the message before you send it again.')}
+    </a>
   );
 }
 
-/** `toTopic` is the label of the second choice, if there is one. */
-export function ReplayChoice({ group, toTopic }: { group: string; toTopic: string | undefined }) {
+interface ChoiceProps {
+  group: string;
+  /** The label of the second choice, if there is one. */
+  toTopic: string | undefined;
+  onChoice?(to: string): void;
+}
+
+export function ReplayChoice({ group, toTopic, onChoice }: ChoiceProps) {
+  const choice = (to: string, label: string) => (
+    <label>
+      <input type="radio" name="to" value={to} defaultChecked={to === 'group'} onChange={() => onChoice?.(to)} />{' '}
+      {label}
+    </label>
+  );
   return (
     <>
-      <label>
-        <input type="radio" name="to" value="group" defaultChecked /> {t('Only to the group {0}', visible(group))}
-      </label>
-      {toTopic && (
-        <label>
-          <input type="radio" name="to" value="topic" /> {toTopic}
-        </label>
-      )}
-      <p class="muted">{t('The copy keeps id, tag, keys and properties. The dead letter stays where it is.')}</p>
+      {choice('group', t('Only to the group {0}', visible(group)))}
+      {toTopic && choice('topic', toTopic)}
     </>
   );
 }
 
-function Receipt({ sent }: { sent: Sent }) {
+export function Receipt({ sent }: { sent: Sent }) {
   return (
     <p class="notice good" role="status">
       {t('Stored as')}{' '}

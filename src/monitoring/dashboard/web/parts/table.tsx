@@ -1,12 +1,19 @@
 import type { ComponentChildren } from 'preact';
+import { useRef } from 'preact/hooks';
 import type { Listing } from '../../api.ts';
 import { type Query, refine } from '../route.ts';
 import { count, type Phrase, t, visible } from '../text.ts';
 
+/** On a narrow screen, each row of a table with more columns than this becomes a card. */
+const MAX_NARROW_COLUMNS = 3;
+
 export interface Column<Row> {
   title: Phrase;
   cell(row: Row): ComponentChildren;
-  /** `number` aligns right, `wide` takes the free room, `extra` is left out on a phone. */
+  /**
+   * `number` aligns right, and `actions` holds buttons. `clipped` and `wide` cut a long text, and `whole` and `sentence` wrap
+   * it. The second of each pair takes the free room.
+   */
   class?: string;
   /** The field by which the server can sort. */
   sort?: string;
@@ -24,10 +31,10 @@ interface TableProps<Row> {
 export function Table<Row>({ columns, rows, id, empty = 'Nothing here.', sortedBy }: TableProps<Row>) {
   if (rows.length === 0) return <p class="empty">{t(empty)}</p>;
   const direction = sortedBy === 'name' ? 'ascending' : 'descending';
-  const shown = (cell: ComponentChildren) => (typeof cell === 'string' ? visible(cell) : cell);
+  const shown = (cell: ComponentChildren) => (typeof cell === 'string' ? visible(cell) || null : cell);
   return (
     <div class="scroll">
-      <table>
+      <table class={columns.length > MAX_NARROW_COLUMNS ? 'cards' : undefined}>
         <thead>
           <tr>
             {columns.map(({ title, sort, class: kind }) => (
@@ -47,7 +54,7 @@ export function Table<Row>({ columns, rows, id, empty = 'Nothing here.', sortedB
           {rows.map((row) => (
             <tr key={id(row)}>
               {columns.map((column) => (
-                <td key={column.title} class={column.class}>
+                <td key={column.title} class={column.class} data-label={t(column.title)}>
                   {shown(column.cell(row))}
                 </td>
               ))}
@@ -68,6 +75,26 @@ export function Pager({ of: { page, pages, total } }: { of: Listing<unknown> }) 
         {t('Previous')}
       </button>
       <button type="button" disabled={page === pages} onClick={() => refine({ page: page + 1 })}>
+        {t('Next')}
+      </button>
+    </div>
+  );
+}
+
+/** The brokers can only go forward, so this remembers the way back. After a reload, that leads to the first page. */
+export function CursorPager({ after, next }: Record<'after' | 'next', string | undefined>) {
+  const before = useRef(new Map<string | undefined, string | undefined>()).current;
+  if (after === undefined && next === undefined) return null;
+  const forward = () => {
+    before.set(next, after);
+    refine({ after: next });
+  };
+  return (
+    <div class="row end">
+      <button type="button" disabled={after === undefined} onClick={() => refine({ after: before.get(after) })}>
+        {t('Previous')}
+      </button>
+      <button type="button" disabled={next === undefined || next === after} onClick={forward}>
         {t('Next')}
       </button>
     </div>
