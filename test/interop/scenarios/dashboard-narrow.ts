@@ -45,14 +45,18 @@ async function plant(visit: Visit): Promise<{ api: ApiClient; timed: string }> {
   return { api, timed: `message?topic=${place.topic}&queue=0&offset=${place.offset}` };
 }
 
-async function look(page: Page, name: string): Promise<void> {
+/** Returns what can't be read. */
+async function look(page: Page, name: string): Promise<string[]> {
   await until(`${name} is loaded`, async () => (await page.getByText(/^(Loading|加载中)/).count()) === 0);
+  const faults: string[] = [];
   for (const width of WIDTHS) {
     await page.setViewportSize({ width, height: 800 });
-    await until(`the plots of ${name} fit`, () => page.evaluate('document.documentElement.scrollWidth <= innerWidth'));
-    await checkLayout(page, `narrow-${width}-${name}`);
-    assert.deepEqual(await page.evaluate(UNREADABLE), [], `${name} at ${width} px`);
+    // A plot follows the size of its box a frame later.
+    await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
+    await checkLayout(page, `narrow-${width}-${name}`).catch((error) => faults.push(error.message.split('\n')[0]));
+    faults.push(...(await page.evaluate<string[]>(UNREADABLE)).map((html) => `${name} at ${width} px: ${html}`));
   }
+  return faults;
 }
 
 async function everyScreen(visit: Visit): Promise<void> {
@@ -82,13 +86,14 @@ async function everyScreen(visit: Visit): Promise<void> {
     quotas: ['quotas', 'td button'],
     events: ['events'],
   };
+  const faults: string[] = [];
   for (const locale of ['en-US', 'zh-CN']) {
     const page = await openAsUser(visit, api, 'cluster', { locale });
     for (const [name, [route, ...dialogs]] of Object.entries(screens)) {
       await page.goto(`${api.url}/#/${route}`);
       await page.reload();
       await page.locator('h1').waitFor();
-      await look(page, `${locale}-${name}`);
+      faults.push(...(await look(page, `${locale}-${name}`)));
       for (const [at, opener] of dialogs.entries()) {
         await page.locator(opener).click();
         await page.locator('dialog form').waitFor();
@@ -96,12 +101,13 @@ async function everyScreen(visit: Visit): Promise<void> {
           await page.locator('dialog [type=submit]').click();
           await page.locator('dialog table').waitFor();
         }
-        await look(page, `${locale}-${name}-dialog-${at}`);
+        faults.push(...(await look(page, `${locale}-${name}-dialog-${at}`)));
         await page.locator('dialog .close').click();
       }
     }
     await page.close();
   }
+  assert.deepEqual(faults, []);
 }
 
 export const narrowScenario: Scenario = inBrowser(

@@ -124,16 +124,15 @@ async function timedMessages(visit: Visit): Promise<void> {
   assert.equal(await button(page, 'Cancel delivery').count(), 0);
 
   await page.goto(`${api.url}/#/waiting`);
-  await page.getByRole('link', { name: 'later 0', exact: true }).click();
-  await page.locator('.present').getByText('scheduled').waitFor();
-  await button(page, 'Cancel delivery').click();
+  const href = await page.getByRole('link', { name: 'later 0', exact: true }).getAttribute('href');
+  const ofMessage = await visit.open(`${api.url}/${href}`);
+  await ofMessage.locator('.present').getByText('scheduled').waitFor();
+  await button(page, 'Cancel delivery').first().click();
   await see(page, 'This cannot be undone.');
   await mq.advance('2h');
-  await page.locator('.present').getByText('visible').waitFor();
-  await page
-    .locator('.heading')
-    .getByText(/orders · Queue \d · Offset 0/)
-    .waitFor();
+  await ofMessage.locator('.present').getByText('visible').waitFor();
+  await see(ofMessage, /orders · Queue \d · Offset 0/);
+  assert.equal(await button(ofMessage, 'Cancel delivery').count(), 0);
   await button(page, 'Apply').click();
   await see(page, 'It is too late to cancel this message.');
   assert.ok(await button(page, 'Apply').isDisabled());

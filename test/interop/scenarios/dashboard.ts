@@ -91,7 +91,7 @@ async function everyPage(visit: Visit): Promise<void> {
 /** Plants a group in each state, a quota, and events of most kinds. */
 async function plantNight(visit: Visit): Promise<ApiClient> {
   const one = { readQueueNums: 1, writeQueueNums: 1 };
-  const storeConfig = { mappedFileSizeCommitLog: 65_536 };
+  const storeConfig = { mappedFileSizeCommitLog: 65_536, fileReservedTime: 72 };
   const { mq, api } = await world(visit, { topics: { orders: one, logs: one }, storeConfig }, { clock: systemClock });
   const own = { namesrvAddr: mq.namesrvAddress, logger: silentLogger };
   const gantry = new Gantry(mq.namesrvAddress);

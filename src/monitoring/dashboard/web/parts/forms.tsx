@@ -13,8 +13,10 @@ export function Dialog({ title, onClose, children }: { title: string; onClose():
     element.showModal();
     return () => element.close();
   }, []);
+  // The browser also reports the closing of a dialog that the page has removed.
+  const closed = (event: Event) => (event.currentTarget as Element).isConnected && onClose();
   return (
-    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+    <dialog ref={dialog} aria-label={title} onClose={closed}>
       <h2>{title}</h2>
       {children}
       <button type="button" class="close" aria-label={t('Close')} onClick={onClose}>

@@ -4,7 +4,7 @@ import type { Listing } from '../../api.ts';
 import { type Query, refine } from '../route.ts';
 import { count, type Phrase, t, visible } from '../text.ts';
 
-/** On a narrow screen, each row of a table with more columns than this becomes a card. */
+/** On a narrow screen, each row of a table with more columns than this, or with a long text, becomes a card. */
 const MAX_NARROW_COLUMNS = 3;
 
 export interface Column<Row> {
@@ -30,11 +30,12 @@ interface TableProps<Row> {
 
 export function Table<Row>({ columns, rows, id, empty = 'Nothing here.', sortedBy }: TableProps<Row>) {
   if (rows.length === 0) return <p class="empty">{t(empty)}</p>;
+  const hasCards = columns.length > MAX_NARROW_COLUMNS || columns.some((column) => column.class === 'wide');
   const direction = sortedBy === 'name' ? 'ascending' : 'descending';
   const shown = (cell: ComponentChildren) => (typeof cell === 'string' ? visible(cell) || null : cell);
   return (
     <div class="scroll">
-      <table class={columns.length > MAX_NARROW_COLUMNS ? 'cards' : undefined}>
+      <table class={hasCards ? 'cards' : undefined}>
         <thead>
           <tr>
             {columns.map(({ title, sort, class: kind }) => (
