@@ -24,6 +24,11 @@ export type ExpectedMove = readonly [queueId: number, from: number, to: number];
 /** What a preview has shown of one broker. */
 export interface Expected {
   readonly moves?: readonly ExpectedMove[] | undefined;
+  /**
+   * A reset that drops retries must also move back a queue that has passed its target. A later message that has failed
+   * there would otherwise lose its retry, and not be delivered again.
+   */
+  readonly dropsRetries?: boolean | undefined;
   /** The number of jobs that would change, and of the selected jobs that consumers had, which may fail at any time. */
   readonly count?: number | undefined;
   readonly running?: number | undefined;
@@ -55,10 +60,10 @@ export interface PresentMove {
  */
 export function targetsOf(
   present: readonly PresentMove[],
-  expected: readonly ExpectedMove[],
+  { dropsRetries, moves = [] }: Expected,
   kind: 'offset' | 'time' | 'end',
 ): Map<number, number> | string {
-  const shown = new Map(expected.map((move) => [move[0], move]));
+  const shown = new Map(moves.map((move) => [move[0], move]));
   const targets = new Map<number, number>();
   for (const { from, queueId, to: presentTarget } of present) {
     // The preview has not shown a queue that the topic has gained since, or one that groups do not read.
@@ -71,7 +76,7 @@ export function targetsOf(
     if (from < Math.min(shownFrom, to) || isPointless) {
       return `the group has moved from offset ${shownFrom} to ${from} in queue ${queueId}`;
     }
-    if (!hasPassed) targets.set(queueId, to);
+    if (!hasPassed || dropsRetries) targets.set(queueId, to);
   }
   return targets;
 }

@@ -97,7 +97,8 @@ export async function resetGroup(
   }
   const warnings = broadcastRisks(plan, hasTable);
   for (const text of new Set([...plan.risks, ...warnings])) warn(text);
-  const outcome = await (options.dropRetries ? resetAndDrop : resetOffsets)(cluster, holdReset(plan), options);
+  const held = holdReset(plan, undefined, options.dropRetries);
+  const outcome = await (options.dropRetries ? resetAndDrop : resetOffsets)(cluster, held, options);
   if (!hasTable) for (const remark of outcome.remarks) warn(remark);
   return { warnings, ...outcome };
 }

@@ -141,14 +141,21 @@ export function expectationsOf({ broadcasts, moves }: ResetPlan): Expectations {
  * Holds a plan to a preview, which by default is the plan itself.
  * @throws GantryError RESPONSE if the preview no longer holds
  */
-export function holdReset(plan: ResetPlan, expected: Expectations = expectationsOf(plan)): ResetPlan {
+export function holdReset(
+  plan: ResetPlan,
+  shown: Expectations = expectationsOf(plan),
+  dropsRetries = false,
+): ResetPlan {
+  const expected = Object.fromEntries(
+    Object.entries(shown).map(([address, one]) => [address, { ...one, dropsRetries }]),
+  );
   const { offset, to = QUEUE_END } = plan.spec;
   const kind = offset !== undefined ? 'offset' : to >= 0 ? 'time' : 'end';
   const corrected = new Map<string, ReadonlyMap<number, number>>();
   for (const [address, own] of Map.groupBy(plan.moves, (move) => move.address)) {
-    const { moves } = expected[address] ?? refuseOutdated(`the preview has not shown the master ${address}`);
-    if (moves === undefined) continue;
-    const targets = targetsOf(own, moves, kind);
+    const ofMaster = expected[address] ?? refuseOutdated(`the preview has not shown the master ${address}`);
+    if (ofMaster.moves === undefined) continue;
+    const targets = targetsOf(own, ofMaster, kind);
     if (typeof targets === 'string') refuseOutdated(targets);
     if (own.some((move) => targets.get(move.queueId) !== move.to)) corrected.set(address, targets);
   }

@@ -79,6 +79,17 @@ for (const isOld of [false, true]) {
   });
 }
 
+test('a reset that drops retries delivers the later messages again, whose retries it may drop', async (t) => {
+  const { api, mq, offsets, send, stand } = await backlog(t);
+  stand(2, 10);
+  const { expected, time } = await api.post('reset', { group, topic });
+  await mq.advance('1s');
+  await send();
+  stand(4, 17);
+  await api.post('reset', { group, topic, time, expected, dropRetries: true, apply: true });
+  assert.deepEqual(offsets(), [10, 10]);
+});
+
 test('the API answers an outdated reset with 412, and rewinds a group that has gone on', async (t) => {
   const { api, offsets, stand } = await backlog(t);
   stand(2, 5);

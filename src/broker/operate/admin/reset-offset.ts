@@ -90,15 +90,15 @@ function holdToPreview(
   topic: string,
 ): (targets: ReadonlyMap<number, number>) => Map<number, number> {
   const { header } = request;
-  const { moves } = expectedIn(request);
+  const expected = expectedIn(request);
   const kind = header.longOr('offset', -1) >= 0 ? 'offset' : header.longOr('timestamp', -1) >= 0 ? 'time' : 'end';
   return (targets) => {
-    if (moves === undefined) return new Map(targets);
+    if (expected.moves === undefined) return new Map(targets);
     const present = Array.from(targets, ([queueId, to]) => {
       const from = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
       return { queueId, from, to };
     });
-    const held = targetsOf(present, moves, kind);
+    const held = targetsOf(present, expected, kind);
     return typeof held === 'string' ? refuseOutdated(held) : held;
   };
 }

@@ -75,7 +75,7 @@ async function moveAll(
   const present = await planReset(requests, masters, spec, { home: deployment.broker?.address });
   if (present.moves.length === 0) throw new Refusal(404, `There is no such ${spec.queue ? 'queue' : 'topic'}.`);
   if (present.settings === undefined) throw new Refusal(404, 'There is no such group.');
-  const plan = holdReset(present, call.input.expectations());
+  const plan = holdReset(present, call.input.expectations(), call.input.flag('dropRetries'));
   const { made, ...retries } = await previewOrApply(call, requests, plan);
   if (made) logChange(deployment.logger, user, `reset the offsets of ${spec.group} in ${spec.topic}`);
   const moves = (made ?? plan.moves).map(({ brokerName, from, hasOffset, queueId: queue, to }) => {

@@ -30,6 +30,8 @@ export const CHINESE = {
   Change: '修改',
   Save: '保存',
   'Saved.': '已保存。',
+  'Messages that the group reads beyond these offsets until the reset are delivered again, so that none is lost.':
+    '重置前消费组在这些位点之后读到的消息会被重新投递，以免丢失。',
   'Your login has ended. Log in again to go on where you were.': '登录已失效。重新登录后可继续之前的操作。',
   'Nothing was done, because your login had ended. Try again.': '登录已失效，未执行任何操作。请重试。',
   'Unknown: no answer has come, so this may or may not have been done.':

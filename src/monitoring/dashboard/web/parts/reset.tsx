@@ -113,7 +113,15 @@ function Preview({ reset }: { reset: Reset }) {
           )}
         </label>
       )}
-      {!(mayDrop && drops) && <Retries reset={reset} />}
+      {mayDrop && drops ? (
+        <p>
+          {t(
+            'Messages that the group reads beyond these offsets until the reset are delivered again, so that none is lost.',
+          )}
+        </p>
+      ) : (
+        <Retries reset={reset} />
+      )}
       {reset.risks.length > 0 && <p class="notice warn">{reset.risks.join(' ')}</p>}
       {(reset.time ?? 0) > Date.now() + 60_000 && <p class="notice warn">{t('That time is in the future.')}</p>}
       <p class="notice warn" role="status">
