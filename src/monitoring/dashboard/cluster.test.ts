@@ -269,3 +269,9 @@ test('a server that has timed out is not waited for until it answers again', asy
   calls[2]!.resolve(answer);
   assert.equal(await again, answer);
 });
+
+test('a send whose answer is lost between dashboard and broker is unknown, and not a failure', async (t) => {
+  const { a, api } = await twoBrokers(t);
+  a.server.register(RequestCode.GANTRY_DASHBOARD_PART, (request) => request.channel.close('the network has failed'));
+  await assert.rejects(api.post('send', { broker: 'broker-a', topic, body: 'x' }), /^Error: 504 /);
+});
