@@ -3,7 +3,7 @@
 //
 //   action on      it carries                      the broker
 //   offsets        each queue's offset and target  never turns a skip into a repeat, or a repeat into a skip
-//   jobs           their count, and a moment       changes no more of them, and none that has first failed later
+//   jobs           their count, and a moment       changes no more of them, and none that was first delivered later
 //   dead letters   the same                        changes no more of them, and none that was stored later
 //   one message    its offset id                   refuses unless it still waits, or still blocks its queue
 //
