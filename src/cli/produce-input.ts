@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
-import { ENCODING_BYTES, textEncoding } from '../common/index.ts';
+import { encodingOfMark } from '../common/index.ts';
 import { CommandFailure, inputLines } from '../server/terminal/index.ts';
 
 /** The producer's default maxMessageSize. */
@@ -71,7 +71,7 @@ async function* unlessBinary(stream: AsyncIterable<Buffer>): AsyncGenerator<Buff
 
 /** Text in an older encoding is not UTF-8 either, but has no control characters. */
 function isBinary(head: Buffer): boolean {
-  if (head.length < ENCODING_BYTES || textEncoding(head) !== 'utf-8') return false;
+  if (encodingOfMark(head) !== null) return false;
   const whole = head.subarray(0, head.findLastIndex((byte) => byte < 0x80) + 1);
   return head.includes(0) || (!isUtf8(whole) && head.some((byte) => byte < 0x09 || (byte > 0x0d && byte < 0x1a)));
 }

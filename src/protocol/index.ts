@@ -3,6 +3,7 @@ export * from './broadcast-names.ts';
 export * from './deduplication.ts';
 export type * from './drain.ts';
 export * from './error-kinds.ts';
+export * from './expected.ts';
 export * from './group-offsets.ts';
 export * from './group-order.ts';
 export * from './jobs.ts';

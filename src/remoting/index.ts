@@ -2,6 +2,7 @@
 
 export { type JsonObject, type JsonValue, parseJson, SlabPool, toJson, toJsonBytes } from '../common/index.ts';
 export { addressText, hostBytes, ipBytes, isLoopback, plainIp, splitAddress } from './address.ts';
+export { addressMatcher, isAddressRange } from './address-ranges.ts';
 export { MAX_TABLE_FRAME_BYTES } from './answer-limit.ts';
 export {
   AnswerBody,
@@ -45,6 +46,7 @@ export { KeptBody } from './kept-body.ts';
 export { PROBE_FIELD } from './link-watch.ts';
 export { type AnswerListener, LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
 export { budgetFor, MemoryBudget, type Reservation } from './memory-budget.ts';
+export { isOutdated, refuseOutdated } from './outdated.ts';
 export { confirmExit } from './peer-exit.ts';
 export { expectCurrentBuild, isVersionRefusal } from './peer-protocol.ts';
 export { WithdrawnError } from './pending-calls.ts';
