@@ -71,7 +71,7 @@ export class TinyLog {
   }
 
   /**
-   * After this, all messages so far survive a power cut (SYNC_FLUSH). See src/store/write/flush/, where many messages
+   * After this, all messages so far survive a power cut (SYNC_FLUSH). See src/store/write/pipeline/, where many messages
    * share a sync. If it fails, stop writing: a later sync may succeed although the data of the first one is lost.
    */
   sync(): void {

@@ -341,7 +341,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   for (const floor of [schedule, transactions, timer, revive, keptJobs, unread]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
-  store.watchLog({ cut: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
+  store.watchLog({ truncated: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
   const beginnings = new Beginnings({ ...shared, mappings, consumers });
   const coldLimits = new EntryTable(deps, 'gantryColdLimits.json');
   const limits = new OffsetLimits({ ...shared, beginnings, consumers, orders, subscriptions });

@@ -47,7 +47,7 @@ test('a start that fails at its last step, a port that is taken, leaves no file 
 test('a start whose timer cannot be recovered leaves no file of store or timer open', async () => {
   for (const operation of ['write', 'sync'] as const) {
     const w = await stopped();
-    // The checkpoint points beyond the end of the log. The log is cut, its last unit read again, and the repair saved.
+    // The checkpoint points beyond the end of the log. The log is truncated, its last unit read again, and the repair saved.
     const check = w.fs.open('/store/config/timercheck', 'write');
     check.writeSync(new Uint8Array([0, 0, 0, 0, 0, 0, 0, 60]), 0, 8, 8);
     check.close();

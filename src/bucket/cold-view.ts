@@ -46,15 +46,15 @@ export class ColdView {
    * Counts how often the local log was truncated. A comparison of the two logs is worthless if a truncation happened
    * during it.
    */
-  #cuts = 0;
+  #truncations = 0;
   /** Where the local log began when the last load began. It is undefined if the log was truncated since. */
   #loadedAtMinimum: number | undefined;
 
   constructor(deps: ColdViewDependencies) {
     this.#deps = deps;
     deps.store.watchLog({
-      cut: (offset) => {
-        this.#cuts++;
+      truncated: (offset) => {
+        this.#truncations++;
         this.#loadedAtMinimum = undefined;
         this.#matchedTo = Math.min(this.#matchedTo, offset);
       },
@@ -159,18 +159,18 @@ export class ColdView {
 
   /** Stores the writer's pending catalog as the newest catalog, and uses it from then on. @throws as `Catalog.save` */
   async save(pending: Catalog): Promise<void> {
-    const cuts = this.#cuts;
+    const truncations = this.#truncations;
     await pending.save(this.#deps.bucket);
-    this.#use(pending, pending.log.to, cuts);
+    this.#use(pending, pending.log.to, truncations);
   }
 
   /**
-   * `matchedTo` was true when the log had been truncated `cuts` times. After a later truncation, it can't raise what is
+   * `matchedTo` was true when the log had been truncated `truncations` times. After a later truncation, it can't raise what is
    * known.
    */
-  #use(catalog: Catalog, matchedTo: number, cuts: number): void {
+  #use(catalog: Catalog, matchedTo: number, truncations: number): void {
     this.#catalog = catalog;
-    this.#matchedTo = cuts === this.#cuts ? matchedTo : Math.min(matchedTo, this.#matchedTo);
+    this.#matchedTo = truncations === this.#truncations ? matchedTo : Math.min(matchedTo, this.#matchedTo);
   }
 
   /**
@@ -208,11 +208,11 @@ export class ColdView {
       found?.storeId === storeId
         ? found
         : Object.assign(Catalog.empty(storeId, epochOf(writer), start), { number: found?.number ?? 0 });
-    const cuts = this.#cuts;
+    const truncations = this.#truncations;
     const matchedTo = await this.#match(catalog, log);
     // This broker may have saved a newer catalog meanwhile.
     if (typeof this.#catalog !== 'string' && this.#catalog !== known) return;
-    this.#use(catalog, matchedTo, cuts);
+    this.#use(catalog, matchedTo, truncations);
   }
 
   /**

@@ -55,7 +55,7 @@ async function sixtyMessages(s: Small): Promise<{ offsets: number[]; times: numb
     await durable(store, result.wroteOffset + result.wroteBytes);
     s.clock.advance(1000);
   }
-  await new Promise<void>((resolve, reject) => store.flushDerived((e) => (e === undefined ? resolve() : reject(e))));
+  await new Promise<void>((resolve, reject) => store.checkpointNow((e) => (e === undefined ? resolve() : reject(e))));
   assert.equal(Math.floor(offsets.at(-1)! / (16 * 1024)), 5);
   return { offsets, times };
 }

@@ -15,9 +15,9 @@ async function cutAt(small: SmallStore, { wroteOffset }: PutResult): Promise<voi
   assert.equal(await small.world.settle(small.store.truncateTo(wroteOffset), 'the log is cut'), true);
 }
 
-async function flushDerived(small: SmallStore): Promise<void> {
+async function checkpointNow(small: SmallStore): Promise<void> {
   let failed: Error | undefined | null = null;
-  small.store.flushDerived((error) => {
+  small.store.checkpointNow((error) => {
     failed = error;
   });
   await small.world.until(() => failed !== null, 'the derived files are flushed');
@@ -31,7 +31,7 @@ describe('a log that was cut', () => {
     it(`a cut whose sync has failed leaves a store that starts after a ${end}`, async () => {
       const small = await SmallStore.create();
       const results = await small.sendMany(10);
-      await flushDerived(small);
+      await checkpointNow(small);
       const fault = small.fs.fail({ operation: 'sync', path: 'commitlog' });
       await assert.rejects(small.world.settle(small.store.truncateTo(results[5]!.wroteOffset), 'the cut'), /EIO/);
       fault.clear();
@@ -83,7 +83,7 @@ describe('a log that was cut', () => {
     const results = await small.sendMany(60, (n) => ({ body: Buffer.alloc(1000, 'x'), keys: `k${n}` }));
     // Behind the one that the log's growth has begun.
     while (await small.world.complete());
-    await flushDerived(small);
+    await checkpointNow(small);
     await cutAt(small, results[50]!);
     small.kill();
     removeTree(small.fs, `${ROOT}/consumequeue/Lost`);
@@ -107,12 +107,12 @@ describe('a log that was cut', () => {
   it('the checkpoint no longer covers what has the same offsets as what was cut', async () => {
     const small = await SmallStore.create();
     const results = await small.sendMany(20);
-    await flushDerived(small);
+    await checkpointNow(small);
     await cutAt(small, results[5]!);
     const covered = (): bigint => small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40);
     assert.ok(covered() <= BigInt(results[5]!.wroteOffset));
     // Nor does the next flush say so, with nothing put since.
-    await flushDerived(small);
+    await checkpointNow(small);
     await small.world.advance(1500);
     while (await small.world.complete());
     assert.ok(covered() <= BigInt(results[5]!.wroteOffset));
@@ -128,7 +128,7 @@ describe('a log that was cut', () => {
     for (let operations = 0; operations < 12; operations++) {
       const small = await SmallStore.create();
       const results = await small.sendMany(20);
-      await flushDerived(small);
+      await checkpointNow(small);
       await small.world.until(() => small.fs.stat(`${ROOT}/checkpoint`) !== undefined, 'the checkpoint is written');
       while (await small.world.complete());
       small.fs.powerOffAfter(operations);
@@ -162,7 +162,7 @@ describe('a log that was cut', () => {
   it('units that a start has put again are cut on the disk, too', async () => {
     const small = await SmallStore.create();
     const results = await small.sendMany(10);
-    await flushDerived(small);
+    await checkpointNow(small);
     small.kill();
     await small.start();
     await cutAt(small, results[5]!);
@@ -204,7 +204,7 @@ describe('a log that was cut', () => {
   it('lays bare no messages of a deleted topic: the removal of its files is durable before the cut', async () => {
     const small = await SmallStore.create();
     const results = await small.sendMany(17);
-    await flushDerived(small);
+    await checkpointNow(small);
     await small.world.settle(small.store.deleteTopics(['T']), 'the topic is deleted');
     await cutAt(small, results[15]!);
     // Other records now lie at the offsets that the old units name.
@@ -223,7 +223,7 @@ describe('a log that was cut', () => {
     const hold = small.fs.hold('sync', 'consumequeue');
     let flushed = false;
     let cut = false;
-    small.store.flushDerived(() => {
+    small.store.checkpointNow(() => {
       flushed = true;
     });
     small.store.truncateTo(results[5]!.wroteOffset).then(() => {
@@ -242,7 +242,7 @@ describe('a log that was cut', () => {
     const small = await SmallStore.create();
     const results: PutResult[] = [];
     for (let n = 0; n < 30; n++) results.push(await small.send({ body: Buffer.alloc(6000, n) }));
-    await flushDerived(small);
+    await checkpointNow(small);
     await small.world.settle(small.store.deleteTopics(['T']), 'the topic is deleted');
     await cutAt(small, results[25]!);
     await small.send({ body: 'still taken' });
@@ -288,7 +288,7 @@ describe('a start that was cut short', () => {
     await small.sendMany(5);
     // The units are written, and the flush fails before the folders' names are durable.
     small.fs.fail({ operation: 'syncDirectory', path: 'consumequeue' });
-    await flushDerived(small);
+    await checkpointNow(small);
     small.kill();
     await small.start();
     await small.sendMany(1);
@@ -315,8 +315,8 @@ describe('a file that fails', () => {
     const small = await SmallStore.create();
     await small.sendMany(10);
     small.fs.fail({ operation: 'sync', path: 'consumequeue' });
-    await flushDerived(small);
-    await flushDerived(small);
+    await checkpointNow(small);
+    await checkpointNow(small);
     const covered = (): bigint => {
       const bytes = Buffer.from(readWhole(small.fs, `${ROOT}/checkpoint`) ?? []);
       return bytes.length < 48 ? 0n : bytes.readBigInt64BE(40);
@@ -331,7 +331,7 @@ describe('a file that fails', () => {
     const small = await SmallStore.create();
     await small.sendMany(10);
     const flush = async (): Promise<unknown> => {
-      const flushed = new Promise((resolve) => small.store.flushDerived(resolve));
+      const flushed = new Promise((resolve) => small.store.checkpointNow(resolve));
       return await small.world.settle(flushed, 'the flush ends');
     };
     small.fs.fail({ operation: 'sync', path: 'consumequeue' });
@@ -352,7 +352,7 @@ describe('a file that fails', () => {
     // Nothing of U waits to be written any more, but it stands in the list of queues that have something.
     await cutAt(small, late);
     small.fs.fail({ operation: 'write', path: 'consumequeue/T' });
-    await flushDerived(small);
+    await checkpointNow(small);
     await small.send({ topic: 'U' });
     await small.stop();
     assert.equal(readConsumeQueue(small.fs, `${ROOT}/consumequeue/U/0`).length, 1);
@@ -362,10 +362,10 @@ describe('a file that fails', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const small = await SmallStore.create({}, seed);
       await small.sendMany(30, (n) => ({ keys: `k${n}` }));
-      await flushDerived(small);
+      await checkpointNow(small);
       await small.sendMany(30, (n) => ({ keys: `k${n + 30}` }));
       // This happens in the middle of the next flush.
-      small.store.flushDerived();
+      small.store.checkpointNow();
       for (let i = 0; i < seed % 7; i++) await small.world.complete();
       small.powerCut(seed);
       await small.start({ messageIndexEnable: false });
@@ -398,7 +398,7 @@ describe('a file that fails', () => {
       const small = await SmallStore.create();
       await small.sendMany(60);
       await small.sendMany(5, () => ({ queueId: 1 }));
-      await flushDerived(small);
+      await checkpointNow(small);
       if (ending === 'stop') await small.stop();
       else small.kill();
       small.resize(`${ROOT}/consumequeue/T/1/${'0'.repeat(20)}`, 77);

@@ -149,7 +149,7 @@ class History {
     this.#note('step');
     switch (random.int(20)) {
       case 0:
-        return await b.settle(new Promise<void>((resolve) => b.store.flushDerived(() => resolve())));
+        return await b.settle(new Promise<void>((resolve) => b.store.checkpointNow(() => resolve())));
       case 1:
       case 2: {
         const compacting = b.store.compaction!.compact(TOPIC, 0);

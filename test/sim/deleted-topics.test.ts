@@ -20,8 +20,8 @@ async function deleteTopic(small: SmallStore, topic = 'T'): Promise<void> {
   await small.world.settle(small.store.deleteTopics([topic]), 'the topic is deleted');
 }
 
-async function flushDerived(small: SmallStore): Promise<void> {
-  const flushed = new Promise((resolve) => small.store.flushDerived(resolve));
+async function checkpointNow(small: SmallStore): Promise<void> {
+  const flushed = new Promise((resolve) => small.store.checkpointNow(resolve));
   assert.equal(await small.world.settle(flushed, 'the derived files are flushed'), undefined);
 }
 
@@ -95,7 +95,7 @@ describe('a deleted topic: its messages came back and made those unreadable that
     for (let seed = 0; seed < 40; seed++) {
       const small = await SmallStore.create();
       await small.sendMany(120, () => ({ body: 'old' }));
-      await flushDerived(small);
+      await checkpointNow(small);
       await deleteTopic(small);
       await small.sendMany(seed % 4, () => ({ body: 'new' }));
       small.powerCut(seed);
@@ -119,7 +119,7 @@ describe('a deleted topic: its messages came back and made those unreadable that
   it('a start after it has nothing to mend: the bounds of the queues that were removed do not count', async () => {
     const small = await SmallStore.create();
     await small.sendMany(60, () => ({ body: 'old' }));
-    await flushDerived(small);
+    await checkpointNow(small);
     await deleteTopic(small);
     await small.send({ body: 'new' });
     small.kill();
@@ -292,7 +292,7 @@ for (const clean of [true, false]) {
   it(`a queue whose files could not be removed with its topic brings none of its messages back (${clean ? 'a stop' : 'a kill'})`, async () => {
     const small = await SmallStore.create({ mappedFileSizeConsumeQueue: 1000 });
     await small.sendMany(130, (n) => ({ topic: n % 2 === 0 ? 'A' : 'B' }));
-    await flushDerived(small);
+    await checkpointNow(small);
     const fault = small.fs.fail({ operation: 'remove', path: '/consumequeue/A' });
     await small.world.settle(small.store.deleteTopics(['A', 'B']), 'the deletion ends');
     assert.equal(fault.hits, 1);
@@ -302,7 +302,7 @@ for (const clean of [true, false]) {
       await small.sendMany(3, (n) => ({ topic, body: `new ${n}` }));
       await small.expectQueue(0, 3, topic);
     }
-    await flushDerived(small);
+    await checkpointNow(small);
     if (clean) await small.stop();
     else small.kill();
     await small.start();

@@ -94,7 +94,7 @@ class History {
     b.clock.advance(random.int(50));
     switch (random.int(16)) {
       case 0:
-        return this.#settle(new Promise<void>((resolve) => b.store.flushDerived(() => resolve())));
+        return this.#settle(new Promise<void>((resolve) => b.store.checkpointNow(() => resolve())));
       case 1:
         if (random.int(4) === 0) {
           const kind = KINDS[random.int(KINDS.length)]!;

@@ -24,7 +24,7 @@ async function sendRound(small: SmallStore, queues: number): Promise<number> {
 async function flush({ store, world }: SmallStore): Promise<void> {
   await world.until(() => world.waiting === 0, 'no flush is under way');
   await world.settle(
-    promised((done) => store.flushDerived(done)),
+    promised((done) => store.checkpointNow(done)),
     'the queues are flushed',
   );
   await world.until(() => world.waiting === 0, 'the checkpoint is written');

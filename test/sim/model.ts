@@ -77,7 +77,7 @@ export class Model {
   /** A deletion whose answer nobody got. */
   deleting: { readonly topics: readonly string[]; readonly end: number } | undefined;
   /** A cut of the log whose answer nobody got. Nothing from there on is promised. */
-  #cutTo = Number.POSITIVE_INFINITY;
+  #truncateTo = Number.POSITIVE_INFINITY;
 
   constructor(fileSize: number) {
     this.fileSize = fileSize;
@@ -98,35 +98,35 @@ export class Model {
 
   /** Promises everything below `durable` and, as long as the machine keeps running, everything below `written`. */
   promise(written: number, durable: number): void {
-    this.writtenTo = Math.max(this.writtenTo, Math.min(written, this.#cutTo));
-    this.durableTo = Math.max(this.durableTo, Math.min(durable, this.#cutTo));
+    this.writtenTo = Math.max(this.writtenTo, Math.min(written, this.#truncateTo));
+    this.durableTo = Math.max(this.durableTo, Math.min(durable, this.#truncateTo));
   }
 
   /** The store is asked to cut its log at a record: until that is answered, nothing behind it is promised any more. */
   cutting(offset: number): void {
-    this.#cutTo = offset;
+    this.#truncateTo = offset;
     this.writtenTo = Math.min(this.writtenTo, offset);
     this.durableTo = Math.min(this.durableTo, offset);
   }
 
   /** A cut was begun, and it is not known how far it came. */
   get isBeingCut(): boolean {
-    return this.#cutTo !== Number.POSITIVE_INFINITY;
+    return this.#truncateTo !== Number.POSITIVE_INFINITY;
   }
 
   isCutBelow(offset: number): boolean {
-    return this.#cutTo < offset;
+    return this.#truncateTo < offset;
   }
 
   /** The cut was refused, and nothing has changed. What was promised before is not asked for again. */
   cutRefused(): void {
-    this.#cutTo = Number.POSITIVE_INFINITY;
+    this.#truncateTo = Number.POSITIVE_INFINITY;
   }
 
   /** The cut was answered with success: what lay behind it must not come back. */
   cutDone(): void {
-    const offset = this.#cutTo;
-    this.#cutTo = Number.POSITIVE_INFINITY;
+    const offset = this.#truncateTo;
+    this.#truncateTo = Number.POSITIVE_INFINITY;
     let kept = this.log.length;
     while (kept > 0 && this.log[kept - 1]!.position >= offset) kept--;
     this.#lowerDeletions(offset);
@@ -290,7 +290,7 @@ export class Model {
       if (mayBeTorn && record.properties.includes('\0')) acceptTear(entry, record.properties);
       sameMessage(entry, record);
     }
-    this.#cutTo = Number.POSITIVE_INFINITY;
+    this.#truncateTo = Number.POSITIVE_INFINITY;
     this.#lowerDeletions(end);
     const kept = before + found.records.length;
     const lost = this.log[kept];

@@ -33,7 +33,7 @@ export interface Mutation {
 const LOG_SYNC = 'store/log/commit-log/log-sync.js';
 const STORE = 'store/message-store.js';
 const ENGINE = 'store/engine.js';
-const TURNS = 'store/write/flush/write-pipeline.js';
+const TURNS = 'store/write/pipeline/write-pipeline.js';
 const TRUNCATION = 'store/recovery/truncation/truncation.js';
 const SEGMENTS = 'store/log/segment/segment-directory.js';
 const SAVE = 'io/whole-file.js';
@@ -65,7 +65,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'checkpoint early: it covers the queues before they are synced',
     changes: [
       {
-        file: 'store/write/flush/checkpointer.js',
+        file: 'store/write/pipeline/checkpointer.js',
         find: 'compaction.flush();\n        await promised((done) => queueStores.flush(done));',
         replace: 'compaction.flush();',
       },
@@ -86,7 +86,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: 'checkpoint late: a cut of the log leaves its claims',
     changes: [
       {
-        file: 'store/write/flush/checkpointer.js',
+        file: 'store/write/pipeline/checkpointer.js',
         find: 'if (checkpoint.logicsPhysicalOffset <= end)',
         replace: 'if (true)',
       },
@@ -228,7 +228,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'keep an index that is turned off as it is when the log is cut',
     from: 200,
-    changes: [{ file: TRUNCATION, find: 'await cutIdleIndex(offset);', replace: '' }],
+    changes: [{ file: TRUNCATION, find: 'await truncateIdleIndex(offset);', replace: '' }],
   },
   {
     name: 'bring pops back when their time is over, though acknowledgements are still under way',

@@ -414,7 +414,7 @@ class History {
   async #extraStep(random: Random): Promise<void> {
     const choice = random.int(400);
     if (choice < 5) await this.#delete(random);
-    else if (choice < 8) await this.#cutLog(random);
+    else if (choice < 8) await this.#truncateLog(random);
     else if (choice < 10) this.#troubles.failDerived(random);
     else if (choice < 12) await this.#refill();
     else if (choice < 60) this.#beginRead(random);
@@ -538,7 +538,7 @@ class History {
   }
 
   /** Cuts the log at a record, as a replica does to match its master. */
-  async #cutLog(random: Random): Promise<void> {
+  async #truncateLog(random: Random): Promise<void> {
     const log = this.#model.live();
     const store = this.#store!;
     if (this.#troubles.syncFailed || this.#model.deleting !== undefined || log.length === 0) return;

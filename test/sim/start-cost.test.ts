@@ -30,7 +30,7 @@ async function manyQueues(lookedAt: number): Promise<SmallStore> {
 async function flushed(small: SmallStore): Promise<void> {
   let ended = false;
   await small.world.until(() => small.world.waiting === 0, 'no other flush is under way');
-  small.store.flushDerived((error) => {
+  small.store.checkpointNow((error) => {
     assert.equal(error, undefined);
     ended = true;
   });
@@ -174,7 +174,7 @@ describe('after a kill', () => {
     await small.sendMany(4);
     // Written and synced, but the names were not.
     const names = small.fs.hold('syncDirectory', 'consumequeue');
-    small.store.flushDerived();
+    small.store.checkpointNow();
     await small.world.until(() => names.waiting > 0, 'the names are to be synced');
     small.kill();
     await small.start();
@@ -278,7 +278,7 @@ describe('a cut below what the checkpoint covers', () => {
     assert.equal(await small.world.settle(small.store.truncateTo(cut.wroteOffset), 'the log is truncated'), true);
     small.fs.fail({ operation: 'write', path: '/consumequeue/T/1', code: 'DISK_FULL' });
     let failed = false;
-    small.store.flushDerived((error) => {
+    small.store.checkpointNow((error) => {
       failed = error !== undefined;
     });
     await small.world.until(() => failed, 'a flush fails');

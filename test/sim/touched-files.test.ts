@@ -82,7 +82,7 @@ describe('the file that is being written', () => {
     const small = await filled(2, TWO_DISKS);
     const [first] = await small.sendMany(9, () => ({ body: THIRD_OF_A_FILE }));
     await pass(small, 1);
-    await small.world.settle(small.store.replication.cutAndKeep(first!.wroteOffset), 'the truncation');
+    await small.world.settle(small.store.replication.truncateAndKeep(first!.wroteOffset), 'the truncation');
     await pass(small, 1);
     await small.sendMany(9, () => ({ body: THIRD_OF_A_FILE }));
     const stat = small.fs.stat.bind(small.fs);

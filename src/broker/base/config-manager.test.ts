@@ -193,7 +193,7 @@ test('a missing file with a backup is a warning', () => {
   assert.equal(logger.texts('warn').length, 1);
 });
 
-/** Cuts the power at 500 places during 200 saves of decreasing size. `save` selects one of the two ways to save. */
+/** Truncates the power at 500 places during 200 saves of decreasing size. `save` selects one of the two ways to save. */
 async function cutDuringSaves(save: (table: Table) => Promise<void>): Promise<void> {
   const SAVES = 200;
   const sizeOf = (n: number): number => SAVES - n + 1;

@@ -20,7 +20,7 @@ class OpenRecords {
   #keptBytes = 0;
 
   constructor(store: MessageStore) {
-    store.watchLog({ cut: () => this.#forget(), topicDeleted: () => this.#forget() });
+    store.watchLog({ truncated: () => this.#forget(), topicDeleted: () => this.#forget() });
   }
 
   async open(key: string, read: () => Promise<OpenRecord>): Promise<OpenRecord> {

@@ -36,7 +36,7 @@ export class OwnLog implements MessageSink {
     return this.sink.watermarks;
   }
 
-  /** The records before this offset will not be cut from the log while this process runs. */
+  /** The records before this offset will not be truncated from the log while this process runs. */
   get keptEnd(): number {
     return this.sink.replication?.limit ?? this.sink.watermarks.flushed;
   }

@@ -34,7 +34,7 @@ const STEP_BYTES = 128 * 1024;
  * go into the log object as they are, so that they don't keep the records after them out of the bucket.
  */
 export function delimitLogObject(window: Window, verify: Verify): Cut | number {
-  return atOnce(cutInSteps(window, verify));
+  return atOnce(delimitInSteps(window, verify));
 }
 
 /**
@@ -58,7 +58,7 @@ export function logObjectOf(
   return { level: 0, start, end, writer, newestMs, stored: bytes.length, last, lastCrc };
 }
 
-export function* cutInSteps({ bytes, start, fileEnd, limit }: Window, verify: Verify): PausableWork<Cut | number> {
+export function* delimitInSteps({ bytes, start, fileEnd, limit }: Window, verify: Verify): PausableWork<Cut | number> {
   const reader = new LogReader();
   const record = new RecordView();
   const windowEnd = start + bytes.length;

@@ -19,7 +19,7 @@ import {
   withPauses,
 } from '../format/index.ts';
 import { alignedBytes } from '../target/index.ts';
-import { cutInSteps } from './delimit-log-object.ts';
+import { delimitInSteps } from './delimit-log-object.ts';
 import { describePage } from './rebuild-page.ts';
 import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
 
@@ -204,7 +204,7 @@ export class PendingLog {
       this.readTo = Math.max(this.readTo, start + length);
       await readLocal(store, start, bytes, (damage) => this.#takesDamage(damage), this.#pause);
       const share = loopShare(clock);
-      const cut = await withPauses(cutInSteps({ bytes, start, fileEnd, limit }, verify), share);
+      const cut = await withPauses(delimitInSteps({ bytes, start, fileEnd, limit }, verify), share);
       if (typeof cut === 'number') {
         length = cut;
         continue;

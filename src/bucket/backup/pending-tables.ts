@@ -56,7 +56,7 @@ export class PendingTables {
   #read = new Map<string, ReadTable>();
   /** Where each table is stored in a committed manifest. */
   #stored = new Map<PackedTable, TableRef>();
-  #cuts = 0;
+  #truncations = 0;
 
   /**
    * `inherited` is the progress that the previous writer stored. `check` throws once the broker is no longer master.
@@ -76,7 +76,7 @@ export class PendingTables {
   async copy(): Promise<void> {
     const { clock, store } = this.#deps;
     const timeMs = clock.now();
-    const cuts = this.#cuts;
+    const truncations = this.#truncations;
     const before = this.#read;
     const read: typeof before = new Map();
     for (const source of this.#deps.tables()) {
@@ -85,15 +85,15 @@ export class PendingTables {
       if (table !== undefined) read.set(source.name, { version: source.version, table });
     }
     const logEnd = store.watermarks.wrote;
-    if (cuts !== this.#cuts) return this.copy();
+    if (truncations !== this.#truncations) return this.copy();
     this.#read = read;
     this.#newest = { tables: Array.from(read.values(), ({ table }) => table), logEnd, timeMs };
     this.#waiting ??= this.#newest;
   }
 
   /** Forgets the copies that may describe bytes that were dropped from the log after a failed write. */
-  logCut(): void {
-    this.#cuts++;
+  logTruncated(): void {
+    this.#truncations++;
     this.#waiting = undefined;
     this.#newest &&= { ...this.#newest, logEnd: Number.POSITIVE_INFINITY };
     this.#read = new Map();

@@ -84,7 +84,7 @@ export class Uploader {
     this.#deps = { ...deps, bucket: this.#answers.bucket };
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     deps.store.watchLog({
-      cut: (offset) => {
+      truncated: (offset) => {
         if (this.#term?.writer?.survivesCut(offset) !== false) return;
         this.stop();
         this.start();

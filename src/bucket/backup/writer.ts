@@ -68,7 +68,7 @@ export class Writer {
    * continue.
    */
   survivesCut(offset: number): boolean {
-    this.#tables.logCut();
+    this.#tables.logTruncated();
     return offset >= this.log.readTo;
   }
 

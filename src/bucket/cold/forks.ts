@@ -40,12 +40,12 @@ export async function followFork(
     const packed = await last?.directory();
     for (const queue of pending.queuesOf(topic)) queue.packedEnd = packed?.runOf(queue).end ?? 0;
     pending.nextPack = Math.max(pending.nextPack, chain.end);
-    cutChain(chain, last, last?.head.to ?? chain.from);
+    truncateChain(chain, last, last?.head.to ?? chain.from);
     if (next !== undefined) await deps.repack(topic, next, at);
   }
   const last = await lastBefore(deps, pending.log, at);
   const directory = await last?.directory();
-  cutChain(pending.log, last, isGone ? file + manifest.fileSize : file);
+  truncateChain(pending.log, last, isGone ? file + manifest.fileSize : file);
   for (const queue of pending.queues()) {
     queue.end = Math.max(queue.packedEnd, directory?.runOf(queue).end ?? 0);
     if (queue.last < at) continue;
@@ -82,7 +82,7 @@ async function lastBefore(deps: SectionDependencies, chain: Chain, at: number): 
 }
 
 /** Makes a chain end with the section `last`, or be empty, at the physical offset `to`. */
-function cutChain(chain: Chain, last: Section | undefined, to: number): void {
+function truncateChain(chain: Chain, last: Section | undefined, to: number): void {
   chain.end = last === undefined ? chain.first : last.number + 1;
   chain.newest = last?.head.newest ?? 0;
   chain.tokens = chain.tokens.filter(([first]) => first < chain.end);

@@ -93,9 +93,13 @@ export class CompactionRun {
     const started = parts.clock.monotonic();
     const records = sumBy(old, (segment) => segment.units);
     // Flush first: a record that a crash could still remove must not replace older records of its key.
-    const { cuts } = log;
+    const { truncations } = log;
     await log.flush();
-    if (cuts !== log.cuts || log.durable <= old.at(-1)!.lastOffset || list.segments[old.length - 1] !== old.at(-1)) {
+    if (
+      truncations !== log.truncations ||
+      log.durable <= old.at(-1)!.lastOffset ||
+      list.segments[old.length - 1] !== old.at(-1)
+    ) {
       return undefined;
     }
     for (const segment of old) {
@@ -103,7 +107,7 @@ export class CompactionRun {
       await nextTurn(parts.clock);
     }
     const check = (): void => {
-      if (cuts !== log.cuts) throw new Overtaken();
+      if (truncations !== log.truncations) throw new Overtaken();
     };
     const isLineDue = onceEvery(parts.clock, LOG_EVERY_MS);
     const progress: Progress = {
@@ -261,7 +265,7 @@ export class CompactionRun {
         list.segments = [...fresh, ...list.segments.slice(old.length)];
         reads.generation++;
         // Messages that are still to be truncated must not become readable again.
-        reads.maxOffset = Math.min(list.maxOffset, log.pendingCut ?? Number.POSITIVE_INFINITY);
+        reads.maxOffset = Math.min(list.maxOffset, log.pendingTruncation ?? Number.POSITIVE_INFINITY);
       }
       made.close();
       for (const segment of old) {

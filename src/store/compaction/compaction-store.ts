@@ -35,7 +35,7 @@ import { repairAt } from './repair.ts';
 import { dropPlan } from './replacement.ts';
 import { seedCompactionLog } from './seed-log.ts';
 import { type CompactionSegment, SegmentList } from './segment-list.ts';
-import { cut } from './verify-log.ts';
+import { truncate } from './verify-log.ts';
 
 const TICK_MS = 1000;
 /** How long a shutdown waits for messages to be copied. */
@@ -163,7 +163,7 @@ export class CompactionStore implements RetentionFloor {
           if (!(error instanceof GantryError)) throw error;
         });
       }
-      if (log.pendingCut !== undefined) this.#owner.retryCut(log);
+      if (log.pendingTruncation !== undefined) this.#owner.retryTruncation(log);
       if (log.behind > 0) void log.takeLater();
       if (log.list.unsynced > UNSYNCED_BYTES) void log.flush();
     }
@@ -274,9 +274,9 @@ export class CompactionStore implements RetentionFloor {
   }
 
   readonly #owner: LogOwner = {
-    retryCut: (log) => {
+    retryTruncation: (log) => {
       const run = this.#runOf(log);
-      if (run !== undefined) this.#cutLog(log, run, log.pendingCut!, 'an earlier truncation failed');
+      if (run !== undefined) this.#truncateLog(log, run, log.pendingTruncation!, 'an earlier truncation failed');
     },
     syncFailed: (log) => {
       const run = this.#runOf(log);
@@ -284,8 +284,13 @@ export class CompactionStore implements RetentionFloor {
       // Everything that was not durable is truncated and copied again. The truncation never goes below the queue's
       // first message: older ones can't be copied again, and retention removed them only after they were durable here.
       const min = this.#options.source.bounds(log.topic, log.queueId)?.minOffset ?? 0;
-      log.cuts++;
-      this.#cutLog(log, run, Math.max(log.durable, min), 'a sync failed: they are copied from the CommitLog again');
+      log.truncations++;
+      this.#truncateLog(
+        log,
+        run,
+        Math.max(log.durable, min),
+        'a sync failed: they are copied from the CommitLog again',
+      );
     },
     damaged: (log, segment, position) => {
       if (this.#runOf(log) !== undefined) void this.#repair(log, segment, position);
@@ -390,7 +395,7 @@ export class CompactionStore implements RetentionFloor {
     }
   }
 
-  // --- Durability, retention, cuts
+  // --- Durability, retention, truncations
 
   /** Returns whether there is nothing to make durable. */
   get isEmpty(): boolean {
@@ -421,9 +426,9 @@ export class CompactionStore implements RetentionFloor {
   }
 
   /** The store calls this after the CommitLog and its queues were truncated. */
-  cut(offset: number): void {
+  truncate(offset: number): void {
     for (const { log, run } of this.#entries()) {
-      log.cuts++;
+      log.truncations++;
       log.takenEnd = Math.min(log.takenEnd, offset);
       const max = this.#options.source.bounds(log.topic, log.queueId)?.maxOffset ?? 0;
       if (this.#options.positions.get(log.name) >= max) {
@@ -431,26 +436,26 @@ export class CompactionStore implements RetentionFloor {
           `${log.topic} queue ${log.queueId}: the CommitLog was truncated below the compacted position; messages that compaction had removed don't come back`,
         );
       }
-      this.#cutLog(log, run, max, 'the CommitLog was truncated');
+      this.#truncateLog(log, run, max, 'the CommitLog was truncated');
     }
   }
 
-  #cutLog(log: CompactionLog, run: CompactionRun, max: number, reason: string): void {
-    const keepBelow = Math.min(max, log.pendingCut ?? max);
+  #truncateLog(log: CompactionLog, run: CompactionRun, max: number, reason: string): void {
+    const keepBelow = Math.min(max, log.pendingTruncation ?? max);
     log.reads.maxOffset = Math.min(log.reads.maxOffset, keepBelow);
     log.taken = Math.min(log.taken, keepBelow);
     log.durable = Math.min(log.durable, keepBelow);
     if (run.begunBelow > keepBelow) {
-      log.pendingCut = keepBelow;
+      log.pendingTruncation = keepBelow;
       return;
     }
     try {
-      cut(log, keepBelow, reason);
-      log.pendingCut = undefined;
+      truncate(log, keepBelow, reason);
+      log.pendingTruncation = undefined;
       log.taken = Math.min(log.taken, log.list.maxOffset);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      log.pendingCut = keepBelow;
+      log.pendingTruncation = keepBelow;
       this.#warnings.warn('cut', `${log.list.logFolder} cannot be truncated (${errorText(error)}); trying again`);
     }
     this.#savePositions();
@@ -532,7 +537,7 @@ export class CompactionStore implements RetentionFloor {
     for (const timer of this.#timers) timer.cancel();
     for (const { log, run, timer } of this.#entries()) {
       timer?.cancel();
-      if (run.isRunning && !run.isBegun) log.cuts++;
+      if (run.isRunning && !run.isBegun) log.truncations++;
     }
     for (const wake of this.#waiting.splice(0)) wake();
     for (const { run } of this.#entries()) await run.idle();
@@ -563,6 +568,6 @@ export class CompactionStore implements RetentionFloor {
 /** Ends the work on a log that is about to be removed. */
 function halt({ log, timer }: Entry): void {
   timer?.cancel();
-  log.cuts++;
+  log.truncations++;
   log.interrupt();
 }

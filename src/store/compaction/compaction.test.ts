@@ -338,13 +338,13 @@ test('the CommitLog keeps messages until the compaction log has copied them; the
 test('a stop that cannot sync the compaction log counts as a crash, and the checkpoint does not cover it', async () => {
   const b = await filled(3);
   await b.store.compaction!.flush();
-  await new Promise<void>((resolve) => b.store.flushDerived(() => resolve()));
+  await new Promise<void>((resolve) => b.store.checkpointNow(() => resolve()));
   await pipeline();
   const stated = readWhole(b.fs, `${ROOT}/checkpoint`)!.slice(8, 16);
   b.clock.advance(5000);
   b.fs.fail({ operation: 'write', path: '/compaction', times: Number.POSITIVE_INFINITY });
   await b.put('k', 'v');
-  await new Promise<void>((resolve) => b.store.flushDerived(() => resolve()));
+  await new Promise<void>((resolve) => b.store.checkpointNow(() => resolve()));
   await pipeline();
   await b.settle(b.store.close());
   assert.deepEqual(readWhole(b.fs, `${ROOT}/checkpoint`)!.slice(8, 16), stated, 'logicsMsgTimestamp');
@@ -358,7 +358,7 @@ test('after a failed sync, pulls at the messages to be copied again wait there, 
   assert.deepEqual(await offsets(b), [...Array(8).keys()]);
   const fault = b.fs.fail({ operation: 'sync', path: '/compaction', times: Number.POSITIVE_INFINITY });
   assert.equal(await b.store.compaction!.flush(), false);
-  assert.equal(b.store.compaction!.find(TOPIC, 0)!.pendingCut, 4);
+  assert.equal(b.store.compaction!.find(TOPIC, 0)!.pendingTruncation, 4);
   for (const offset of [4, 5, 8]) {
     assert.deepEqual(await b.pull(offset), { status: 'OFFSET_OVERFLOW_ONE', next: offset, records: [] });
   }

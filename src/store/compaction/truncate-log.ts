@@ -1,4 +1,4 @@
-// Cuts the end of a compaction log after the CommitLog was truncated. What follows the truncation is overwritten, so
+// Truncates the end of a compaction log after the CommitLog was truncated. What follows the truncation is overwritten, so
 // that it can't be read after a restart.
 
 import { firstReached, unlessFailing, viewOf } from '../../common/index.ts';
@@ -19,19 +19,19 @@ export function truncateSegments(list: SegmentList, keepBelow: number): number {
     const unit = new CompactionUnit();
     return segment.units > 0 && readUnit(segment, segment.units - 1, unit) ? unit.queueOffset : -1;
   });
-  let cut = 0;
+  let removed = 0;
   for (let segment = list.last; segment !== undefined; segment = list.last) {
     if (segment.units > 0 && segment.lastOffset < keepBelow) break;
     if (segment.units > 0 && segment.firstOffset < keepBelow) {
       const keep = unitsBelow(segment, 'queueOffset', keepBelow);
-      cut += segment.units - keep;
+      removed += segment.units - keep;
       endAt(segment, keep);
       break;
     }
-    cut += segment.units;
+    removed += segment.units;
     removeSegment(list, segment);
   }
-  return cut;
+  return removed;
 }
 
 /**

@@ -40,10 +40,10 @@ export async function verifyLog(
       // Retention removed all messages and the queue. This log is the only copy, so new messages must continue after
       // it.
       parts.source.continueAt(log.topic, log.queueId, list.maxOffset);
-    } else cut(log, queueMax, `the ConsumeQueue ends at ${queueMax}`);
+    } else truncate(log, queueMax, `the ConsumeQueue ends at ${queueMax}`);
   }
-  await cutForeignRecords(log);
-  await cutHoles(log);
+  await truncateForeignRecords(log);
+  await truncateAtHoles(log);
   if (!clean) await checkTail(log);
   if (!clean) list.doubt();
   const max = list.maxOffset;
@@ -60,8 +60,8 @@ export async function verifyLog(
   log.reads.maxOffset = max;
 }
 
-/** Cuts a log, and lowers its compacted position if needed. @throws GantryError IO, DISK_FULL. */
-export function cut(log: CompactionLog, keepBelow: number, reason: string): void {
+/** Truncates a log, and lowers its compacted position if needed. @throws GantryError IO, DISK_FULL. */
+export function truncate(log: CompactionLog, keepBelow: number, reason: string): void {
   const { list, parts } = log;
   if (parts.positions.get(log.name) >= keepBelow) parts.positions.set(log.name, keepBelow - 1);
   log.reads.generation++;
@@ -73,10 +73,10 @@ export function cut(log: CompactionLog, keepBelow: number, reason: string): void
 }
 
 /**
- * Cuts the records at the end that differ from those in the CommitLog. It compares backwards from the newest record,
+ * Truncates the records at the end that differ from those in the CommitLog. It compares backwards from the newest record,
  * and stops at the first that is equal.
  */
-async function cutForeignRecords(log: CompactionLog): Promise<void> {
+async function truncateForeignRecords(log: CompactionLog): Promise<void> {
   const { list } = log;
   const unit = new CompactionUnit();
   let strange = -1;
@@ -89,14 +89,14 @@ async function cutForeignRecords(log: CompactionLog): Promise<void> {
       strange = unit.queueOffset;
     }
   }
-  if (strange >= 0) cut(log, strange, `the CommitLog has other messages there`);
+  if (strange >= 0) truncate(log, strange, `the CommitLog has other messages there`);
 }
 
 /**
  * After a crash, a file may be missing although later ones exist. Truncates the log if a message with a key is missing
  * between two files, is not yet compacted, and is still in the CommitLog.
  */
-async function cutHoles(log: CompactionLog): Promise<void> {
+async function truncateAtHoles(log: CompactionLog): Promise<void> {
   const { list, parts, topic, queueId } = log;
   const queueMin = parts.source.bounds(topic, queueId)?.minOffset ?? Number.POSITIVE_INFINITY;
   const record = new RecordView();
@@ -107,7 +107,8 @@ async function cutHoles(log: CompactionLog): Promise<void> {
       const original = await originalOf(log, next);
       if (original === undefined || original.length + BLANK_BYTES > list.sizes.log) continue;
       readRecord(original, viewOf(original), 0, original.length, Verify.STRUCTURE, record);
-      if (key.look(original, record)) return cut(log, next, 'that message is missing here, but still in the CommitLog');
+      if (key.look(original, record))
+        return truncate(log, next, 'that message is missing here, but still in the CommitLog');
     }
     next = Math.max(next, lastOffset + 1);
   }
@@ -162,7 +163,7 @@ async function checkTail(log: CompactionLog): Promise<void> {
       }
       if (unit.queueOffset >= queueMin) {
         parts.logger.warn(`${segment.log.path}: byte ${from + start}: ${reason}`);
-        return cut(log, unit.queueOffset, 'they are copied from the CommitLog again');
+        return truncate(log, unit.queueOffset, 'they are copied from the CommitLog again');
       }
       await repairRecord(log, segment, unit, reason);
     }

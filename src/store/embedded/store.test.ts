@@ -8,7 +8,7 @@ import { CollectingLogger, SeededRandom } from '../../common/index.ts';
 import { lockStore, MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import { crashDisk } from '../../testing/crash.ts';
 import { brokerNameInTopics, defaultStoreConfig, MessageStore, PutMessageStatus, PutResult } from '../index.ts';
-import { diskLimits } from '../write/flush/disk-monitor.ts';
+import { diskLimits } from '../write/pipeline/disk-monitor.ts';
 import { putRequest } from '../write/put/put-request.test.support.ts';
 import { Store, type StoreMessage } from './index.ts';
 

@@ -102,7 +102,7 @@ export class Store {
     this.#appender = new Appender(store, clock, heads, tables);
     this.#commits = new Commits(store, this.#appender, heads);
     store.onProgress(() => this.#wake());
-    store.watchLog({ cut: () => this.#wake() });
+    store.watchLog({ truncated: () => this.#wake() });
     void store.failed.then(() => this.#wake());
   }
 

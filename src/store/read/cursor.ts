@@ -43,13 +43,13 @@ export class Cursor {
   readonly result: GetResult;
   readonly #parts: CursorParts;
   /** The log's number of truncations when the positions in `result` were noted. */
-  #cuts: number;
+  #truncations: number;
 
   /** A caller that knows the positions and sizes of its records fills `result` itself, and only copies. */
   constructor(parts: CursorParts, result: GetResult) {
     this.result = result;
     this.#parts = parts;
-    this.#cuts = parts.log.cuts;
+    this.#truncations = parts.log.truncations;
   }
 
   select(request: GetRequest): Promise<void> | undefined {
@@ -81,7 +81,7 @@ export class Cursor {
     const { compaction, log, older, reader } = this.#parts;
     const version = (): string => older.versionOf(request.topic, request.queueId, request.offset);
     return consistently(version, () => {
-      this.#cuts = log.cuts;
+      this.#truncations = log.truncations;
       if (compaction?.has(request.topic)) return compaction.selectSteps(request, this.result);
       return (older.isUsed ? older : reader).selectSteps(request, this.result);
     });
@@ -90,11 +90,11 @@ export class Cursor {
   copySteps(target: Uint8Array, at: number): Steps {
     const { log, reader } = this.#parts;
     const { result } = this;
-    const version = (): string => `${log.cuts} ${result.positions[0]! < log.minimum}`;
+    const version = (): string => `${log.truncations} ${result.positions[0]! < log.minimum}`;
     return consistently(version, () => {
       // After a truncation, other records may lie at the same positions. An expired file fails by itself when it is
       // read.
-      if (log.cuts !== this.#cuts) throw removed(result.positions[0]!);
+      if (log.truncations !== this.#truncations) throw removed(result.positions[0]!);
       // Records in a bucket or in the log of a compacted topic bring their own reader.
       return (result.elsewhere ?? reader.records).copySteps(result, target, at);
     });

@@ -1,4 +1,4 @@
-// Files that are cut or damaged while the store is open. Only readers of the damaged messages notice.
+// Files that are truncated or damaged while the store is open. Only readers of the damaged messages notice.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -112,14 +112,14 @@ export class MessageReader {
   }
 
   /** The result changes whenever the log loses records, but not when it grows. */
-  readonly logVersion = (): string => `${this.#log.cuts} ${this.#log.minimum}`;
+  readonly logVersion = (): string => `${this.#log.truncations} ${this.#log.minimum}`;
 
   /** The result changes when a queue loses messages. With `from`, the expiry of those before it does not count. */
   versionOf(topic: string, queueId: number, from = 0): string {
     const queue = this.#queueStores.find(topic, queueId);
     // The search in a batch queue also reads earlier units.
     const first = queue && Math.max(queue.minOffset, queue.isBatch ? 0 : from);
-    return `${this.#log.cuts} ${this.#parts.deleted.endOf(topic)} ${first} ${queue?.cuts}`;
+    return `${this.#log.truncations} ${this.#parts.deleted.endOf(topic)} ${first} ${queue?.truncations}`;
   }
 
   /** See `Cursor.select`. */

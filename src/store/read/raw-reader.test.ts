@@ -5,13 +5,13 @@ import type { CommitLog } from '../log/commit-log/commit-log.ts';
 import { RawReader } from './raw-reader.ts';
 
 test('a replica gets nothing that was cut while it was read', () => {
-  for (const isCut of [false, true]) {
+  for (const isTruncated of [false, true]) {
     let end: (error: GantryError | undefined) => void = () => {};
     const log = {
       committed: 1000,
       minimum: 0,
       fileSize: 4096,
-      cuts: 0,
+      truncations: 0,
       chunkAt: () => undefined,
       pages: { noteRead() {} },
       reads: {
@@ -25,8 +25,8 @@ test('a replica gets nothing that was cut while it was read', () => {
       told = [error?.code, length];
     });
     assert.equal(copied, -1);
-    if (isCut) log.cuts++;
+    if (isTruncated) log.truncations++;
     end(undefined);
-    assert.deepEqual(told, isCut ? ['REMOVED', 0] : [undefined, 400]);
+    assert.deepEqual(told, isTruncated ? ['REMOVED', 0] : [undefined, 400]);
   }
 });

@@ -38,7 +38,7 @@ export class RawReader {
 
   #readFromDisk(offset: number, target: Uint8Array, done: RawRead, isPaced: boolean): void {
     const log = this.#log;
-    const { fileSize, cuts } = log;
+    const { fileSize, truncations } = log;
     if (offset < log.minimum) {
       const error = new GantryError('REMOVED', `the log begins at ${log.minimum}, and ${offset} was asked for`);
       void Promise.resolve().then(() => done(error, 0));
@@ -48,8 +48,10 @@ export class RawReader {
     const length = Math.min(target.length, fileEnd - offset, log.committed - offset);
     const ended = (error: GantryError | undefined): void => {
       // The bytes may be those from before the truncation. No replica may get them.
-      const isCut = log.cuts !== cuts;
-      const reason = isCut ? new GantryError('REMOVED', `the log was truncated while it was read at ${offset}`) : error;
+      const isTruncated = log.truncations !== truncations;
+      const reason = isTruncated
+        ? new GantryError('REMOVED', `the log was truncated while it was read at ${offset}`)
+        : error;
       done(reason, reason === undefined || reason.code === 'STORE_DAMAGED' ? length : 0);
     };
     const { guard } = log.reads;

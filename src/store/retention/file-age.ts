@@ -39,7 +39,7 @@ export class FileAge {
   readonly #deps: FileAgeDependencies;
   /** The head of a file is read only once, unless a truncation may have changed it. */
   #firstTimes = new WeakMap<SegmentFile, number>();
-  #cuts = 0;
+  #truncations = 0;
 
   constructor(deps: FileAgeDependencies) {
     this.#deps = deps;
@@ -78,8 +78,8 @@ export class FileAge {
 
   *#times(end: number): Generator<number | undefined> {
     const { log, dispatcher } = this.#deps;
-    if (this.#cuts !== log.cuts) this.#firstTimes = new WeakMap();
-    this.#cuts = log.cuts;
+    if (this.#truncations !== log.truncations) this.#firstTimes = new WeakMap();
+    this.#truncations = log.truncations;
     for (const file of log.files) if (file.base < log.committed) yield this.#firstTimeOf(file);
     // The newest record stands in if no later file begins with a usable one.
     if (dispatcher.dispatched >= end) yield dispatcher.lastStoreTimestamp || undefined;

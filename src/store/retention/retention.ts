@@ -37,7 +37,7 @@ import type { LogFolders } from '../log/disks/index.ts';
 import type { SegmentFile } from '../log/segment/index.ts';
 import type { TieredReads } from '../read/index.ts';
 import type { IsGiven, MessageStoreConfig } from '../store-config.ts';
-import { type Checkpointer, DiskLevel, type DiskMonitor } from '../write/flush/index.ts';
+import { type Checkpointer, DiskLevel, type DiskMonitor } from '../write/pipeline/index.ts';
 import type { MessageAppender } from '../write/put/index.ts';
 import { FileAge } from './file-age.ts';
 import { FileWatch } from './file-watch.ts';
@@ -294,7 +294,7 @@ export class Retention {
       logger.info(`${topic} queue ${queueId} is removed: its messages are gone from the log`);
     }
     // The flush saves the bounds without the removed queues. Otherwise the next start would think that they were lost.
-    if (removed > 0) await new Promise<void>((resolve) => checkpointer.flush(() => resolve()));
+    if (removed > 0) await new Promise<void>((resolve) => checkpointer.run(() => resolve()));
     return removed;
   }
 
@@ -345,7 +345,7 @@ export class Retention {
     while (!this.#stopped && this.watch.isOldestDeleted() && (await this.#removeFirst())) {
       this.#run('derived', () => this.#cleanDerived());
       // The flush saves the new minimum, so that a start after a crash does not report the same files again.
-      if (!this.watch.isOldestDeleted()) this.#deps.checkpointer.flush();
+      if (!this.watch.isOldestDeleted()) this.#deps.checkpointer.run();
     }
   }
 
@@ -640,7 +640,7 @@ function moveOf({ topic, queueId, minOffset }: ConsumeQueue, { queueOffset }: Qu
   return { topic, queueId, from: minOffset, to: queueOffset };
 }
 
-/** Sets the new beginning of a queue. Messages may have been dispatched or cut since it was computed. */
+/** Sets the new beginning of a queue. Messages may have been dispatched or truncated since it was computed. */
 function moveMinimum(queue: ConsumeQueue, start: QueueStart): void {
   const offset = Math.min(start.queueOffset, queue.maxOffset);
   if (offset <= queue.minOffset) return;

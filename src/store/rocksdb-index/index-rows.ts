@@ -70,7 +70,7 @@ export class IndexRows implements RowMaker {
       return;
     }
     logger.warn(`${db.path}: the log has lost the last indexed record, at ${this.lastOffset}; the index is repaired`);
-    await this.cut(this.lastOffset >= log.committed ? log.committed : log.minimum);
+    await this.truncate(this.lastOffset >= log.committed ? log.committed : log.minimum);
   }
 
   take(bytes: Uint8Array, record: RecordView, batch: WriteBatch): void {
@@ -142,7 +142,7 @@ export class IndexRows implements RowMaker {
   }
 
   /** Durably removes the rows of all records from `offset` on. The follower must be paused. */
-  async cut(offset: number): Promise<void> {
+  async truncate(offset: number): Promise<void> {
     const { db, log } = this.#deps;
     this.follower.position = Math.min(this.follower.position, offset);
     if (this.lastOffset < offset) return;

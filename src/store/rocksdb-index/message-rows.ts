@@ -162,18 +162,18 @@ export class MessageRows {
 
   /**
    * Removes the rows of all records from `offset` on, before the log is truncated there. No new rows are made until
-   * `cut` is called.
+   * `truncated` is called.
    * @throws GantryError
    */
-  async beforeCut(offset: number): Promise<void> {
+  async beforeTruncation(offset: number): Promise<void> {
     for (const rows of [this.index, this.trans]) {
       await rows.follower.pause();
       await rows.follower.write();
-      await rows.cut(offset);
+      await rows.truncate(offset);
     }
   }
 
-  cut(): void {
+  truncated(): void {
     if (this.#beat !== undefined) for (const follower of this.#followers) follower.resume();
   }
 

@@ -136,7 +136,7 @@ export class TransRows implements RowMaker, RetentionFloor {
    * A truncation may remove the record that ended a transaction, which is then open again. So all rows are made again.
    * The follower must be paused.
    */
-  async cut(offset: number): Promise<void> {
+  async truncate(offset: number): Promise<void> {
     this.follower.position = Math.min(this.follower.position, offset);
     if (this.#takenOffset >= offset) await this.#clear();
   }

@@ -259,7 +259,7 @@ export class TimerLog {
    * Ends the log at `position`, durably: zeros follow to the end of its file, and later files are gone.
    * @throws GantryError IO, DISK_FULL.
    */
-  cut(position: number): void {
+  truncate(position: number): void {
     this.close();
     this.#blockEnd = 0;
     const base = position - (position % this.fileSize);
@@ -274,7 +274,7 @@ export class TimerLog {
     this.#last = Math.min(this.#last, from);
     if (!clean && position > base && position < this.#last) {
       withFile(this.#fs, this.#path(base), 'write', (file) => {
-        // Cut bytes must not come back. They are zeroed, because a short file would look like damage.
+        // Truncated bytes must not come back. They are zeroed, because a short file would look like damage.
         zeroFrom(file, position - base, this.fileSize);
         file.syncSync();
       });

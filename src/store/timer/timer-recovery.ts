@@ -150,7 +150,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   // unknown. The whole queue must then be read, and so no unit may stay.
   const losesAll = losesUnits && newest === undefined;
   if (losesAll) ({ end, newestPos, postponed } = findEnd(log, log.first, truth.logEnd));
-  log.cut(end);
+  log.truncate(end);
   // The wheel goes after the log. Otherwise a crash in between would leave no sign of the old precision.
   if (isDiscarded || losesAll) wheel.remove();
   const isWhole = known && end >= checkpoint.lastTimerLogFlushPos;
@@ -168,7 +168,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     linkedOffset = (newest ?? -1) + 1;
     if (newest !== undefined) queueOffset = known ? Math.min(linkedOffset, knownOffset) : linkedOffset;
   } else {
-    // Java saves its queue offset before it flushes the log, so that offset may count units that were just cut.
+    // Java saves its queue offset before it flushes the log, so that offset may count units that were just truncated.
     queueOffset = truth.queueMin;
   }
   queueOffset = Math.min(Math.max(queueOffset, truth.queueMin), Math.max(truth.queueMin, truth.queueMax));

@@ -250,7 +250,7 @@ class History implements Care {
       seen = Math.max(seen, visible());
     });
     store.watchLog({
-      cut: (offset) => {
+      truncated: (offset) => {
         this.count('truncations');
         if (visible() >= seen || !process.isAlive) return;
         this.time.fail(

@@ -96,7 +96,7 @@ export class Replica {
     this.confirmed = Math.min(this.confirmed, this.end);
     this.consumed = Math.min(this.consumed, this.frames.length);
     this.#cuts++;
-    for (const watcher of this.#watchers) watcher.cut?.(this.end, 'simulated');
+    for (const watcher of this.#watchers) watcher.truncated?.(this.end, 'simulated');
   }
 
   /** Forgets the listeners of a process that has ended. */

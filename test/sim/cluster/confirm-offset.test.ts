@@ -11,7 +11,7 @@ async function halfConfirmed() {
   const results = await small.sendMany(10, (n) => ({ keys: `k${n}`, body: Buffer.alloc(2000, 1) }));
   small.store.replication.confirm(results[5]!.wroteOffset + 10);
   await small.world.settle(small.store.replication.settle(), 'five are dispatched');
-  await small.world.settle(new Promise((resolve) => small.store.flushDerived(resolve)), 'the queues are saved');
+  await small.world.settle(new Promise((resolve) => small.store.checkpointNow(resolve)), 'the queues are saved');
   return { small, results };
 }
 
@@ -42,7 +42,7 @@ describe('records above the confirm offset', () => {
   it('give back the queue offsets of those that are cut', async () => {
     const { small, results } = await halfConfirmed();
     const ends: number[] = [];
-    small.store.watchLog({ cut: () => void ends.push(small.store.maxOffsetInQueue('T', 0, false)) });
+    small.store.watchLog({ truncated: () => void ends.push(small.store.maxOffsetInQueue('T', 0, false)) });
     await small.world.settle(small.store.truncateTo(results[8]!.wroteOffset), 'the log is truncated');
     assert.ok(ends.length === 1 && ends[0]! <= 8, `a watcher sees the queue end at ${ends}`);
     assert.equal(small.put().queueOffset, 8);

@@ -30,7 +30,7 @@ export class TurnAnswers {
     this.#store = log === undefined ? store : undefined;
     this.#pool = pool;
     this.#level = level;
-    store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
+    store.watchLog({ truncated: (offset, reason) => this.#truncate(offset, reason) });
   }
 
   /** Returns the place for one response, for a message that ends at `logEnd`. */
@@ -64,7 +64,7 @@ export class TurnAnswers {
     assert(holds, invariant);
   }
 
-  #cut(offset: number, reason: string): void {
+  #truncate(offset: number, reason: string): void {
     this.#earlierEnd = Math.min(this.#earlierEnd, offset);
     if (this.#acks.length > 0 && this.#end > offset) this.#refuseAll(reason);
   }

@@ -22,7 +22,7 @@ export class LongCopies {
 
   constructor(store: Pick<MessageStore, 'watchLog'>) {
     // After a truncation, another record may get the same physical offset, so the shared buffers are forgotten.
-    store.watchLog({ cut: () => this.#copies.clear() });
+    store.watchLog({ truncated: () => this.#copies.clear() });
   }
 
   /** Returns the copy of the selected records that another pull has made, or is making. */

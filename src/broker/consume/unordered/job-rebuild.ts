@@ -46,7 +46,7 @@ export class JobRebuild {
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     // A truncation after a failed write may have removed acknowledgements, so the tables of unfinished messages must be
     // rebuilt.
-    deps.store.watchLog({ cut: () => this.repeat() });
+    deps.store.watchLog({ truncated: () => this.repeat() });
     deps.queues.budget.whenExceeded(() => this.#relieve());
   }
 

@@ -23,7 +23,7 @@ export class LateResults {
   readonly #byRetry = new Map<number, ExpiredLease>();
 
   constructor(store: MessageStore) {
-    store.watchLog({ cut: () => this.forget() });
+    store.watchLog({ truncated: () => this.forget() });
   }
 
   report(receipt: Receipt, offset: number, result: LateResult): void {

@@ -221,7 +221,7 @@ export class PopQueue extends ReadLock {
    * Called after the log was truncated at `end`. Rewinds the queue to the first pop that has lost its check point, or
    * has lost a later record for one of its messages, such as a retry.
    */
-  cut(end: number): void {
+  truncate(end: number): void {
     const offsets = this.#groupOffsets;
     const ranges = this.#ranges;
     const at = ranges.findIndex((range) => Math.max(range.logEnd, range.successorsEnd) > end);

@@ -75,7 +75,7 @@ export class PopQueues {
     this.#options = options;
     offsets.beforeEachSave(() => this.#synced());
     store.watchLog({
-      cut: (end) => this.cut(end),
+      truncated: (end) => this.truncate(end),
       topicDeleted: (topic) => this.#forgetTopic(topic),
     });
   }
@@ -93,7 +93,7 @@ export class PopQueues {
     this.budget.releaseCancellations(Number.POSITIVE_INFINITY);
     // A slave that acts as master sends its check points to other brokers. Pops whose check points have not arrived
     // there are undone.
-    if (this.#isActing) this.cut(this.#safeEnd);
+    if (this.#isActing) this.truncate(this.#safeEnd);
   }
 
   of(topic: string, group: string, queueId: number): PopQueue {
@@ -210,7 +210,7 @@ export class PopQueues {
    * a pop, the group's offset first goes back to where the pop began.
    */
   forget(): void {
-    if (!this.#isActing) this.cut(this.#log.keptEnd);
+    if (!this.#isActing) this.truncate(this.#log.keptEnd);
     for (const topic of this.#topics.keys()) this.#forgetTopic(topic);
   }
 
@@ -222,8 +222,8 @@ export class PopQueues {
   }
 
   /** Undoes the pops whose check points lie beyond the log offset `end`, so that their messages are popped again. */
-  cut(end: number): void {
-    for (const queue of this.#pending) queue.cut(end);
+  truncate(end: number): void {
+    for (const queue of this.#pending) queue.truncate(end);
     for (const { jobs } of this.all()) jobs.endIf(Step.FORGET, ({ logEnd }) => logEnd > end);
   }
 

@@ -56,11 +56,11 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
     const kept = found.records.filter((record) => !isPurged(context, record));
     const readable = mayMix ? kept.filter(isReadable) : kept;
     const records = newestThatFit(readable);
-    const isCut = records.length < readable.length;
+    const isTruncated = records.length < readable.length;
     const isFull =
       found.records.length >= Math.min(maxMessages, config.maxMsgsNumBatch) ||
       sumBy(found.records, ({ length }) => length) > MAX_QUERY_BYTES;
-    const oldest = isCut ? records[0] : isFull ? found.records[0] : undefined;
+    const oldest = isTruncated ? records[0] : isFull ? found.records[0] : undefined;
     const next = below === undefined ? {} : { gantryBelow: oldest ? decodeMessages(oldest)[0]!.physicalOffset : -1 };
     if (readable.length === 0) {
       // As in RocketMQ, the answer has these fields, and they are 0 whatever the index holds.
@@ -69,7 +69,7 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
       return;
     }
     if (!mayMix) context.rights.expect(caller, RequestCode.QUERY_MESSAGE, topic, READ);
-    if (isCut && below === undefined) {
+    if (isTruncated && below === undefined) {
       warnings.warn('size', `a look-up by key in ${topic} leaves out older messages, which exceed one frame`);
     }
     const ext = {

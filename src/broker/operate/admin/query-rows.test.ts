@@ -128,7 +128,7 @@ test('after cuts and power cuts the rows are those that the log alone gives', as
         offsets.push(await w.put(`${run}${id}`, 'k', w.random.int(9000)));
         await w.pass(w.random.int(400), 400);
       }
-      // RocketMQ leaves the rows of a log that it cuts.
+      // RocketMQ leaves the rows of a log that it truncates.
       const ahead = w.random.int(4) === 0 ? await w.stopAndReadRows() : undefined;
       if (ahead) await w.start();
       if (ahead || w.random.int(2) === 0) await w.broker.context.store.truncateTo(offsets[w.random.int(10)]!);

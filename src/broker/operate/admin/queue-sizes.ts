@@ -17,7 +17,10 @@ export class QueueSizes {
 
   constructor(context: Context) {
     this.#context = context;
-    context.store.watchLog({ cut: () => this.#blocks.clear(), topicDeleted: (topic) => this.#blocks.delete(topic) });
+    context.store.watchLog({
+      truncated: () => this.#blocks.clear(),
+      topicDeleted: (topic) => this.#blocks.delete(topic),
+    });
   }
 
   /**

@@ -63,7 +63,7 @@ export class WaitingRetries {
     const forget = (): void => {
       this.#levels = [];
     };
-    store.watchLog({ cut: forget });
+    store.watchLog({ truncated: forget });
   }
 
   /**

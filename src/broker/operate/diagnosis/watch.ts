@@ -85,7 +85,7 @@ export class Watch {
     this.#disk = new Patience(clock);
     this.#older = new Patience(clock);
     const forget = (): void => this.#storeTimes.clear();
-    store.watchLog({ cut: forget, topicDeleted: forget });
+    store.watchLog({ truncated: forget, topicDeleted: forget });
   }
 
   start(): void {

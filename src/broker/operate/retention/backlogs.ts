@@ -42,7 +42,7 @@ export class Backlogs {
   #restUntilMs = 0;
   #noCopyUntilMs = 0;
   #tookMs = 0;
-  #cuts = 0;
+  #truncations = 0;
   /** The holder that was too large to copy, and the end of the stretch that it was to leave. */
   #blocker: { readonly key: string; readonly end: number } | undefined;
 
@@ -50,8 +50,8 @@ export class Backlogs {
     this.#context = context;
     this.#list = new BacklogList(context);
     context.store.watchLog({
-      cut: () => {
-        this.#cuts++;
+      truncated: () => {
+        this.#truncations++;
         this.#list.forget();
       },
       topicDeleted: () => this.#list.forget(),
@@ -69,8 +69,8 @@ export class Backlogs {
       failure: 'waiting messages keep their files of the log',
       work: () => {
         // A truncation may take copies whose originals the round is about to release.
-        const cuts = this.#cuts;
-        return this.#round(() => !rounds.stopped && cuts === this.#cuts);
+        const truncations = this.#truncations;
+        return this.#round(() => !rounds.stopped && truncations === this.#truncations);
       },
       pauseMs: () => Math.max(LIST_INTERVAL_MS, this.#tookMs * REST_FACTOR),
     });

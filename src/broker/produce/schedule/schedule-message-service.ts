@@ -167,7 +167,7 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** Resumes from the new end of the log after a truncation, which may have removed records that were already read. */
-  logCut(): void {
+  logTruncated(): void {
     if (!this.#running) return this.offsets.correct();
     this.stop();
     this.forget();

@@ -45,7 +45,7 @@ export class RetryCopies {
 
   constructor(deps: { readonly clock: Clock; readonly store: MessageStore }) {
     this.#deps = deps;
-    deps.store.watchLog({ cut: () => this.#copies.clear() });
+    deps.store.watchLog({ truncated: () => this.#copies.clear() });
   }
 
   /**

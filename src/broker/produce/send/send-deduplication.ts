@@ -145,7 +145,7 @@ export class SendDeduplication {
     // Producers resend to a new master the messages that the old one did not answer.
     role.beforeLeading(() => own.#readLog());
     store.watchLog({
-      cut: (offset) => own.follower.truncated(offset),
+      truncated: (offset) => own.follower.truncated(offset),
       topicDeleted: (topic) => own.#window.forgetTopic(topic),
     });
     return own;

@@ -42,7 +42,7 @@ export class SentBackBatches {
     this.#deps = deps;
     // Each of these can remove the copies, or have their batch delivered again.
     const forget = (): void => this.#copies.clear();
-    deps.store.watchLog({ cut: forget });
+    deps.store.watchLog({ truncated: forget });
     deps.topics.whenDeleted(forget);
     deps.offsets.whenReset(forget);
   }

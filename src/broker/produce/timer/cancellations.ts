@@ -59,7 +59,7 @@ export class Cancellations {
   }
 
   /** Forgets the cancellations whose records were removed by a truncation of the log. */
-  logCut(logEnd: number): void {
+  logTruncated(logEnd: number): void {
     for (const keys of this.#cancelled.values()) for (const [key, end] of keys) if (end > logEnd) keys.delete(key);
   }
 

@@ -26,7 +26,7 @@ export class CopyMark {
   constructor(deps: ConfigDependencies, store: MessageStore) {
     this.table = new EntryTable(deps, 'gantryTimerCopies.json', { check: markIn });
     this.#log = new OwnLog(store);
-    store.watchLog({ cut: (end) => this.logEndsAt(end) });
+    store.watchLog({ truncated: (end) => this.logEndsAt(end) });
   }
 
   /** The timer ignores the records before this physical offset. */

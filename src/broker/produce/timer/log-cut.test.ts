@@ -1,4 +1,4 @@
-// The services that read the log, on a whole broker whose log is cut or lags behind its answers.
+// The services that read the log, on a whole broker whose log is truncated or lags behind its answers.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

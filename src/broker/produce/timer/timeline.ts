@@ -43,10 +43,10 @@ export class Timeline {
    * Opens the timer's rows in RocksDB, or returns undefined if no message can be waiting there. `isCut` says that the
    * log was truncated while the timer ran.
    */
-  static open(state: TimerState, recovered: RecoveredTimer, isCut: boolean): Timeline | undefined {
+  static open(state: TimerState, recovered: RecoveredTimer, isTruncated: boolean): Timeline | undefined {
     const { rows, config } = state.store;
     if (rows === undefined || !(config.timerRocksDBEnable || rows.timer.isUsed || rows.wasLost)) return undefined;
-    const timeline = new Timeline(state, rows, recovered, isCut);
+    const timeline = new Timeline(state, rows, recovered, isTruncated);
     if (state.config.timerStopEnqueue && !timeline.isChosen) {
       state.logger.warn('no engine takes new timer messages, so they wait: set timerStopEnqueue=false');
     }
@@ -57,7 +57,7 @@ export class Timeline {
    * Also moves the read position in the timer's queue (`state.progress.queueOffset`) back to the first message that may be
    * missing from RocksDB or from the timer wheel.
    */
-  private constructor(state: TimerState, rows: MessageRows, recovered: RecoveredTimer, isCut: boolean) {
+  private constructor(state: TimerState, rows: MessageRows, recovered: RecoveredTimer, isTruncated: boolean) {
     const { counts, doneMs, queueOffset: saved = 0 } = rows.timer;
     this.rows = rows;
     this.#state = state;
@@ -65,7 +65,9 @@ export class Timeline {
     counts.clear();
     this.#fromMs = doneMs ?? Math.min(this.slots.next(0), state.progress.readMs);
     this.#knownOffset = Math.max(recovered.knownOffset, recovered.queueOffset);
-    const from = isCut ? 0 : Math.min(saved, recovered.isWhole ? state.progress.catchUpTo : recovered.queueOffset);
+    const from = isTruncated
+      ? 0
+      : Math.min(saved, recovered.isWhole ? state.progress.catchUpTo : recovered.queueOffset);
     state.progress.queueOffset = Math.max(from, state.store.minOffsetInQueue(TIMER_TOPIC, 0));
     state.changed = true;
     if (state.progress.queueOffset < recovered.queueOffset) this.#listWheel();

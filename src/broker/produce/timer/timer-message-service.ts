@@ -71,7 +71,7 @@ interface Work extends ScheduledWork {
 }
 
 /** Where the CommitLog and the timer's queue ended right after a truncation. */
-interface Cut {
+interface Truncation {
   readonly logEnd: number;
   readonly queueMax: number;
 }
@@ -122,7 +122,7 @@ export class TimerMessageService implements RetentionFloor {
     this.metrics = new TimerMetrics(configDeps);
     this.copyMark = new CopyMark(configDeps, deps.store);
     this.#schedule = new SlotSchedule(this.precisionMs, () => this.#currentWork());
-    deps.store.watchLog({ cut: (end) => this.#finished.forget(end) });
+    deps.store.watchLog({ truncated: (end) => this.#finished.forget(end) });
   }
 
   /** Returns whether the timer is switched on and loaded. */
@@ -257,10 +257,10 @@ export class TimerMessageService implements RetentionFloor {
    * must keep.
    * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, IO, DISK_FULL.
    */
-  async load(cut?: Cut): Promise<void> {
+  async load(truncation?: Truncation): Promise<void> {
     const { config, store } = this.#deps;
     const { clock, fs, logger } = this.#configDeps;
-    this.copyMark.logEndsAt(cut?.logEnd ?? store.watermarks.wrote);
+    this.copyMark.logEndsAt(truncation?.logEnd ?? store.watermarks.wrote);
     if (store.rows !== undefined) store.rows.timer.releasedBelow = () => this.copyMark.releasedBelow;
     if (!config.timerWheelEnable) return this.#loadIdle();
     try {
@@ -275,14 +275,14 @@ export class TimerMessageService implements RetentionFloor {
       logEnd: store.watermarks.wrote,
       queueMin: store.minOffsetInQueue(TIMER_TOPIC, 0),
       queueMax: store.maxOffsetInQueue(TIMER_TOPIC, 0),
-      ...cut,
+      ...truncation,
       nowMs: clock.now(),
       ordinalOf: (offset, size) => this.#queueOffsetOf(offset, size),
     });
     const recovered = { ...files, knownOffset: Math.max(files.knownOffset, rows?.timer.knownOffset ?? 0) };
     const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
     const state: TimerState = new TimerState(this.#configDeps, this.#deps, this, recovered, queueMax, {
-      isCut: cut !== undefined,
+      isTruncated: truncation !== undefined,
       wakeBy: (timeMs) => this.#schedule.wakeBy(state, timeMs),
     });
     const { timeline } = state;
@@ -447,11 +447,11 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /** Repairs the timer's files after a truncation of the log, and continues. @throws GantryError as `load`. */
-  async reload(cut: Cut): Promise<void> {
+  async reload(truncation: Truncation): Promise<void> {
     await this.stop();
     if (this.#work === undefined) return;
     const { state } = this.#work;
-    await this.#reopen(cut);
+    await this.#reopen(truncation);
     this.#resume(state);
   }
 
@@ -506,15 +506,15 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /** Saves and closes the halted timer, and loads it again. It may be repeated after a failure. */
-  async #reopen(cut?: Cut): Promise<void> {
+  async #reopen(truncation?: Truncation): Promise<void> {
     await this.#work?.saving.close();
     this.release();
     // The timer's rows in RocksDB must be counted again. The timer queries RocksDB only for the ticks in which it has
     // counted rows, and those counts were discarded with the old timer state.
     const { store } = this.#deps;
-    const queueMax = cut?.queueMax ?? store.maxOffsetInQueue(TIMER_TOPIC, 0);
-    await store.rows?.timer.load(cut?.logEnd ?? store.watermarks.wrote, queueMax);
-    await this.load(cut);
+    const queueMax = truncation?.queueMax ?? store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    await store.rows?.timer.load(truncation?.logEnd ?? store.watermarks.wrote, queueMax);
+    await this.load(truncation);
   }
 
   #run({ state, queue, slotDelivery }: Work): void {
@@ -618,7 +618,7 @@ export class TimerMessageService implements RetentionFloor {
 
   /** Forgets the cancellations that a truncation has removed. Call this after every truncation of the log. */
   forgetRecallsAbove(logEnd: number): void {
-    this.#work?.cancellations.logCut(logEnd);
+    this.#work?.cancellations.logTruncated(logEnd);
   }
 
   /**

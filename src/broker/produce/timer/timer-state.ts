@@ -82,7 +82,7 @@ export class TimerState {
     { metrics, statistics, log, copyMark }: LastingParts,
     recovered: RecoveredTimer,
     queueMax: number,
-    { isCut, wakeBy }: { isCut: boolean; wakeBy: (timeMs: number) => void },
+    { isTruncated, wakeBy }: { isTruncated: boolean; wakeBy: (timeMs: number) => void },
   ) {
     this.config = config;
     this.store = store;
@@ -107,7 +107,7 @@ export class TimerState {
     // `slots` and `timeline` are created last, because they use the other fields of this object. Opening `timeline`
     // (the timer's rows in RocksDB) may move `queueOffset` back.
     this.slots = new TimerSlots(this, wakeBy);
-    this.timeline = Timeline.open(this, recovered, isCut);
+    this.timeline = Timeline.open(this, recovered, isTruncated);
   }
 
   /** Returns whether this broker is a slave, which either follows its master or acts as master. */

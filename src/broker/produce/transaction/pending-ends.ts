@@ -52,7 +52,7 @@ export class PendingEnds {
 
   constructor(deps: PendingDependencies) {
     this.#deps = deps;
-    deps.store.watchLog({ cut: (offset, reason) => this.#cut(offset, reason) });
+    deps.store.watchLog({ truncated: (offset, reason) => this.#truncate(offset, reason) });
   }
 
   /** Adds a commit whose message ends in the log at or before `logEnd`, which must not decrease. */
@@ -83,7 +83,7 @@ export class PendingEnds {
     this.#deps.store.park(this.#end, 'written', group);
   }
 
-  #cut(offset: number, reason: string): void {
+  #truncate(offset: number, reason: string): void {
     const group = this.#group;
     if (group === undefined || this.#end <= offset) return;
     this.#group = undefined;

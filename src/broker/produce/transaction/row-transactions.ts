@@ -56,7 +56,7 @@ export class RowTransactions {
       this.#askedMs.delete(offset);
     };
     deps.store.watchLog({
-      cut: (offset) => {
+      truncated: (offset) => {
         this.#seenUpTo = -1;
         for (const [half, end] of this.#ended) if (end > offset) this.#ended.delete(half);
         for (const [half, copy] of this.#copies) if (copy >= offset) this.#copies.delete(half);

@@ -98,7 +98,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.masterSince = store.recovery.end;
     this.metrics = new TransactionMetrics(configDeps, config);
     this.outcomes = new Outcomes(configDeps);
-    store.watchLog({ cut: () => this.outcomes.forgetCommits() });
+    store.watchLog({ truncated: () => this.outcomes.forgetCommits() });
     this.ops = new OpBatches(shared);
     this.pending = new PendingEnds({ store, clock, logger, transactions: this });
     this.#check = new TransactionCheck({
@@ -210,7 +210,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
    * Resumes from the new end of the log after a truncation, which may have removed records that were already read. The
    * consumer offsets must be lowered first.
    */
-  logCut(logEnd: number): void {
+  logTruncated(logEnd: number): void {
     const queueIds = [...this.#queues.keys()];
     this.forget();
     this.masterSince = logEnd;

@@ -31,7 +31,7 @@ export class HeldLog implements Readers {
     this.#store = store;
     this.#holds = holds;
     store.watchLog({
-      cut: () => {
+      truncated: () => {
         this.from = Math.min(this.from, store.watermarks.wrote);
       },
     });

@@ -72,7 +72,7 @@ export class UnconsumedMessages {
   constructor(deps: Dependencies) {
     this.#deps = deps;
     deps.store.watchLog({
-      cut: () => {
+      truncated: () => {
         this.#scans = new WeakMap();
       },
     });

@@ -110,7 +110,7 @@ export class Follower {
       const isEqual = await compared;
       session.hasCompared = true;
       const isPrefix = isEqual && index === this.#ledger.endIndex;
-      if (isPrefix) await this.#ledger.cutLastFiller();
+      if (isPrefix) await this.#ledger.truncateLastFiller();
       session.isPrefix = isPrefix;
       if (isPrefix) this.#store.replication.standing.resume();
       answer(isEqual ? SUCCESS : INCONSISTENT_STATE, index);
@@ -163,11 +163,11 @@ export class Follower {
     const isHere = await this.#has(entry, head);
     if (session !== this.#session) return false;
     this.#protectCommitted(isHere ? head.index : head.index - 1, session);
-    if (isHere) await ledger.cutAfter(head.index);
+    if (isHere) await ledger.truncateAfter(head.index);
     else {
       const continues =
         head.index > ledger.beginIndex && ledger.beginIndex >= 0 && head.index - 1 <= ledger.committedIndex;
-      await (continues ? ledger.cutAfter(head.index - 1) : ledger.restartAt(head));
+      await (continues ? ledger.truncateAfter(head.index - 1) : ledger.restartAt(head));
       if (session !== this.#session) return false;
       ledger.append(entry);
       await this.#store.replication.settle();

@@ -188,7 +188,7 @@ export class LedgerMember {
     const { store, clock } = this.#options;
     const written = () => (this.#leader ?? this.#follower).written();
     store.replication.onWritten = () => this.#guarded(written);
-    store.watchLog({ cut: () => this.#guarded(() => this.#lostEntries()) });
+    store.watchLog({ truncated: () => this.#guarded(() => this.#lostEntries()) });
     this.#timer = clock.every(TICK_MS, () => this.#guarded(() => this.#tick()));
     if (Object.keys(this.#peers).length === 1) this.#election.campaign(true);
   }

@@ -20,7 +20,7 @@ export class EpochFile {
     this.#file = new StateFile(fs, path, 'if missing or corrupt');
     this.#failStop = failStop;
     this.#epochs = this.#file.load(parse, (problem) => logger.warn(`${problem}, and is ignored`)) ?? [];
-    this.cutTo(logEnd);
+    this.truncateTo(logEnd);
   }
 
   /** The oldest comes first. An epoch without messages has the same start as the next one. */
@@ -50,7 +50,7 @@ export class EpochFile {
     this.save(all.filter((_, i) => (all[i + 1]?.startOffset ?? logMinimum) >= logMinimum));
   }
 
-  cutTo(offset: number): void {
+  truncateTo(offset: number): void {
     this.save(this.#epochs.filter(({ startOffset }) => startOffset <= offset));
   }
 

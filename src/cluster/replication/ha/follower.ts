@@ -1,6 +1,6 @@
 // Follows one master as its slave. RocketMQ calls this DefaultHAClient and AutoSwitchHAClient.
 //
-//   connect ─► is it our master? ─► with elections: cut by epoch ─► ask for our last record ─► compare ─► append the rest
+//   connect ─► is it our master? ─► with elections: truncate by epoch ─► ask for our last record ─► compare ─► append the rest
 //
 // By contrast, a RocketMQ slave asks only for what follows the end of its own log, and so appends to a log that may not
 // be the master's. If the first record differs, the next connection asks for an earlier place. That works with a Java
@@ -229,7 +229,7 @@ export class Follower {
     this.link = link;
     try {
       await this.#checkPeer(link, check);
-      if (election !== undefined) await this.#cutByEpoch(link, election.epochs, election.brokerId);
+      if (election !== undefined) await this.#truncateByEpoch(link, election.epochs, election.brokerId);
       const { minimum, wrote } = this.#store.watermarks;
       return await (wrote === minimum ? this.#beginEmpty(link, search) : this.#locate(link, search));
     } finally {
@@ -259,7 +259,7 @@ export class Follower {
     throw new GantryError('REMOTING_CLOSED', `it cannot be asked whether this connection leads to it: ${unanswered}`);
   }
 
-  async #cutByEpoch(link: MasterLink, own: EpochFile, brokerId: number): Promise<void> {
+  async #truncateByEpoch(link: MasterLink, own: EpochFile, brokerId: number): Promise<void> {
     const { syncFromLastFile, asyncLearner } = this.#store.config;
     this.#isLearner = asyncLearner;
     const master = await link.handshake({ brokerId, syncFromLastFile, asyncLearner });
@@ -276,10 +276,10 @@ export class Follower {
     this.#commonEnd = common ?? -1;
     if (common === undefined) return;
     const offset = Math.max(minimum, common);
-    if (offset < wrote && (await this.#store.replication.isBoundary(offset))) await this.#cut(offset);
+    if (offset < wrote && (await this.#store.replication.isBoundary(offset))) await this.#truncate(offset);
   }
 
-  async #cut(offset: number): Promise<Search> {
+  async #truncate(offset: number): Promise<Search> {
     this.#expectProof();
     const { minimum, wrote } = this.#store.watermarks;
     // If the epochs say that the master has all of this log, and a record differs all the same, then our record is
@@ -291,12 +291,12 @@ export class Follower {
     if (objection !== undefined) {
       throw this.#store.replication.standing.stop(this.address, objection.lacks, objection.advice);
     }
-    const path = await this.#store.replication.cutAndKeep(offset);
+    const path = await this.#store.replication.truncateAndKeep(offset);
     this.#options.logger.warn(
       `this log has diverged from the master ${this.address} at ${offset} and was truncated there; ` +
         `the ${wrote - offset} bytes behind are kept in ${path}`,
     );
-    this.#options.election?.epochs.cutTo(offset);
+    this.#options.election?.epochs.truncateTo(offset);
     return {};
   }
 
@@ -381,7 +381,7 @@ export class Follower {
     const piece = await link.next();
     if (piece.bytes.length === 0) {
       // The master's log ends before that offset, or begins after it.
-      return differsAt === undefined ? { from: 'where the master likes' } : await this.#cut(minimum);
+      return differsAt === undefined ? { from: 'where the master likes' } : await this.#truncate(minimum);
     }
     if (piece.offset !== asked) throw new GantryError('FRAME', `it sends from ${piece.offset} instead of ${asked}`);
     return await this.#compare(link, piece, start);
@@ -408,7 +408,7 @@ export class Follower {
   }
 
   async #differs({ from, agreed }: LogComparer): Promise<Search> {
-    if (agreed > from || from <= this.#store.watermarks.minimum) return await this.#cut(agreed);
+    if (agreed > from || from <= this.#store.watermarks.minimum) return await this.#truncate(agreed);
     const fileSize = this.#store.config.mappedFileSizeCommitLog;
     return { from: Math.floor((from - 1) / fileSize) * fileSize, differsAt: from };
   }

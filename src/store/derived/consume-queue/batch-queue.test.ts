@@ -89,7 +89,7 @@ for (let seed = 1; seed <= 8; seed++) {
     const random = new SeededRandom(seed);
     await b.open();
     await fill(b, 15);
-    await new Promise<void>((resolve) => b.store.flushDerived(() => resolve()));
+    await new Promise<void>((resolve) => b.store.checkpointNow(() => resolve()));
     await fill(b, 30, 15);
     if (seed % 2 === 0) b.fs.kill(random);
     else b.fs.powerCut(random);
@@ -119,7 +119,7 @@ for (let seed = 1; seed <= 6; seed++) {
     const b = new Bench(1_700_000_000_000, { mapperFileSizeBatchConsumeQueue: 46 * 200 });
     await b.open();
     await fill(b, 80);
-    await new Promise<void>((resolve) => b.store.flushDerived(() => resolve()));
+    await new Promise<void>((resolve) => b.store.checkpointNow(() => resolve()));
     await fill(b, 100, 80);
     b.fs.powerCut(new SeededRandom(seed));
     await b.open();
@@ -337,7 +337,7 @@ for (const lost of ['all files', 'its last file']) {
   });
 }
 
-/** Opens a store in which the only unit of B has the base 19. `cut` is the physical offset of its record. */
+/** Opens a store in which the only unit of B has the base 19. `truncate` is the physical offset of its record. */
 async function withOneUnitLeft(): Promise<{ b: Bench; cut: number }> {
   const b = new Bench(1_700_000_000_000, {}, ['B']);
   await b.open();

@@ -48,8 +48,8 @@ export class BatchQueue {
     return this.stream.end === this.stream.start && this.maxPhysicalEnd === -1;
   }
 
-  get cuts(): number {
-    return this.stream.cuts;
+  get truncations(): number {
+    return this.stream.truncations;
   }
 
   /** Returns the index of the first unit. */
@@ -276,7 +276,7 @@ export class BatchQueueStore {
   /** Ends a queue at the unit with this index, and truncates its files there. */
   endAt(queue: BatchQueue, end: number): void {
     const hasUnits = end > queue.firstUnit;
-    this.#streams.cut(queue.stream, end * BATCH_UNIT_BYTES);
+    this.#streams.truncate(queue.stream, end * BATCH_UNIT_BYTES);
     // A queue without units begins again with the first file, as one that is built from the log does.
     if (hasUnits) queue.stream.resetTo(end * BATCH_UNIT_BYTES);
     else this.#streams.clear(queue.stream);
@@ -294,18 +294,18 @@ export class BatchQueueStore {
    * again.
    */
   rebuildFrom(queue: BatchQueue, physicalOffset: number): void {
-    this.#cutUnits(queue, (unit) => unit.physicalOffset < physicalOffset);
+    this.#truncateUnits(queue, (unit) => unit.physicalOffset < physicalOffset);
   }
 
   /**
    * Drops units whose record does not end at or below `logEnd`. If none is left, the queue continues where it began,
    * because the queue offsets of expired messages must not be reused.
    */
-  cutToLog(queue: BatchQueue, logEnd: number, logMinimum: number): void {
+  truncateToLog(queue: BatchQueue, logEnd: number, logMinimum: number): void {
     if (queue.maxPhysicalEnd <= logEnd) return;
     const before = queue.endUnit - queue.firstUnit;
     const { queueOffset } = this.minimumAt(queue, logMinimum);
-    this.#cutUnits(queue, (unit) => unit.physicalOffset + unit.size <= logEnd);
+    this.#truncateUnits(queue, (unit) => unit.physicalOffset + unit.size <= logEnd);
     const left = queue.endUnit - queue.firstUnit;
     // The end is below the minimum when an empty log is moved. Its queues begin again then.
     if (left === 0 && logEnd >= logMinimum) this.beginAt(queue, queueOffset, logMinimum);
@@ -314,7 +314,7 @@ export class BatchQueueStore {
     );
   }
 
-  #cutUnits(queue: BatchQueue, keeps: (unit: BatchUnit) => boolean): void {
+  #truncateUnits(queue: BatchQueue, keeps: (unit: BatchUnit) => boolean): void {
     const unit = this.#unit;
     let end = queue.endUnit;
     while (end > queue.firstUnit && !(this.readSync(queue, end - 1, unit) && keeps(unit))) end--;

@@ -198,7 +198,7 @@ for (let seed = 1; seed <= 8; seed++) {
     let store = await open(b);
     const first = 20 + random.int(COUNT - 60);
     await fill(b, store, 0, first);
-    await new Promise<void>((resolve) => store.flushDerived(() => resolve()));
+    await new Promise<void>((resolve) => store.checkpointNow(() => resolve()));
     await fill(b, store, first, first + 40);
     if (seed % 2 === 0) b.fs.kill(random);
     else b.fs.powerCut(random);

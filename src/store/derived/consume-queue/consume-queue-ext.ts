@@ -174,12 +174,12 @@ export class ConsumeQueueExt {
    * Removes the ext units of the units from `queueOffset` on, before these are removed themselves. With `durably` they
    * are removed from disk too.
    */
-  beforeCut(queues: QueueStore, queue: ConsumeQueue, queueOffset: number, durably: boolean): void {
+  beforeTruncation(queues: QueueStore, queue: ConsumeQueue, queueOffset: number, durably: boolean): void {
     const stream = queue.ext;
     if (stream === undefined) return;
     const position = queueOffset >= queue.maxOffset ? stream.end : this.#endBefore(queues, queue, stream, queueOffset);
     if (position < 0 || position > stream.end) return;
-    if (durably) this.#streams.cut(stream, position);
+    if (durably) this.#streams.truncate(stream, position);
     else if (position < stream.end) this.#streams.dropTail(stream, position);
   }
 
@@ -239,11 +239,11 @@ export class ConsumeQueueExt {
     if (stream !== undefined) {
       const position = addressAt(queues, queue, first);
       if (position < stream.start) this.#streams.clear(stream);
-      else this.#streams.cut(stream, Math.min(position, Math.max(intactEnd, stream.start)));
+      else this.#streams.truncate(stream, Math.min(position, Math.max(intactEnd, stream.start)));
     }
     const ext = queue.ext;
     queue.ext = undefined;
-    queues.cut(queue, first, physicalEnd);
+    queues.truncate(queue, first, physicalEnd);
     queue.ext = ext;
     queue.resetTo(first, physicalEnd);
     return true;
@@ -327,7 +327,7 @@ export class ConsumeQueueExt {
     const behind = new Uint8Array(LOOK_BEHIND_BYTES);
     this.#streams.readSync(stream, end, behind.length, behind);
     const stale = behind.some((byte) => byte !== 0) || stream.files.at(-1)!.base > end;
-    if (stale) this.#streams.cut(stream, end);
+    if (stale) this.#streams.truncate(stream, end);
     stream.resetTo(end);
   }
 

@@ -43,7 +43,7 @@ test('units that take the place of truncated ones are synced, although those wer
   const queue = store.findOrCreate('T', 0);
   for (let n = 0; n < 3; n++) store.put(queue, 100 * n, 100, 0, n);
   await promised((done) => store.flush(done));
-  queue.cutTo(1, 100);
+  queue.truncateTo(1, 100);
   store.put(queue, 100, 50, 0, 1);
   assert.deepEqual([queue.synced, queue.maxOffset], [1, 2]);
   await promised((done) => store.flush(done));

@@ -1,4 +1,4 @@
-// Keeps plain ConsumeQueues in files. It writes and syncs their units, reads them, and cuts them.
+// Keeps plain ConsumeQueues in files. It writes and syncs their units, reads them, and truncates them.
 //
 // Writing: `put` only changes memory. `sweep`, called once per turn of the event loop, writes a limited number of
 // queues: those with enough units for a write, and the oldest ones if the units of all queues together exceed a budget.
@@ -59,8 +59,8 @@ export interface ConsumeQueueStoreOptions extends DiskDependencies {
   /** The length of one file, which is rounded up to a multiple of 20. */
   fileSize: number;
   ranges: RangeReader;
-  /** With this path for a note, truncations are durable only after `syncCuts`. */
-  cutsNote?: string | undefined;
+  /** With this path for a note, truncations are durable only after `syncTruncations`. */
+  truncationsNote?: string | undefined;
 }
 
 export class ConsumeQueueStore extends QueueTable implements QueueStore {
@@ -78,7 +78,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   #waitingUnits = 0;
   readonly #step = new Uint8Array(WRITE_STEP_UNITS * CQ_UNIT_BYTES);
   readonly #folders: QueueFolders;
-  readonly #cuts: PendingTruncations | undefined;
+  readonly #truncations: PendingTruncations | undefined;
   readonly #unsynced: UnsyncedFiles<ConsumeQueue>;
   /**
    * The queues found after an unclean stop and not written since. The names of their files and folders may not be
@@ -104,7 +104,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const setting = 'mappedFileSizeConsumeQueue';
     const { fileSize } = this;
     this.#folders = new QueueFolders({ ...options, fileSize, setting, unitBytes: CQ_UNIT_BYTES, maxOpen: MAX_OPEN });
-    if (options.cutsNote !== undefined) this.#cuts = new PendingTruncations(options, this.#folders, options.cutsNote);
+    if (options.truncationsNote !== undefined)
+      this.#truncations = new PendingTruncations(options, this.#folders, options.truncationsNote);
     this.#unsynced = new UnsyncedFiles({
       ...options,
       folders: this.#folders,
@@ -277,7 +278,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
       const queue = this.findOrCreate(topic, queueId);
       queue.files = files.map(({ base, size }) => new SegmentFile(this.#options.fs, queue, base, size, true));
     }
-    this.#cuts?.load(this.all());
+    this.#truncations?.load(this.all());
   }
 
   /** Makes the next flush sync the folders of a queue, because their entries may not be durable. */
@@ -298,8 +299,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
    * Removes the units from `queueOffset` on from memory and from disk. With `force`, the files are truncated
    * even if no unit is known to be stored there.
    */
-  cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
-    this.ext?.beforeCut(this, queue, queueOffset, true);
+  truncate(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
+    this.ext?.beforeTruncation(this, queue, queueOffset, true);
     const byte = queueOffset * CQ_UNIT_BYTES;
     for (const file of queue.files) {
       if (file.base >= byte) this.#forget(file);
@@ -314,14 +315,14 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /** Removes what a crash has left past the end of a queue, where pages may be missing in between. */
-  cutStrayBytes(queue: ConsumeQueue): void {
+  truncateStrayBytes(queue: ConsumeQueue): void {
     const byte = queue.maxOffset * CQ_UNIT_BYTES;
     const file = segmentAt(queue.files, byte);
     if (file !== undefined) {
       this.#folders.opened(file);
       this.#oldEnds.set(queue, Math.ceil((file.base + endOfBytes(file, byte - file.base)) / CQ_UNIT_BYTES));
     }
-    this.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
+    this.truncate(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
   }
 
   /** Erases the bytes up to `knownEnd`, and the units that follow them. The hole after those is not read. */
@@ -332,17 +333,17 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const from = byte - file.base;
     const end = endOfBytes(file, Math.max(from, Math.min(knownEnd - file.base, file.size)), PAGE_BYTES);
     if (end === from) return;
-    this.#cuts?.add(file, queue);
+    this.#truncations?.add(file, queue);
     // The last units go first, so that a kill leaves none behind a long stretch of zeros.
     for (let to = end; to > from; to -= ERASE_STEP_BYTES) {
       const length = Math.min(ERASE_STEP_BYTES, to - from);
       zeroBytes(handle, to - length, length);
     }
-    if (this.#cuts === undefined) handle.syncSync();
+    if (this.#truncations === undefined) handle.syncSync();
   }
 
-  async syncCuts(): Promise<void> {
-    await this.#cuts?.sync();
+  async syncTruncations(): Promise<void> {
+    await this.#truncations?.sync();
   }
 
   /** Files keep no checkpoint of their own. */
@@ -354,7 +355,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
-    this.ext?.beforeCut(this, queue, queueOffset, false);
+    this.ext?.beforeTruncation(this, queue, queueOffset, false);
     this.#oldEnds.set(queue, Math.max(queue.written, this.#oldEnds.get(queue) ?? 0));
     this.#endAt(queue, queueOffset, maxPhysicalEnd);
   }
@@ -365,7 +366,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
 
   #endAt(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
     this.#waitingUnits -= queue.waiting;
-    queue.cutTo(queueOffset, maxPhysicalEnd);
+    queue.truncateTo(queueOffset, maxPhysicalEnd);
     this.#waitingUnits += queue.waiting;
   }
 
@@ -484,7 +485,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   #forget(file: SegmentFile): void {
-    this.#cuts?.forget(file);
+    this.#truncations?.forget(file);
     this.#unsynced.forget(file);
     this.#folders.forget(file);
   }

@@ -87,14 +87,14 @@ export interface QueueStore {
   /** Reads in a thread, outside the disk's budget, for background work. @throws GantryError IO, STORE_DAMAGED. */
   readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number>;
 
-  // --- Cutting and removing
+  // --- Truncating and removing
 
   /**
    * Removes the units from `queueOffset` on. With `force`, the disk is cleared even if no unit is known to be stored
    * there.
    */
-  cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void;
-  /** Removes the units from `queueOffset` on from memory. They stay on disk until they are overwritten or cut. */
+  truncate(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void;
+  /** Removes the units from `queueOffset` on from memory. They stay on disk until they are overwritten or truncated. */
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void;
   /** Returns whether `dropTail` left old units on disk that are still past the queue's end. */
   hasOldUnits(queue: ConsumeQueue): boolean;
@@ -102,8 +102,8 @@ export interface QueueStore {
    * Lowers the checkpoint that RocksDB keeps in a row, so that it doesn't cover records from this physical offset on.
    */
   doubtFrom(physicalOffset: number): void;
-  /** Makes earlier cuts and removals durable. */
-  syncCuts(): Promise<void>;
+  /** Makes earlier truncations and removals durable. */
+  syncTruncations(): Promise<void>;
   /** Removes all units of a queue, which then begins at 0 again. */
   clear(queue: ConsumeQueue): void;
   /** Returns whether `removeExpired` has work to do below the queue's minimum. */

@@ -49,7 +49,7 @@ export class QueueStores {
   ) {
     this.queues = queues;
     this.files = queues instanceof ConsumeQueueStore ? queues : undefined;
-    // The store of queue files is constructed before that of extended units. From now on it cuts and removes both.
+    // The store of queue files is constructed before that of extended units. From now on it truncates and removes both.
     if (this.files !== undefined) this.files.ext = ext;
     this.isBlocked = isBlocked;
     this.batch = batch;

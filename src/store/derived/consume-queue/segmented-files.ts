@@ -15,12 +15,12 @@
 
 import { type Clock, GantryError, innerList } from '../../../common/index.ts';
 import {
-  cutSegments,
   type RangeReader,
   type ReadWindow,
   type SegmentFile,
   type Steps,
   segmentAt,
+  truncateSegments,
 } from '../../log/segment/index.ts';
 import { existing } from './by-queue-id.ts';
 import { QueueFolders, type QueueFoldersOptions } from './queue-folders.ts';
@@ -56,7 +56,7 @@ export class SegmentedFile {
   /** Whether the store's list of streams to write has this one. */
   listed = false;
   /** Counts the times that bytes were removed from the end. */
-  cuts = 0;
+  truncations = 0;
 
   constructor(topic: string, queueId: number, folder: string) {
     this.topic = topic;
@@ -71,7 +71,7 @@ export class SegmentedFile {
 
   /** Ends the stream at `position`, with nothing in memory. Everything below counts as written. */
   resetTo(position: number): void {
-    this.cuts++;
+    this.truncations++;
     this.end = position;
     this.written = position;
     this.tailStart = position;
@@ -213,22 +213,22 @@ export class SegmentedFileStore {
   }
 
   /** Removes everything from `position` on from memory and, durably, from disk. */
-  cut(stream: SegmentedFile, position: number): void {
+  truncate(stream: SegmentedFile, position: number): void {
     for (const file of stream.files) {
       if (file.base >= position) this.#forget(file);
     }
     if (stream.files.length > 0 && stream.files.at(-1)!.end > position) {
-      cutSegments(this.#options.fs, stream.files, position);
+      truncateSegments(this.#options.fs, stream.files, position);
       const last = stream.files.at(-1);
       if (last !== undefined) this.#folders.opened(last);
     }
     this.dropTail(stream, position);
   }
 
-  /** Removes bytes from `position` on from memory. Those in the files stay until they are overwritten or cut. */
+  /** Removes bytes from `position` on from memory. Those in the files stay until they are overwritten or truncated. */
   dropTail(stream: SegmentedFile, position: number): void {
     this.#waitingBytes -= stream.end - stream.written;
-    stream.cuts++;
+    stream.truncations++;
     stream.end = position;
     stream.written = Math.min(stream.written, position);
     stream.tailStart = Math.min(stream.tailStart, position);

@@ -66,7 +66,7 @@ test('a tail is what was put, whatever is cut, trimmed and freed', () => {
       } else if (places.length > 0) {
         const at = Math.max(queue.written, places.length - random.int(30));
         places.length = at;
-        queue.cutTo(at, at === 0 ? -1 : places[at - 1]! + 100);
+        queue.truncateTo(at, at === 0 ? -1 : places[at - 1]! + 100);
       }
       assert.equal(queue.maxOffset, places.length);
       const from = queue.tailStart + random.int(Math.max(1, places.length - queue.tailStart));

@@ -100,7 +100,7 @@ export class LogDispatcher {
     this.dispatched = offset;
     this.recordsEnd = 0;
     this.#waitsFor = 0;
-    this.times.cut(offset);
+    this.times.truncate(offset);
     this.lastPhysicalOffset = Math.min(this.lastPhysicalOffset, offset);
   }
 

@@ -73,7 +73,7 @@ test('a store closes while a flush waits for an index file that cannot be create
   });
   await b.put('T', { KEYS: 'k' });
   await store.whenDispatched(store.watermarks.wrote);
-  store.flushDerived();
+  store.checkpointNow();
   await until(() => refusals > 0);
   let isClosed = false;
   void store.close().then(() => (isClosed = true));

@@ -22,7 +22,7 @@ export class LogWindow {
   readonly #record = new RecordView();
   readonly #reader = new LogReader();
   #records: Records | undefined;
-  #cuts = 0;
+  #truncations = 0;
   readonly #backOff = new BackOff();
   #reading = false;
 
@@ -39,7 +39,7 @@ export class LogWindow {
    */
   at(log: CommitLog, offset: number): Records | undefined {
     const held = this.#records;
-    const isValid = held !== undefined && this.#cuts === log.cuts;
+    const isValid = held !== undefined && this.#truncations === log.truncations;
     if (isValid && offset >= held.start && offset < (held.damagedTo ?? held.start + held.used)) return held;
     this.#records = undefined;
     const chunk = log.chunkAt(offset);
@@ -57,9 +57,9 @@ export class LogWindow {
       if (!log.isClosed) this.#onRead();
     };
     this.#reading = true;
-    this.#cuts = log.cuts;
+    this.#truncations = log.truncations;
     log.reads.readUnpaced(start, bytes.length, bytes, (error) => {
-      if (this.#cuts !== log.cuts || log.isClosed) return end();
+      if (this.#truncations !== log.truncations || log.isClosed) return end();
       this.hasFailed = error !== undefined;
       if (error !== undefined) {
         this.#warnings.warn('read', `dispatch cannot read the log at ${start} (${error.message}); tried again`);

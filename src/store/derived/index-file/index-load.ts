@@ -1,5 +1,5 @@
 // Opens the index folder. After a clean stop, a file is trusted if its header matches its first and last unit. After a
-// crash, files not known to be durable are scanned and cut to their valid units. The log is then indexed again from
+// crash, files not known to be durable are scanned and truncated to their valid units. The log is then indexed again from
 // `durableOffset`.
 //
 // RocketMQ, by contrast, deletes the newest file after a crash and indexes only the recovered tail, which loses older
@@ -12,7 +12,6 @@ import { indexChecksum } from './index-checksum.ts';
 import { IndexFile } from './index-file.ts';
 import type { IndexHeader, IndexLayout } from './index-format.ts';
 import {
-  cutFile,
   headerFault,
   loadSlots,
   popUnits,
@@ -21,6 +20,7 @@ import {
   repairFile,
   type StoreTimeOf,
   scanUnits,
+  truncateFile,
   UnitBlocks,
   type UnitScan,
 } from './index-scan.ts';
@@ -284,7 +284,7 @@ function settleEnd(options: IndexOptions, loaded: LoadedIndex, durable: number, 
     const last = files.at(-1);
     if (last === undefined || last.isFull) return;
     last.slots ??= withFile(fs, last.path, 'read', (file) => loadSlots(file, layout, last.header.indexCount));
-    return cutFile(fs, last.path, layout, last.header);
+    return truncateFile(fs, last.path, layout, last.header);
   }
   let message = -1;
   let sealed = durable;
@@ -304,7 +304,7 @@ function settleEnd(options: IndexOptions, loaded: LoadedIndex, durable: number, 
       );
       if (header.unitCount > 0) {
         last.slots = slots;
-        cutFile(fs, last.path, layout, header);
+        truncateFile(fs, last.path, layout, header);
         break;
       }
     }

@@ -241,7 +241,7 @@ function unitTime(
  * header and syncs. Leaves the slots on disk unchanged: they are written only when the file is full or the store stops.
  * @throws GantryError IO, DISK_FULL.
  */
-export function cutFile(fs: FileSystem, path: string, layout: IndexLayout, header: IndexHeader): void {
+export function truncateFile(fs: FileSystem, path: string, layout: IndexLayout, header: IndexHeader): void {
   withFile(fs, path, 'write', (file) => {
     file.truncateSync(layout.unitPosition(header.indexCount));
     file.truncateSync(layout.fileBytes);

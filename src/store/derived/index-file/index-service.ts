@@ -21,7 +21,7 @@ import { type ChainQuery, IndexFile } from './index-file.ts';
 import { IndexHeader, indexFileName } from './index-format.ts';
 import { type IndexType, queryHash } from './index-key.ts';
 import { type IndexOptions, type IndexProgress, type LoadedIndex, loadIndex } from './index-load.ts';
-import { cutFile, loadSlots, popUnits, removeNewestFirst } from './index-scan.ts';
+import { loadSlots, popUnits, removeNewestFirst, truncateFile } from './index-scan.ts';
 import { IndexWriter } from './index-writer.ts';
 import { KeySearch, type KeySearchDependencies } from './key-search.ts';
 import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
@@ -222,7 +222,7 @@ export class IndexService {
     return this.#lost.add(key);
   }
 
-  // --- Closing and cutting
+  // --- Closing and truncating
 
   /** Makes the keys put so far durable, and advances `durableOffset`. The slot table is not written. */
   flush(done: Done): void {
@@ -287,7 +287,7 @@ export class IndexService {
       if (header.unitCount > 0 && header.beginPhyOffset < physicalOffset) {
         // A damaged file is not changed. Its units for removed records are detected when those are read.
         if (file.damaged) header.endPhyOffset = physicalOffset - 1;
-        else this.#cut(file, physicalOffset);
+        else this.#truncate(file, physicalOffset);
         break;
       }
       this.#files.pop();
@@ -469,14 +469,14 @@ export class IndexService {
     await promised((done) => this.#options.onUnsealed!(end, done));
   }
 
-  #cut(file: IndexFile, physicalOffset: number): void {
+  #truncate(file: IndexFile, physicalOffset: number): void {
     const { fs, storeTimeOf } = this.#options;
     const { header, layout, path } = file;
     withFile(fs, path, 'read', (handle) => {
       file.slots ??= this.#ahead?.file === file ? this.#ahead.slots : loadSlots(handle, layout, header.indexCount);
       popUnits(handle, layout, file.slots, header, (offset) => offset >= physicalOffset, storeTimeOf);
     });
-    cutFile(fs, path, layout, header);
+    truncateFile(fs, path, layout, header);
   }
 
   // --- Trouble

@@ -39,7 +39,7 @@ export interface FillDependencies {
   clock: Clock;
   logger: Logger;
   log: TimesSource;
-  askFlush: () => void;
+  askCheckpoint: () => void;
 }
 
 /** The units of the leading queue, from `from` to `end`. */
@@ -141,7 +141,7 @@ export class BackFill {
     this.#deps = undefined;
   }
 
-  async #run({ clock, logger, log, askFlush }: FillDependencies): Promise<void> {
+  async #run({ clock, logger, log, askCheckpoint }: FillDependencies): Promise<void> {
     this.#isRunning = true;
     const warnings = new RateLimitedWarning(clock, logger);
     const times = this.#needsTimes ? new StoreTimes(log) : undefined;
@@ -149,7 +149,7 @@ export class BackFill {
     while (this.#deps !== undefined && !this.#isComplete) {
       try {
         await this.#copyAll(clock, logger, times);
-        if (this.#deps !== undefined) askFlush();
+        if (this.#deps !== undefined) askCheckpoint();
       } catch (error) {
         if (!(error instanceof GantryError)) throw error;
         if (this.#deps !== undefined) {

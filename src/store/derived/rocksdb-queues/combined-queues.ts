@@ -184,8 +184,8 @@ export class CombinedQueues implements QueueStore {
     return this.#owner(queue).readUnitsOnce(queue, queueOffset, count, target);
   }
 
-  cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void {
-    this.#shorten(queue, queueOffset, (store, each) => store.cut(each, queueOffset, maxPhysicalEnd, force));
+  truncate(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void {
+    this.#shorten(queue, queueOffset, (store, each) => store.truncate(each, queueOffset, maxPhysicalEnd, force));
   }
 
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
@@ -215,8 +215,8 @@ export class CombinedQueues implements QueueStore {
     this.backends.defaultRocksDB.doubtFrom(physicalOffset);
   }
 
-  syncCuts(): Promise<void> {
-    return this.backends.defaultRocksDB.syncCuts();
+  syncTruncations(): Promise<void> {
+    return this.backends.defaultRocksDB.syncTruncations();
   }
 
   clear(queue: ConsumeQueue): void {

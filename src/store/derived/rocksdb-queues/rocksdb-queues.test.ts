@@ -208,10 +208,10 @@ test('a queue that is emptied during a sync of cuts is made durable by the next 
   const rows = store.doubleWrite!.backends.defaultRocksDB;
   await new Promise((resolve) => rows.flush(resolve));
   rows.clear(rows.find('T', 0)!);
-  const first = rows.syncCuts();
+  const first = rows.syncTruncations();
   rows.clear(rows.find('%LMQ%T', 0)!);
   await first;
-  await rows.syncCuts();
+  await rows.syncTruncations();
   assert.equal(rows.isDurable, true);
   await store.close();
 });

@@ -68,9 +68,9 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   #flushed = 0;
   /** The running flush will make this the checkpoint. */
   #nextCheckpoint = 0;
-  /** Cuts and removals are counted, because a sync covers only those that were made before it began. */
-  #cuts = 0;
-  #syncedCuts = 0;
+  /** Truncations and removals are counted, because a sync covers only those that were made before it began. */
+  #truncations = 0;
+  #syncedTruncations = 0;
   #isSweeping = false;
   #deletedRows = 0;
   #timers: Array<{ cancel(): void }> = [];
@@ -263,10 +263,10 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     return rows || readTail(queue, queueOffset, count, target);
   }
 
-  // --- Cutting and removing
+  // --- Truncating and removing
 
   /** Unlike RocketMQ, which lowers only the `max` row, this also deletes the units from `queueOffset` on. */
-  cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
+  truncate(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
     if (queueOffset === 0) return this.clear(queue);
     const first = Math.min(queueOffset, queue.firstKept);
     const end = Math.min(queueOffset, this.#endAt(queue, queueOffset, maxPhysicalEnd));
@@ -276,7 +276,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     this.#writer.putBound(queue, 'max', unitOffset(viewOf(last), 0), end - 1);
     this.#beginRowsAt(queue, first);
     this.#oldEnds.delete(queue);
-    this.#cuts++;
+    this.#truncations++;
   }
 
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
@@ -285,9 +285,9 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
 
   /** Returns where the queue's rows ended. */
   #endAt(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): number {
-    const rowsEnd = this.#writer.beforeCut(queue, queueOffset);
+    const rowsEnd = this.#writer.beforeTruncation(queue, queueOffset);
     this.#reader.forget(queue);
-    queue.cutTo(queueOffset, maxPhysicalEnd);
+    queue.truncateTo(queueOffset, maxPhysicalEnd);
     return rowsEnd;
   }
 
@@ -300,10 +300,10 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     if (physicalOffset < this.checkpoint) this.#setCheckpoint(physicalOffset);
   }
 
-  async syncCuts(): Promise<void> {
-    const cuts = this.#cuts;
-    if (cuts > this.#syncedCuts) await this.#sync();
-    this.#syncedCuts = cuts;
+  async syncTruncations(): Promise<void> {
+    const truncations = this.#truncations;
+    if (truncations > this.#syncedTruncations) await this.#sync();
+    this.#syncedTruncations = truncations;
   }
 
   clear(queue: ConsumeQueue): void {
@@ -312,7 +312,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     if (queue.firstRow < 0) return;
     this.#deletedRows += rowsEnd - queue.firstRow;
     this.#writer.deleteQueue(queue);
-    this.#cuts++;
+    this.#truncations++;
     queue.firstRow = -1;
   }
 

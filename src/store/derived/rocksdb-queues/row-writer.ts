@@ -117,7 +117,7 @@ export class RowWriter {
    * Call this before a queue is truncated at `queueOffset`. Returns where its rows end, including those that are being
    * written.
    */
-  beforeCut(queue: ConsumeQueue, queueOffset: number): number {
+  beforeTruncation(queue: ConsumeQueue, queueOffset: number): number {
     const sentTo = this.#sentTo.get(queue);
     if (sentTo !== undefined && queueOffset > queue.written) this.#sentTo.set(queue, Math.min(sentTo, queueOffset));
     else this.#sentTo.delete(queue);

@@ -106,7 +106,7 @@ export class TimeOrder {
   }
 
   /** Called when the log is truncated at `end`. */
-  cut(end: number): void {
+  truncate(end: number): void {
     this.from = Math.min(this.from, end);
     if (this.#to < end) return;
     this.#to = end - 1;

@@ -26,7 +26,7 @@ export class TimeSurvey {
   #isStopped = false;
   #hasWarned = false;
   /** What the pass has seen of the unknown part, and the log's number of truncations when it began. */
-  #passed: { readonly order: TimeOrder; readonly cuts: number } | undefined;
+  #passed: { readonly order: TimeOrder; readonly truncations: number } | undefined;
 
   constructor(
     order: TimeOrder,
@@ -55,14 +55,15 @@ export class TimeSurvey {
 
   /** The pass calls this before each step, and at its end. It has reported all records since its previous call. */
   passReaches(position: number): void {
-    const { cuts } = this.#log;
-    const passed = this.#passed?.cuts === cuts && this.#waited === undefined ? this.#passed.order : undefined;
+    const { truncations } = this.#log;
+    const passed =
+      this.#passed?.truncations === truncations && this.#waited === undefined ? this.#passed.order : undefined;
     if (position >= this.#order.from) {
       if (passed !== undefined && passed.from < this.#order.from) this.#order.prepend(passed);
       this.#passed = undefined;
     } else if (passed === undefined) {
       // A pass that a restart has interrupted adds what follows its position. The next pass adds the rest.
-      this.#passed = { order: new TimeOrder(), cuts };
+      this.#passed = { order: new TimeOrder(), truncations };
       this.#passed.order.beginAt(position);
     }
   }

@@ -56,7 +56,7 @@ export class DurableMark {
   #isNew = false;
   #last: Durable;
   #known: (() => Durable) | undefined;
-  /** While the log is being cut to this offset, no save records a higher one. */
+  /** While the log is being truncated to this offset, no save records a higher one. */
   #cap = Number.POSITIVE_INFINITY;
 
   private constructor(fs: FileSystem, clock: Clock, folder: string, sequence: number, last: Durable) {

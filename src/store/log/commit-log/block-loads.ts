@@ -45,7 +45,7 @@ export class BlockLoads {
   /** The regions in which a read was crowded, by their offset divided by REGION_BYTES. */
   readonly #crowdedRegions = new Set<number>();
   #trustedUntil = 0;
-  #cuts = 0;
+  #truncations = 0;
 
   constructor(deps: BlockLoadsDependencies) {
     this.#deps = deps;
@@ -152,7 +152,7 @@ export class BlockLoads {
     if (
       now < this.#trustedUntil &&
       this.#verified.size + this.#singleReads.size < MAX_VERIFIED &&
-      log.cuts === this.#cuts
+      log.truncations === this.#truncations
     ) {
       return;
     }
@@ -160,7 +160,7 @@ export class BlockLoads {
     this.#singleReads.clear();
     this.#crowdedRegions.clear();
     this.#trustedUntil = now + TRUSTED_MS;
-    this.#cuts = log.cuts;
+    this.#truncations = log.truncations;
   }
 
   #verifyCached(block: number): boolean {
@@ -178,7 +178,7 @@ export class BlockLoads {
   /** Begins a load of at most `maxBytes`. */
   #begin(start: number, maxBytes: number): void {
     const { lane, log, reader, reads } = this.#deps;
-    const { cuts } = log;
+    const { truncations } = log;
     const file = reads.fileAt(start);
     const limit = Math.min(start + maxBytes, file.end, log.committed);
     const waiters: Ready[] = [];
@@ -188,7 +188,7 @@ export class BlockLoads {
     const finish = (error: GantryError | undefined): void => {
       for (let block = start; block < end; block += BLOCK_BYTES) {
         this.#loading.delete(block);
-        if (error === undefined && log.cuts === cuts) this.#verified.add(block);
+        if (error === undefined && log.truncations === truncations) this.#verified.add(block);
       }
       for (const ready of waiters) ready(error);
     };
@@ -196,7 +196,7 @@ export class BlockLoads {
     lane.gather(file, range, undefined, (error, bytes, length) => {
       if (error === undefined) reader.noteRead(file, range);
       // After a truncation or an expiry, the checksums no longer describe these bytes.
-      const isCurrent = log.cuts === cuts && log.files.includes(file);
+      const isCurrent = log.truncations === truncations && log.files.includes(file);
       const repair = isCurrent ? reads.guard?.loaded?.(start, bytes.subarray(0, length)) : undefined;
       if (repair === undefined) finish(error);
       else lane.after(repair, () => finish(error));

@@ -13,7 +13,7 @@
 //    sync        flush               the file is synced in a thread, one sync at a time       flushed   moves
 //
 // The positions have RocketMQ's names: `wrote` is appended in memory only, `committed` survives a crash of the process,
-// and `flushed` a power loss. The log answers no sender. write/flush/write-pipeline.ts calls `commit` and `flush`, and
+// and `flushed` a power loss. The log answers no sender. write/pipeline/write-pipeline.ts calls `commit` and `flush`, and
 // releases an answer when `committed` has passed its record, or `flushed` under SYNC_FLUSH.
 //
 // At all times, flushed <= committed <= wrote. A record never spans two chunks or two files. A filler of at least
@@ -57,7 +57,7 @@ export class CommitLog {
   entriesFrom: number = Number.POSITIVE_INFINITY;
 
   /** Counts the calls that give positions a new meaning: truncations and `moveTo`. */
-  cuts = 0;
+  truncations = 0;
 
   readonly status: StoreStatus;
   readonly fileSize: number;
@@ -237,7 +237,7 @@ export class CommitLog {
   #writeFailed(error: GantryError): void {
     const erased = this.#segments.erase(this.committed, this.wrote);
     if (erased) this.#deps.onWriteFailed(error);
-    this.#tail.cutTo(this.committed);
+    this.#tail.truncateTo(this.committed);
     this.wrote = this.committed;
     this.uncommittedSince = 0;
     if (!erased) this.status.fail('write', error);
@@ -316,22 +316,22 @@ export class CommitLog {
   truncateTo(offset: number): void {
     const isQuiet = !this.isWriting && !this.#sync.isUnderWay && this.committed === this.wrote;
     this.#assert(isQuiet, 'the log is truncated while it is being written');
-    this.#tail.cutTo(offset);
+    this.#tail.truncateTo(offset);
     this.#segments.truncateTo(offset);
-    this.cuts++;
+    this.truncations++;
     this.wrote = offset;
     this.committed = offset;
     this.#ownFrom = Math.min(this.#ownFrom, offset);
-    this.#sync.cutTo(offset);
+    this.#sync.truncateTo(offset);
     this.#segments.continueAt(offset);
   }
 
   /** Moves the start of an empty log to `base`. */
   moveTo(base: number): void {
     this.#assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use');
-    this.#tail.cutTo(0);
+    this.#tail.truncateTo(0);
     this.#segments.move(this.wrote, base, () => {
-      this.cuts++;
+      this.truncations++;
       this.wrote = base;
       this.committed = base;
       this.#ownFrom = base;
@@ -368,7 +368,7 @@ export class CommitLog {
    */
   fileShortened(error: GantryError): void {
     if (this.status.error !== undefined || this.#closed) return;
-    this.#tail.cutTo(0);
+    this.#tail.truncateTo(0);
     this.wrote = this.committed;
     this.uncommittedSince = 0;
     this.status.fail('shortened', error);
@@ -401,7 +401,7 @@ export class CommitLog {
 
   #end(done: (error: GantryError | undefined) => void, failure: GantryError | undefined): void {
     this.#closed = true;
-    this.#tail.cutTo(0);
+    this.#tail.truncateTo(0);
     this.#segments.close();
     done(failure);
   }

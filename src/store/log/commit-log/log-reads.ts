@@ -21,7 +21,7 @@ const CANDIDATE_BLOCKS = 8;
 
 export interface ReadLog {
   readonly committed: number;
-  readonly cuts: number;
+  readonly truncations: number;
   readonly ownFrom: number;
   readonly files: SegmentFile[];
   chunkAt(offset: number): Chunk | undefined;

@@ -3,7 +3,7 @@
 
 import type { GantryError } from '../../../common/index.ts';
 import { removeDurably, withFile } from '../../../io/index.ts';
-import { cutSegments, SegmentFile, type SegmentMemory, segmentAt, zeroBytes } from '../segment/index.ts';
+import { SegmentFile, type SegmentMemory, segmentAt, truncateSegments, zeroBytes } from '../segment/index.ts';
 import type { CommitLogDependencies } from './dependencies.ts';
 import { SegmentAllocator, succeeds } from './segment-allocator.ts';
 
@@ -46,7 +46,7 @@ export class LogSegments {
     const removedFrom = Math.max(offset, (this.#files[0]?.base ?? offset) + 1);
     this.allocator.dropTaken(removedFrom);
     this.#deps.folders.forget(removedFrom);
-    cutSegments(this.#deps.fs, this.#files, offset, true);
+    truncateSegments(this.#deps.fs, this.#files, offset, true);
   }
 
   /**
@@ -57,7 +57,7 @@ export class LogSegments {
     const { fileSize, folders, fs } = this.#deps;
     this.allocator.drop();
     folders.forget(0);
-    cutSegments(fs, this.#files, end, true);
+    truncateSegments(fs, this.#files, end, true);
     const old = this.#last();
     // The file stays in its folder, since it cannot be renamed onto another disk. But it must leave that of a plain
     // log, where a start would take DLedger's entries for plain records. Only then may it have to be made again.

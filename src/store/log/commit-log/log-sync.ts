@@ -133,7 +133,7 @@ export class LogSync {
   }
 
   /** Called when the log is truncated. */
-  cutTo(offset: number): void {
+  truncateTo(offset: number): void {
     this.flushed = Math.min(this.flushed, offset);
     this.#hasBlocksTo = Math.min(this.#hasBlocksTo, offset);
   }

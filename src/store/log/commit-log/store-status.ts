@@ -5,7 +5,7 @@
 //
 // After a fatal error no position is saved, like with leveldb's `bg_error_`. The files are left as a kill would leave
 // them, and the next start recovers. A condition that can pass by itself, such as a full disk, is not fatal and belongs
-// to write/flush/disk-monitor.ts.
+// to write/pipeline/disk-monitor.ts.
 
 import type { GantryError } from '../../../common/index.ts';
 

@@ -89,7 +89,7 @@ export class Tail {
   }
 
   /** Drops everything from `offset` on. */
-  cutTo(offset: number): void {
+  truncateTo(offset: number): void {
     let last = this.#chunks.at(-1);
     while (last !== undefined && last.start >= offset) {
       this.#chunks.pop();

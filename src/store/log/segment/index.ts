@@ -6,7 +6,6 @@ export { ReadWindow } from './read-window.ts';
 export {
   BLOCK_BYTES,
   basesIn,
-  cutSegments,
   endOfBytes,
   isBlank,
   loadSegments,
@@ -15,6 +14,7 @@ export {
   segmentAt,
   segmentName,
   segmentNames,
+  truncateSegments,
   zeroBytes,
   zeroTail,
 } from './segment-directory.ts';

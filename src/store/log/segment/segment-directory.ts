@@ -278,7 +278,7 @@ const ZERO_RUN_BYTES = 4 * 1024 * 1024;
  * changes its length, because brokers refuse to start on a short file. With `keepsFirst`, the last remaining file is
  * kept even if it becomes empty, because its name records where the data begins.
  */
-export function cutSegments(
+export function truncateSegments(
   fs: FileSystem,
   files: SegmentFile[],
   offset: number,
@@ -288,7 +288,7 @@ export function cutSegments(
   if (last !== undefined && zeroTail(last, offset - last.base)) last.handle().syncSync();
 }
 
-/** Does the part of `cutSegments` that removes files. Returns the file whose rest must be zeroed, if there is one. */
+/** Does the part of `truncateSegments` that removes files. Returns the file whose rest must be zeroed, if there is one. */
 export function removeSegmentsFrom(
   fs: FileSystem,
   files: SegmentFile[],

@@ -30,7 +30,7 @@ export function removeChecksums(fs: FileSystem, root: string): void {
  *
  * A truncation removes all later files. So if a block still fits its checksum, no truncation has reached the files
  * before the block's own. Two cases need care:
- * - The block proves nothing about its own file. Java does not erase what it cuts, so old blocks may follow new ones.
+ * - The block proves nothing about its own file. Java does not erase what it truncates, so old blocks may follow new ones.
  * - The block must hold the head of a record. A block in the middle of a long body can be equal in two different logs.
  *
  * @throws GantryError IO.

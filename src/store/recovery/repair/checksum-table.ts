@@ -198,7 +198,7 @@ export class ChecksumTable {
   }
 
   /** Durably removes every checksum that says something about a byte from `offset` on. */
-  cut(offset: number): void {
+  truncate(offset: number): void {
     const block = this.blockOf(offset);
     const checksum = this.get(block);
     const stays = checksum !== undefined && endsBy(checksum, offset - block);

@@ -81,7 +81,7 @@ export class DamageDiscard {
   async run(): Promise<void> {
     const { config, log, logger, recordEvent, repairer } = this.#deps;
     const places = this.#places();
-    const { cuts } = log;
+    const { truncations } = log;
     this.#offered = { places: places.map(keyOf).join(), number: -1 };
     const replacements = new Map<number, Replacement>();
     for (const place of places) await this.#plan(place, replacements);
@@ -97,7 +97,7 @@ export class DamageDiscard {
       );
     }
     const writes = Array.from(replacements, ([at, { bytes }]) => [at, bytes] as const);
-    await repairer.overwrite(places, writes, cuts);
+    await repairer.overwrite(places, writes, truncations);
     const text = `They were corrupt, and gantryDiscardDamage discarded them: ${listText(lost)}.`;
     if (lost.length > 0) recordEvent({ kind: 'discarded', count: lost.length, text });
     logger.error(

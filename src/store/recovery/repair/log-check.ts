@@ -52,9 +52,9 @@ export class LogCheck {
   async step(from: number, limit: number, wanted: number = STEP_BYTES, onTime?: TimeListener): Promise<number> {
     const { log, repairer, queues, index } = this.#deps;
     const { checksums } = repairer;
-    const { cuts } = log;
+    const { truncations } = log;
     const file = segmentAt(log.files, from)!;
-    const holds = (): boolean => log.cuts === cuts && !log.isClosed && log.minimum <= from;
+    const holds = (): boolean => log.truncations === truncations && !log.isClosed && log.minimum <= from;
     const start = checksums.blockOf(from);
     const end = Math.min(limit, checksums.blockEnd(Math.min(file.end, from + wanted) - 1));
     // The last block is read whole, since its checksum may reach beyond the limit.

@@ -88,9 +88,9 @@ export class RepairingGuard implements ReadGuard {
   }
 
   async #read(offset: number, target: Uint8Array, isPaced: boolean): Promise<void> {
-    const { cuts } = this.#log;
+    const { truncations } = this.#log;
     for (let repairs = 0; ; repairs++) {
-      let bad = await this.#readBlocks(offset, target, isPaced, cuts);
+      let bad = await this.#readBlocks(offset, target, isPaced, truncations);
       if (bad.length === 0) bad = await this.#badRecords(offset, target);
       const [first] = bad;
       if (first === undefined) return;
@@ -101,13 +101,13 @@ export class RepairingGuard implements ReadGuard {
   }
 
   /** Fills `target`, and returns the blocks in it that fail their checksums. */
-  async #readBlocks(offset: number, target: Uint8Array, isPaced: boolean, cuts: number): Promise<Place[]> {
+  async #readBlocks(offset: number, target: Uint8Array, isPaced: boolean, truncations: number): Promise<Place[]> {
     const log = this.#log;
     const repairer = this.#repairer;
     const { checksums } = repairer;
     const read = async (from: number, bytes: Uint8Array): Promise<void> => {
       const poll = (): void => {
-        if (log.cuts === cuts && offset >= log.minimum && !log.isClosed) return;
+        if (log.truncations === truncations && offset >= log.minimum && !log.isClosed) return;
         throw new GantryError('REMOVED', `the log has lost its bytes at ${offset} while they were read`);
       };
       poll();
@@ -137,7 +137,7 @@ export class RepairingGuard implements ReadGuard {
     const end = Math.min(offset + length, log.committed, file?.end ?? 0);
     if (file === undefined || end <= offset) return new Uint8Array(0);
     const bytes = Buffer.allocUnsafe(end - offset);
-    const bad = await this.#readBlocks(offset, bytes, false, log.cuts);
+    const bad = await this.#readBlocks(offset, bytes, false, log.truncations);
     if (bad.length === 0) return bytes;
     // The answer does not wait for this repair, which may have to ask the same peer.
     void this.#orFalse(this.#repairAll(bad));

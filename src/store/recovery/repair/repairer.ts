@@ -62,7 +62,7 @@ export interface RepairerDependencies extends DiskDependencies {
 /** The part of the running log that a repair depends on, or must notify. */
 export interface RepairedLog {
   /** Changes with each truncation. */
-  readonly cuts: number;
+  readonly truncations: number;
   /** Called when bytes of a file have changed. */
   changed(file: SegmentFile, place: Place): void;
   /**
@@ -79,13 +79,13 @@ export class Repairer {
   readonly checksums: ChecksumTable;
   readonly registry: DamageRegistry;
   readonly hasSources: boolean;
-  /** During a start, the checksums from this offset on may be those of bytes that another broker has cut. */
+  /** During a start, the checksums from this offset on may be those of bytes that another broker has truncated. */
   trustedEnd: number = Number.POSITIVE_INFINITY;
   /** The places that the start has repaired. What was derived from them is checked once the store runs. */
   readonly repairedAtStart: Place[] = [];
   readonly #deps: RepairerDependencies;
   readonly #kept: Quarantine;
-  #log: RepairedLog = { cuts: 0, changed: (_, place) => this.repairedAtStart.push(place), syncFailed: () => {} };
+  #log: RepairedLog = { truncations: 0, changed: (_, place) => this.repairedAtStart.push(place), syncFailed: () => {} };
   /** The repairs that run or wait, by kind and start. */
   readonly #asked = new Map<string, Promise<boolean>>();
   readonly #pipeline = new WorkQueue();
@@ -137,8 +137,8 @@ export class Repairer {
     const asked = this.#asked.get(key);
     if (asked !== undefined) return asked;
     if (this.hasFailedLately(place)) return Promise.resolve(false);
-    const { cuts } = this.#log;
-    const repair = this.#pipeline.run(() => this.#try(place, cuts)).finally(() => this.#asked.delete(key));
+    const { truncations } = this.#log;
+    const repair = this.#pipeline.run(() => this.#try(place, truncations)).finally(() => this.#asked.delete(key));
     this.#asked.set(key, repair);
     return repair;
   }
@@ -151,18 +151,18 @@ export class Repairer {
   overwrite(
     places: readonly Place[],
     writes: ReadonlyArray<readonly [number, Uint8Array]>,
-    cuts: number,
+    truncations: number,
   ): Promise<void> {
     return this.#pipeline.run(async () => {
       for (const [start, bytes] of writes) {
         const place = { ...places[0]!, start, end: start + bytes.length };
-        const currentFile = this.#fileGetterAt(start, cuts);
+        const currentFile = this.#fileGetterAt(start, truncations);
         this.#keep(currentFile(), start, await this.read(currentFile(), start, place.end));
         await this.#write(place, currentFile, [[start, bytes]]);
         this.checksums.drop(start, place.end);
       }
       for (const place of places) {
-        this.#log.changed(this.#fileGetterAt(place.start, cuts)(), place);
+        this.#log.changed(this.#fileGetterAt(place.start, truncations)(), place);
         this.checksums.drop(place.start, place.end);
       }
       this.registry.close((open) => places.some((place) => keyOf(open) === keyOf(place)));
@@ -194,17 +194,18 @@ export class Repairer {
     return bytes;
   }
 
-  #fileGetterAt(offset: number, cuts: number): () => SegmentFile {
+  #fileGetterAt(offset: number, truncations: number): () => SegmentFile {
     const { files } = this.#deps;
     const file = segmentAt(files, offset);
     return () => {
-      if (this.#isStopped || this.#log.cuts !== cuts || file === undefined || !files.includes(file)) throw OVERTAKEN;
+      if (this.#isStopped || this.#log.truncations !== truncations || file === undefined || !files.includes(file))
+        throw OVERTAKEN;
       return file;
     };
   }
 
-  async #try(place: Place, cuts: number): Promise<boolean> {
-    const currentFile = this.#fileGetterAt(place.start, cuts);
+  async #try(place: Place, truncations: number): Promise<boolean> {
+    const currentFile = this.#fileGetterAt(place.start, truncations);
     let why: string | undefined;
     try {
       why = await (place.kind === 'block'

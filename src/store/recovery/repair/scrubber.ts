@@ -90,7 +90,7 @@ export class Scrubber {
     if (this.#revisits.size < MAX_REVISITS) this.#revisits.set(place.start, place);
   }
 
-  cut(offset: number): void {
+  truncate(offset: number): void {
     if (offset < this.#position) [this.#position, this.#isAtFrame] = [0, false];
   }
 
@@ -162,15 +162,15 @@ export class Scrubber {
   async #advance(): Promise<boolean> {
     const { log, check, survey } = this.#deps;
     const limit = this.#deps.limit();
-    const { cuts } = log;
+    const { truncations } = log;
     this.#goal ??= limit;
     let from = Math.max(this.#position, log.minimum);
     survey.passReaches(from);
     if (from >= Math.min(limit, this.#goal)) return false;
     if (!this.#isAtFrame) from = await this.#frameFrom(from, limit);
-    const isInLog = from < limit && log.cuts === cuts && from >= log.minimum;
+    const isInLog = from < limit && log.truncations === truncations && from >= log.minimum;
     const next = isInLog ? await check.step(from, limit, STEP_BYTES, survey.noteRecord) : from;
-    if (log.cuts !== cuts) return true;
+    if (log.truncations !== truncations) return true;
     [this.#position, this.#isAtFrame] = [next, true];
     return next > from || check.hasRepaired || from < log.minimum;
   }
@@ -188,10 +188,11 @@ export class Scrubber {
 
   async #checkAgain({ start, end }: Range): Promise<void> {
     const { log, check } = this.#deps;
-    const { cuts } = log;
+    const { truncations } = log;
     const limit = this.#deps.limit();
     this.#revisits.delete(start);
-    const holds = (at: number): boolean => log.cuts === cuts && at >= log.minimum && at < Math.min(end, limit);
+    const holds = (at: number): boolean =>
+      log.truncations === truncations && at >= log.minimum && at < Math.min(end, limit);
     if (!holds(start)) return;
     for (let at = await this.#frameFrom(start, limit); holds(at);) {
       const next = await check.step(at, limit, end - at);

@@ -403,7 +403,7 @@ function checksumsOf({ fs }: StoreWithCopy): () => void {
   };
 }
 
-/** Cuts the log at a message and lets `write` go on there, as a program does that leaves the checksums as they were. */
+/** Truncates the log at a message and lets `write` go on there, as a program does that leaves the checksums as they were. */
 async function rewrite(world: StoreWithCopy, message: number, write: () => unknown): Promise<void> {
   const putBack = checksumsOf(world);
   await world.open(NO_PASS);
@@ -418,7 +418,7 @@ test('old blocks that Java leaves behind its cut do not make the checksums befor
   const world = new StoreWithCopy(t);
   await world.fill();
   await rewrite(world, 400, () => world.put(5, 'n'));
-  // Java does not erase what it cuts. So the old bytes of the file's second block are still there.
+  // Java does not erase what it truncates. So the old bytes of the file's second block are still there.
   const from = 2 * FILE + 65_536;
   const rest = world.copy!.subarray(from);
   alter(world.fs, `${LOG}/${segmentName(2 * FILE)}`, 65_536, rest.length, (bytes) => bytes.set(rest));

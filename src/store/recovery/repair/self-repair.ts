@@ -98,8 +98,8 @@ export class SelfRepair {
     });
     for (const place of repairer.repairedAtStart) this.#scrubber.revisit(place);
     repairer.follow({
-      get cuts() {
-        return log.cuts;
+      get truncations() {
+        return log.truncations;
       },
       changed: (_file, place) => this.#scrubber.revisit(place),
       syncFailed: (error) => log.status.fail('sync', error),
@@ -168,7 +168,7 @@ export class SelfRepair {
    * checksum. The part of the block that stays gets a checksum of its own. Without one, the pass would make it from
    * whatever the disk holds.
    */
-  beforeCut(offset: number): void {
+  beforeTruncation(offset: number): void {
     const { checksums } = this.#repairer;
     const block = checksums.blockOf(offset);
     const file = segmentAt(this.#log.files, offset);
@@ -183,12 +183,12 @@ export class SelfRepair {
   }
 
   /** The store calls this after a truncation, before anything is appended. @throws GantryError IO. */
-  cut(offset: number): void {
+  truncate(offset: number): void {
     this.#summed = Math.min(this.#summed, offset);
-    this.#scrubber.cut(offset);
+    this.#scrubber.truncate(offset);
     this.#repairer.registry.close(({ end }) => end > offset);
     this.#queues.keepWithin(0, offset);
-    this.#repairer.checksums.cut(offset);
+    this.#repairer.checksums.truncate(offset);
   }
 
   #computeChecksums(to: number): void {

@@ -142,7 +142,7 @@ export class DamageCheck {
     this.checked = { from, to: limit === Number.POSITIVE_INFINITY ? end : checked.to };
   }
 
-  /** Call this when the index has been cut to `replacedFrom`. @throws GantryError IO. */
+  /** Call this when the index has been truncated to `replacedFrom`. @throws GantryError IO. */
   endReplacing(): void {
     endSkip(this.#input.fs, this.#input.root);
   }
@@ -290,7 +290,7 @@ export class DamageCheck {
     const { verify } = this;
     const at = files.findIndex((file) => offset < file.end);
     if (at < 0) return false;
-    // Java's DLedger does not erase what it cuts, so older records may follow the newest one.
+    // Java's DLedger does not erase what it truncates, so older records may follow the newest one.
     if (this.#input.config.enableDLegerCommitLog && newest >= time) return false;
     const own = recordLike(files[at]!, offset)?.record.storeTimestamp ?? 0;
     // Several records may share the checkpoint's millisecond, and the last of them may not have been synced. If only

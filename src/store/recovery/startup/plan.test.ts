@@ -7,14 +7,14 @@ import { FILES, ROCKSDB } from '../../derived/consume-queue/index.ts';
 import { type BackendSurvey, chooseBackend } from './choose-backend.ts';
 import { checkLogIsNotMissing } from './missing-log.ts';
 import {
-  describeCut,
   describeStart,
+  describeTruncation,
   type EndSurvey,
   planAfterGap,
   planAfterReplacing,
-  planCut,
   planScan,
   planStart,
+  planTruncation,
 } from './plan.ts';
 import type { Survey } from './survey.ts';
 
@@ -35,7 +35,7 @@ const STOPPED: Survey = {
   queuesEnd: 2500,
   shortQueues: [],
   lateQueues: [],
-  cutQueues: [],
+  truncatedQueues: [],
 };
 const crash = { clean: false };
 const accelerated = { ...crash, settings: { ...settings, enableAcceleratedRecovery: true } };
@@ -57,7 +57,13 @@ const SCANS: Array<[string, Partial<Survey>, scanFrom: number, dispatchFrom: num
   ['lost bounds', { bounds: { ...bounds, known: false, lost: true } }, 0, 0, /what was saved of the queues is lost/],
   ['a queue that has lost its end', { shortQueues: [{ ...short, maxPhysicalEnd: 1100 }] }, 1000, 1100, /T queue 1/],
   ['a queue that is gone', { shortQueues: [{ ...short, maxPhysicalEnd: -1 }] }, 0, 0, /T queue 1 has lost units/],
-  ['a queue that this start has cut', { cutQueues: [{ queue, position: 300 }] }, 0, 300, /T queue 1 has lost units/],
+  [
+    'a queue that this start has cut',
+    { truncatedQueues: [{ queue, position: 300 }] },
+    0,
+    300,
+    /T queue 1 has lost units/,
+  ],
   ['an index that is behind', { indexEnd: 1800 }, 1000, 1800, /the index ends here/],
   ['an index that ends before the log begins', { files: files.slice(1), indexEnd: 0 }, 1000, 1000, /the index/],
   ['a switch to another kind of queues', { rebuildReason: 'they are missing' }, 0, 0, /they are missing/],
@@ -169,7 +175,10 @@ const CUTS: Array<[string, Partial<EndSurvey>, string]> = [
 ];
 for (const [name, change, text] of CUTS) {
   test(`what is cut: ${name}`, () => {
-    assert.equal(describeCut(planCut({ ...END, ...change })), `end the log at offset 2500 and remove ${text}`);
+    assert.equal(
+      describeTruncation(planTruncation({ ...END, ...change })),
+      `end the log at offset 2500 and remove ${text}`,
+    );
   });
 }
 

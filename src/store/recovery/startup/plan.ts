@@ -5,7 +5,7 @@
 //
 //   lateQueues    begin after offset 0, because retention has removed their first files or because those are lost
 //   shortQueues   end below their saved bound
-//   cutQueues     were truncated by this start, because their files were corrupt
+//   truncatedQueues     were truncated by this start, because their files were corrupt
 
 import { queueName } from '../../derived/rocksdb-queues/index.ts';
 import type { QueueName, Survey } from './survey.ts';
@@ -84,7 +84,7 @@ export function planScan(survey: Survey): ScanPlan {
   }
   // The file with the bounds is gone or unreadable, although Gantry wrote this store last.
   if (bounds.lost) lower(minimum, 'what was saved of the queues is lost');
-  for (const { queue, position } of survey.cutQueues) {
+  for (const { queue, position } of survey.truncatedQueues) {
     lower(Math.max(minimum, position), `${queueName(queue)} has lost units`);
   }
   if (survey.indexEnd !== undefined) lower(Math.max(minimum, survey.indexEnd), 'the index ends here');
@@ -143,7 +143,7 @@ export interface EndSurvey {
   readonly confirmPosition: number;
 }
 
-export interface CutPlan {
+export interface TruncationPlan {
   readonly end: number;
   /** What is removed after `end`: all bytes, after a copy is kept aside; or only files that were made in advance. */
   readonly remove: 'bytes' | 'files' | 'nothing';
@@ -155,14 +155,14 @@ export interface CutPlan {
   readonly takeBack: 'queues and index' | 'index' | 'nothing';
 }
 
-export function planCut({
+export function planTruncation({
   end,
   isCleanEnd,
   lastFileBase,
   queuesPosition,
   indexPosition,
   confirmPosition,
-}: EndSurvey): CutPlan {
+}: EndSurvey): TruncationPlan {
   return {
     end,
     remove: !isCleanEnd ? 'bytes' : lastFileBase > end ? 'files' : 'nothing',
@@ -183,7 +183,7 @@ export function describeScan({ scanFrom, dispatchFrom, reason }: ScanPlan): stri
   return `scan the log from offset ${scanFrom} and dispatch from ${dispatchFrom}, since ${reason}`;
 }
 
-export function describeCut({ end, remove, lowersConfirm, takeBack }: CutPlan): string {
+export function describeTruncation({ end, remove, lowersConfirm, takeBack }: TruncationPlan): string {
   const confirm = lowersConfirm ? '; lower the confirm offset' : '';
   const lowered = takeBack === 'nothing' ? '' : `; take back what was saved of the ${takeBack}`;
   return `end the log at offset ${end} and remove ${remove === 'nothing' ? '' : 'the '}${remove} after it${confirm}${lowered}`;

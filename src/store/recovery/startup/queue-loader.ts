@@ -276,8 +276,8 @@ export class QueueLoader {
       this.#note.remove();
     }
     await this.#rocksDb?.beginWrites();
-    ends.cut(queueProgress(this.#options, 'truncated'));
-    await this.#files.syncCuts();
+    ends.truncate(queueProgress(this.#options, 'truncated'));
+    await this.#files.syncTruncations();
     if (queues instanceof CombinedQueues) trimSecondary(queues, logMinimum);
   }
 
@@ -294,7 +294,7 @@ export class QueueLoader {
 
   async finish({ queues }: LoadedQueues): Promise<void> {
     const { fs, root, logMinimum } = this.#options;
-    await this.#files.syncCuts();
+    await this.#files.syncTruncations();
     if (!this.#knowsRocksDb && readBackendState(fs, root) === undefined) return;
     const fill = queues instanceof CombinedQueues ? queues.fill : undefined;
     if (queues instanceof CombinedQueues) findShortCopies(queues, logMinimum);
@@ -304,7 +304,7 @@ export class QueueLoader {
       await promised((done) => queues.flush(done));
       saveBackendState(fs, root, state);
     }
-    await queues.syncCuts();
+    await queues.syncTruncations();
     fill?.saveStateWith((isComplete) => saveBackendState(fs, root, this.#state(isComplete)));
   }
 
@@ -341,7 +341,7 @@ export class QueueLoader {
     return new ConsumeQueueStore({
       ...this.#options,
       root: this.#folder,
-      cutsNote: this.#layout.sides.length === 1 ? `${this.#options.root}/gantry/truncating` : undefined,
+      truncationsNote: this.#layout.sides.length === 1 ? `${this.#options.root}/gantry/truncating` : undefined,
       fileSize: this.#options.config.mappedFileSizeConsumeQueue,
     });
   }

@@ -5,7 +5,7 @@ import { readWhole } from '../../../io/index.ts';
 import { MemoryFileSystem } from '../../../io/memory-file-system.ts';
 import { type ConsumeQueue, ConsumeQueueStore, type QueueStores } from '../../derived/consume-queue/index.ts';
 import { RangeReader, ReadScheduler } from '../../log/segment/index.ts';
-import { cutToLog, rebuildFrom } from '../truncation/truncate-queues.ts';
+import { rebuildFrom, truncateToLog } from '../truncation/truncate-queues.ts';
 import { belongsToDeletedTopic, QueueEnds } from './recover-queues.ts';
 
 function queues(): { clock: FakeClock; fs: MemoryFileSystem; store: ConsumeQueueStore } {
@@ -43,7 +43,7 @@ test('a queue that begins with fillers gives their offsets to nobody when the lo
   const { store } = queues();
   const queue = store.findOrCreate('T', 0);
   for (let n = 12; n < 22; n++) store.put(queue, n * 1000, 100, 0, n);
-  cutToLog(kindsOf(store), queue, 12_000, silentLogger);
+  truncateToLog(kindsOf(store), queue, 12_000, silentLogger);
   assert.equal(queue.nextOffset, 12);
 });
 
@@ -84,7 +84,7 @@ function withZeros(files: number): { store: ConsumeQueueStore; queue: ConsumeQue
 
 test('a queue whose older pages a power cut has taken, as all of the log, begins at 0: zeros are no units whose records are there', () => {
   const { store, queue } = withZeros(4);
-  cutToLog(kindsOf(store), queue, 0, silentLogger);
+  truncateToLog(kindsOf(store), queue, 0, silentLogger);
   assert.equal(queue.nextOffset, 0);
   assert.equal(queue.maxPhysicalEnd, -1);
 });

@@ -57,7 +57,7 @@ export class QueueEnds {
   readonly #look: number;
   readonly #step = Buffer.alloc(STEP_UNITS * CQ_UNIT_BYTES);
   readonly #view = new DataView(this.#step.buffer, this.#step.byteOffset);
-  /** These queues have bytes past their ends, which `cut` removes. */
+  /** These queues have bytes past their ends, which `truncate` removes. */
   readonly #dirty: ConsumeQueue[] = [];
   /** These queues were taken as saved, and their files were not read. */
   readonly #asSaved = new Set<ConsumeQueue>();
@@ -124,9 +124,9 @@ export class QueueEnds {
   }
 
   /** Removes the bytes found past the queues' ends, so that no later start mistakes them for units. */
-  cut(onQueue: () => void): void {
+  truncate(onQueue: () => void): void {
     for (const queue of this.#dirty.splice(0)) {
-      this.#store.cutStrayBytes(queue);
+      this.#store.truncateStrayBytes(queue);
       onQueue();
     }
   }
@@ -135,8 +135,8 @@ export class QueueEnds {
    * Is called for a queue that had units past the end of the log. After a power failure, more of them may follow a gap
    * that `find` did not look across. That search reads megabytes, so it is left out with very many queues.
    */
-  cutAfterGaps(queue: ConsumeQueue): void {
-    if (this.#searchesFar && queue.files.length > 0) this.#store.cutStrayBytes(queue);
+  truncateAfterGaps(queue: ConsumeQueue): void {
+    if (this.#searchesFar && queue.files.length > 0) this.#store.truncateStrayBytes(queue);
   }
 
   /** Whether a queue was taken as saved. Its files were not read then. */

@@ -8,7 +8,7 @@ import type { LogDispatcher } from '../../derived/dispatch/index.ts';
 import type { IndexService } from '../../derived/index-file/index.ts';
 import type { Durable } from '../../log/checkpoint/index.ts';
 import { type BoundsByQueue, eachBound, raiseBound, saveQueueBounds } from '../../state-files/index.ts';
-import { cutToLog } from '../truncation/index.ts';
+import { truncateToLog } from '../truncation/index.ts';
 import type { FoundStore } from './survey.ts';
 
 /** The default of `LoadDependencies.recoverySaveMs`. */
@@ -75,8 +75,8 @@ export class ProgressSaver {
     const { queueStores, index, logger } = this.#input;
     // After the rewritten units, the files may still hold old units, some of them torn. The next start would
     // trust these.
-    for (const queue of queueStores.queues.all()) cutToLog(queueStores, queue, Number.POSITIVE_INFINITY, logger);
-    await queueStores.queues.syncCuts();
+    for (const queue of queueStores.queues.all()) truncateToLog(queueStores, queue, Number.POSITIVE_INFINITY, logger);
+    await queueStores.queues.syncTruncations();
     await promised((done) => queueStores.flush(done));
     // A failed index does not matter here, since its own progress is saved with the bounds.
     if (index !== undefined) await new Promise<void>((resolve) => index.flush(() => resolve()));

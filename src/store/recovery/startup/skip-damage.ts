@@ -9,7 +9,7 @@
 // because the fields that identified them may be overwritten by then. It checks every record that `skip.json` lists,
 // and rewrites any that differs. A half-written one can look intact, because the body's CRC does not cover the property
 // `gantryLost` that marks it as a replacement. After a kill later than step 4, the next start finds `skip.json` and
-// only cuts the index. RocketMQ never replaces a record.
+// only truncates the index. RocketMQ never replaces a record.
 
 import { sameBytes } from '../../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, StateFile, withFile, writeWhole } from '../../../io/index.ts';

@@ -7,7 +7,7 @@
 //
 //              scanFrom     dispatchFrom            durable mark          end
 //   log  ···──────┼──────────────┼───────────────────────┼─────────────────┼ torn │ zeros
-//        trusted  │   checked    │        checked and dispatched again     │ kept aside and cut
+//        trusted  │   checked    │        checked and dispatched again     │ kept aside and truncated
 //                 │◄─── a bad record here is damage ────►│◄── here it is a torn end ──►
 //
 // The durable mark is the offset up to which the log was synced, as saved with the last checkpoint. The bounds are the
@@ -26,7 +26,7 @@
 //                                       what to do about damage         write `abort`, repair queues (repair-queues.ts)
 //   2   the repaired queues,       ──►  planScan: where to scan     ──► check what round 1 has left out,
 //       the end of the index            and to dispatch from            scan and dispatch (replay.ts)
-//   3   the end of the last whole  ──►  planCut: what to remove,    ──► truncate log, saved positions,
+//   3   the end of the last whole  ──►  planTruncation: what to remove,    ──► truncate log, saved positions,
 //       record and atomic list          which positions to lower        the queues and the index (truncate-tail.ts)
 //
 // Round 2 is planned again if damaged records were replaced, or if the scan meets a gap in a queue that the state files
@@ -76,7 +76,7 @@ import { type Recovery, replay } from './replay.ts';
 import { describeRecovery, emptyReport, type RecoveryReport, type Stopwatch, withProgress } from './report.ts';
 import { checkDeletionsFitLog } from './stale-deletions.ts';
 import { type FoundStore, type Survey, surveyOf } from './survey.ts';
-import { cutLog, emptyStore, fitDerivedFiles } from './truncate-tail.ts';
+import { emptyStore, fitDerivedFiles, truncateLog } from './truncate-tail.ts';
 import { withoutUnfinishedList } from './unfinished-list.ts';
 
 export interface StartOptions {
@@ -113,21 +113,21 @@ export async function startStore(
   if (index !== undefined) await truncateAtGap(found, index);
   watch.end('index');
   // The log's end is not known yet, so this removes only the checksums that are outdated.
-  cutChecksums(found, Number.POSITIVE_INFINITY);
+  truncateChecksums(found, Number.POSITIVE_INFINITY);
   await loader.beginChanges(plain);
-  const cutQueues = repairQueues(found, plan, options.topicNames());
+  const truncatedQueues = repairQueues(found, plan, options.topicNames());
   const dispatcher = options.newDispatcher(index);
   const store = { ...found, index, dispatcher, damage };
   const syncs = new LogSyncs(files);
   let report: RecoveryReport;
   try {
     if (plan.scan === undefined) report = await emptyStore(store);
-    else report = await recover(store, surveyOf(found, cutQueues, index?.durableOffset), syncs, watch);
+    else report = await recover(store, surveyOf(found, truncatedQueues, index?.durableOffset), syncs, watch);
   } catch (error) {
     await syncs.stop();
     throw error;
   }
-  cutChecksums(found, report.end);
+  truncateChecksums(found, report.end);
   report.tookMs = watch.total;
   if (plan.scan !== undefined) logger.info(describeRecovery(report));
   await loader.finish(plain);
@@ -171,7 +171,7 @@ async function recover(
   scan = await withoutUnfinishedList(store, scan);
   watch.end('scan');
 
-  const aside = await cutLog(recovery, scan);
+  const aside = await truncateLog(recovery, scan);
   watch.end('cut');
   await withProgress(store, 'syncing the log', recovery.syncs?.finish(store));
   watch.end('sync');
@@ -223,11 +223,11 @@ async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, 
  * The outdated ones must be removed before this start writes a checkpoint, after which the store counts as Gantry's
  * again.
  */
-function cutChecksums({ fs, root, checkpoint, repairer }: FoundStore, end: number): void {
+function truncateChecksums({ fs, root, checkpoint, repairer }: FoundStore, end: number): void {
   if (checkpoint.mark !== undefined && repairer === undefined) checkpoint.mark.keepsSums = false;
   if (repairer === undefined) return removeChecksums(fs, root);
   const offset = Math.min(end, repairer.trustedEnd);
-  if (offset < Number.POSITIVE_INFINITY) repairer.checksums.cut(offset);
+  if (offset < Number.POSITIVE_INFINITY) repairer.checksums.truncate(offset);
   repairer.registry.close(({ start }) => start >= end);
   repairer.trustedEnd = Number.POSITIVE_INFINITY;
   if (checkpoint.mark !== undefined) checkpoint.mark.keepsSums = true;

@@ -165,16 +165,16 @@ export interface Survey extends BackendFindings {
   lateQueues: Array<
     QueueName & { firstKept: number; firstRecord: number; maxPhysicalEnd: number; saved: QueueBound | undefined }
   >;
-  /** The queues that this start has cut, each with the position from which it lacks units. */
-  cutQueues: ReadonlyArray<{ queue: QueueName; position: number }>;
+  /** The queues that this start has truncated, each with the position from which it lacks units. */
+  truncatedQueues: ReadonlyArray<{ queue: QueueName; position: number }>;
   /** How far the index is durable; undefined if it is turned off or not open yet. */
   indexEnd?: number | undefined;
   /** A position at which an earlier plan wanted to begin, and at which no record starts. */
   noRecordAt?: number;
 }
 
-/** Without `cutQueues`, the ends of batch queues have not been found yet, so none of them counts as short. */
-export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], indexEnd?: number): Survey {
+/** Without `truncatedQueues`, the ends of batch queues have not been found yet, so none of them counts as short. */
+export function surveyOf(store: FoundStore, truncatedQueues?: Survey['truncatedQueues'], indexEnd?: number): Survey {
   const { fs, root, config, clean, files, checkpoint, bounds, queueStores, plain } = store;
   const basis = checkpoint.logicsPhysicalOffset > 0 ? 'offset' : checkpoint.logicsMsgTimestamp > 0 ? 'time' : 'nothing';
   const survey: Survey = {
@@ -188,7 +188,7 @@ export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], ind
     queuesEnd: 0,
     shortQueues: [],
     lateQueues: [],
-    cutQueues: cutQueues ?? [],
+    truncatedQueues: truncatedQueues ?? [],
     indexEnd,
   };
   for (const queue of queueStores.all()) {
@@ -202,7 +202,7 @@ export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], ind
   // If all plain queues are built again anyway, short ones are not listed.
   for (const [topic, queueId, { bound }] of survey.rebuildReason === undefined ? eachBound(bounds.queues) : []) {
     const { isBatch = false, maxOffset = 0, maxPhysicalEnd = -1 } = queueStores.find(topic, queueId) ?? {};
-    if (maxOffset >= bound || (isBatch && cutQueues === undefined)) continue;
+    if (maxOffset >= bound || (isBatch && truncatedQueues === undefined)) continue;
     survey.shortQueues.push({ topic, queueId, maxOffset, maxPhysicalEnd, bound });
   }
   return survey;

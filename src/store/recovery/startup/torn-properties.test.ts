@@ -27,7 +27,7 @@ for (const another of [true, false]) {
     const torn = await bench.put('T', { INNER_MULTI_DISPATCH: '%LMQ%a' });
     if (another) await bench.put('T', { INNER_MULTI_DISPATCH: '%LMQ%a' });
     await bench.put('T', { INNER_MULTI_DISPATCH: '%LMQ%b' });
-    await new Promise<void>((resolve) => bench.store.flushDerived(() => resolve()));
+    await new Promise<void>((resolve) => bench.store.checkpointNow(() => resolve()));
     assert.equal(bench.store.maxOffsetInQueue('%LMQ%a', 0), another ? 3 : 2);
     bench.fs.kill(new SeededRandom(1));
     tear(bench, torn, 30);

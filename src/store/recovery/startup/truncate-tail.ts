@@ -3,7 +3,7 @@
 
 import { type ConsumeQueue, isLightQueue } from '../../derived/consume-queue/index.ts';
 import type { ScanResult } from '../../log/scan/index.ts';
-import { cutSegments, segmentAt } from '../../log/segment/index.ts';
+import { segmentAt, truncateSegments } from '../../log/segment/index.ts';
 import {
   dropIndexBound,
   dropQueueBounds,
@@ -12,9 +12,9 @@ import {
   type QueueBounds,
 } from '../../state-files/index.ts';
 import { isConfirmedByOthers } from '../../store-config.ts';
-import { type Aside, cutToLog, saveTruncated } from '../truncation/index.ts';
+import { type Aside, saveTruncated, truncateToLog } from '../truncation/index.ts';
 import { lowerCheckpoint } from './checkpoint-position.ts';
-import { type CutPlan, describeCut, planCut } from './plan.ts';
+import { describeTruncation, planTruncation, type TruncationPlan } from './plan.ts';
 import { continueExpiredQueues, recoverQueueStart } from './recover-queues.ts';
 import type { Recovery } from './replay.ts';
 import { emptyReport, queueProgress, type RecoveryReport } from './report.ts';
@@ -23,9 +23,9 @@ import type { FoundStore } from './survey.ts';
 /**
  * Returns the copy of the bytes that were truncated, unless they were only zeros. @throws GantryError IO, DISK_FULL.
  */
-export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): Promise<Aside | undefined> {
+export async function truncateLog(recovery: Recovery, { end, damage }: ScanResult): Promise<Aside | undefined> {
   const { fs, clock, logger, recordEvent, files, root } = recovery;
-  const plan = cutPlanOf(recovery, end, recovery.clean && damage === undefined);
+  const plan = truncationPlanOf(recovery, end, recovery.clean && damage === undefined);
   let aside: Aside | undefined;
   if (plan.remove === 'bytes') {
     const { path, base } = segmentAt(files, end) ?? files.at(-1)!;
@@ -44,7 +44,7 @@ export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): P
   }
   if (plan.remove !== 'nothing') {
     recovery.folders.forget(Math.max(end, files[0]!.base + 1));
-    cutSegments(fs, files, end, true);
+    truncateSegments(fs, files, end, true);
   }
   lowerSavedPositions(recovery, plan);
   return aside;
@@ -59,17 +59,17 @@ export async function emptyStore(store: FoundStore & Pick<Recovery, 'index'>): P
   }
   await store.index?.destroy();
   store.deleted.lowerTo(0);
-  lowerSavedPositions(store, cutPlanOf(store, 0, true));
+  lowerSavedPositions(store, truncationPlanOf(store, 0, true));
   lowerMark(store, 0);
   return emptyReport(store.clean, 'the log is empty');
 }
 
-function cutPlanOf(
+function truncationPlanOf(
   { logger, config, files, checkpoint, bounds }: FoundStore,
   end: number,
   isCleanEnd: boolean,
-): CutPlan {
-  const plan = planCut({
+): TruncationPlan {
+  const plan = planTruncation({
     end,
     isCleanEnd,
     lastFileBase: files.at(-1)?.base ?? 0,
@@ -77,7 +77,7 @@ function cutPlanOf(
     indexPosition: bounds.index?.durableOffset ?? 0,
     confirmPosition: isConfirmedByOthers(config) ? checkpoint.confirmPhyOffset : 0,
   });
-  logger.debug(`the plan of the truncation: ${describeCut(plan)}`);
+  logger.debug(`the plan of the truncation: ${describeTruncation(plan)}`);
   return plan;
 }
 
@@ -90,7 +90,7 @@ function lowerMark({ checkpoint }: FoundStore, end: number): void {
   mark.release();
 }
 
-function lowerSavedPositions(store: FoundStore, { end, lowersConfirm, takeBack }: CutPlan): void {
+function lowerSavedPositions(store: FoundStore, { end, lowersConfirm, takeBack }: TruncationPlan): void {
   const { fs, root, checkpoint, bounds, queueStores, files } = store;
   queueStores.queues.doubtFrom(end);
   if (lowersConfirm) {
@@ -126,7 +126,7 @@ export async function fitDerivedFiles(recovery: Recovery, scan: ScanResult, disp
       fitPlainQueue(recovery, queue, scan, dispatchFrom, minimum);
       continue;
     }
-    queueStores.batch.cutToLog(queue, scan.end, minimum);
+    queueStores.batch.truncateToLog(queue, scan.end, minimum);
     // After the truncation, a batch queue may turn out to belong to a deleted topic.
     if (queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deleted.endOf(queue.topic)) queueStores.removeQueue(queue);
     else queueStores.batch.correctMinimum(queue, minimum);
@@ -149,12 +149,12 @@ function fitPlainQueue(
   // If the queue's end was taken from the saved bounds, its files were not read. They may hold units of records that
   // the truncation has removed.
   if (isAsSaved && scan.damage !== undefined)
-    queueStores.queues.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
+    queueStores.queues.truncate(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
   // While enableMultiDispatch is off, light queues get no new units and keep their old ones.
   const isScanned = !clean && !rebuilt.has(queue) && (config.enableMultiDispatch || !isLightQueue(queue.topic));
   const isTooLong = queue.maxPhysicalEnd > scan.end || queueStores.queues.hasOldUnits(queue);
-  cutToLog(queueStores, queue, scan.end, logger, isScanned ? dispatchFrom : undefined);
-  if (isTooLong) plain.ends.cutAfterGaps(queue);
+  truncateToLog(queueStores, queue, scan.end, logger, isScanned ? dispatchFrom : undefined);
+  if (isTooLong) plain.ends.truncateAfterGaps(queue);
   recoverQueueStart(queueStores.queues, queue, logMinimum, isAsSaved);
   queueStores.ext?.dropBelowMinimum(queueStores.queues, queue);
 }

@@ -3,6 +3,6 @@
 export { assertFitsLog } from './invariants.ts';
 export { offsetAtPosition } from './offset-at-position.ts';
 export { type Aside, copyAside, saveTruncated } from './save-truncated.ts';
-export { cutToLog, dropUnitOf, lastPhysicalEnd, readUnit, rebuildFrom } from './truncate-queues.ts';
+export { dropUnitOf, lastPhysicalEnd, readUnit, rebuildFrom, truncateToLog } from './truncate-queues.ts';
 export { type TruncationOptions, truncate } from './truncation.ts';
 export { reserveOffsets, savedConfirmOffset } from './unconfirmed.ts';

@@ -20,7 +20,7 @@ import {
  * after `dispatchFrom`. The caller passes `dispatchFrom` only if the scan dispatched none of these records to the
  * queue. If the queue still has units for them, a power failure has damaged the record properties that named the queue.
  */
-export function cutToLog(
+export function truncateToLog(
   { queues: store }: QueueStores,
   queue: ConsumeQueue,
   logEnd: number,
@@ -33,10 +33,10 @@ export function cutToLog(
   if (end === before) {
     // The saved bounds and a damaged file may disagree about the last record. Readers see the file, so use its value.
     if (!isKept) queue.maxPhysicalEnd = lastPhysicalEnd(store, queue, end);
-    if (store.hasOldUnits(queue)) store.cut(queue, before, queue.maxPhysicalEnd, true);
+    if (store.hasOldUnits(queue)) store.truncate(queue, before, queue.maxPhysicalEnd, true);
     return;
   }
-  store.cut(queue, end, lastPhysicalEnd(store, queue, end));
+  store.truncate(queue, end, lastPhysicalEnd(store, queue, end));
   logger.warn(
     `${queue.topic} queue ${queue.queueId}: ${before - end} units point beyond the log's end ${logEnd}, or to records that do not name it any ` +
       `more; the queue ends at ${end} now`,
@@ -56,7 +56,7 @@ export function rebuildFrom(
 ): void {
   if (queue.isBatch) return batch.rebuildFrom(queue, physicalOffset);
   // The units from `queueOffset` on are not trusted, since a torn unit can look valid. New units overwrite them, and
-  // `cutToLog` removes the rest. If an earlier unit points to a later record, the topic was deleted and created again.
+  // `truncateToLog` removes the rest. If an earlier unit points to a later record, the topic was deleted and created again.
   // The queue is emptied then, and the scan builds it again.
   let end = Math.min(queueOffset, queue.maxOffset);
   let before = end < queue.maxOffset ? lastPhysicalEnd(store, queue, end) : queue.maxPhysicalEnd;

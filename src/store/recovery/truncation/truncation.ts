@@ -1,5 +1,5 @@
 // Truncates the log while the store is open, and everything derived from it. Saved positions are lowered before the
-// data is cut. So after a crash in the middle, no saved position covers data that is gone.
+// data is truncated. So after a crash in the middle, no saved position covers data that is gone.
 
 import { assert, type Clock, type FailStop, GantryError, type Logger, TimeSlice } from '../../../common/index.ts';
 import type { QueueStores } from '../../derived/consume-queue/index.ts';
@@ -9,13 +9,13 @@ import type { StoreCheckpoint } from '../../log/checkpoint/index.ts';
 import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { DeletedTopics } from '../../state-files/index.ts';
 import { assertFitsLog } from './invariants.ts';
-import { cutToLog } from './truncate-queues.ts';
+import { truncateToLog } from './truncate-queues.ts';
 import { reserveOffsets } from './unconfirmed.ts';
 
-/** What a truncation needs from the flush of queues and index (write/flush/checkpointer.ts). */
-interface PausableFlush {
+/** What a truncation needs from the flush of queues and index (write/pipeline/checkpointer.ts). */
+interface PausableCheckpoints {
   pause(): Promise<() => void>;
-  logCutTo(end: number): Promise<void>;
+  logTruncatedTo(end: number): Promise<void>;
   writeCheckpoint(): Promise<void>;
   saveBounds(): Promise<void>;
 }
@@ -28,18 +28,18 @@ export interface TruncationOptions {
   queueStores: QueueStores;
   index: IndexService | undefined;
   /** Truncates the files of an index that is turned off. */
-  cutIdleIndex: (offset: number) => Promise<void>;
+  truncateIdleIndex: (offset: number) => Promise<void>;
   checkpoint: StoreCheckpoint;
-  checkpointer: PausableFlush;
+  checkpointer: PausableCheckpoints;
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   acks: { progress(committed: number, flushed: number): void };
   replicas: { readonly isShared: boolean; limit: number };
   lostEnd: { shortened(topic: string, queueId: number, end: number): void };
   /** Called right before the log is truncated, while it still has its bytes. */
-  beforeCut: (offset: number) => void;
+  beforeTruncation: (offset: number) => void;
   /** Called when the log is truncated, before dispatch resumes. */
-  onCut: (offset: number) => void;
+  onTruncated: (offset: number) => void;
 }
 
 /**
@@ -57,50 +57,50 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     log,
     queueStores,
     index,
-    cutIdleIndex,
+    truncateIdleIndex,
     checkpoint,
     checkpointer,
     deleted,
     dispatcher,
     acks,
-    onCut,
+    onTruncated,
   } = options;
   const { replicas } = options;
   const resume = await checkpointer.pause();
   try {
-    // From here on retention can't remove the file of `offset`, because `logCutTo` lowers what counts as durable.
+    // From here on retention can't remove the file of `offset`, because `logTruncatedTo` lowers what counts as durable.
     if (base === undefined && offset < log.minimum) return false;
     // This comes first: no saved position may cover units or bytes that are about to go.
     checkpoint.mark?.lower(offset);
     if (replicas.isShared || Number.isFinite(replicas.limit)) replicas.limit = Math.min(replicas.limit, offset);
     if (replicas.isShared) checkpoint.confirmPhyOffset = Math.min(checkpoint.confirmPhyOffset, offset);
-    await checkpointer.logCutTo(offset);
+    await checkpointer.logTruncatedTo(offset);
     await checkpointer.writeCheckpoint();
     const slice = new TimeSlice(options.clock);
     for (const queue of queueStores.all()) {
       const isShortened = base === undefined && queue.maxPhysicalEnd > offset;
-      if (queue.isBatch) queueStores.batch.cutToLog(queue, offset, log.minimum);
-      else cutToLog(queueStores, queue, offset, logger);
+      if (queue.isBatch) queueStores.batch.truncateToLog(queue, offset, log.minimum);
+      else truncateToLog(queueStores, queue, offset, logger);
       if (isShortened) options.lostEnd.shortened(queue.topic, queue.queueId, queue.maxOffset);
       if (slice.step()) await slice.next();
     }
     queueStores.queues.doubtFrom(offset);
-    await queueStores.queues.syncCuts();
+    await queueStores.queues.syncTruncations();
     await index?.truncateTo(offset);
-    await cutIdleIndex(offset);
+    await truncateIdleIndex(offset);
     if (slice.step()) await slice.next();
-    options.beforeCut(offset);
+    options.beforeTruncation(offset);
     if (base === undefined) log.truncateTo(offset);
     else moveEmptyLog(options, base);
     // Watchers lower their positions to the ends of queues, so no end may still count a truncated record.
     for (const queue of queueStores.all()) queue.nextOffset = queue.maxOffset;
-    onCut(offset);
+    onTruncated(offset);
     dispatcher.startAt(base ?? Math.min(dispatcher.dispatched, offset));
     // Lowers the offsets up to which answers are released. Otherwise new messages would count as synced already.
     acks.progress(log.committed, log.flushed);
     deleted.lowerTo(offset);
     dispatcher.forgetTopics();
-    await queueStores.queues.syncCuts();
+    await queueStores.queues.syncTruncations();
     if (slice.step()) await slice.next();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
     assertFitsLog(options, offset);
@@ -117,7 +117,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     if (error instanceof GantryError) log.status.fail('truncation', error);
     throw error;
   } finally {
-    // After a failed cut the mark stays low, because a checkpoint write may still be queued.
+    // After a failed truncation the mark stays low, because a checkpoint write may still be queued.
     if (log.status.error === undefined) checkpoint.mark?.release();
     resume();
   }

@@ -84,7 +84,7 @@ export class EntryIndex {
   }
 
   /** Forgets all entries after `index`. Their old units stay in the files until they are overwritten. */
-  cutAfter(index: number): void {
+  truncateAfter(index: number): void {
     this.endTerm = index < 0 ? -1 : this.get(index).term;
     this.#buffered = Math.max(0, this.#buffered - (this.end - index));
     this.end = index;

@@ -36,7 +36,7 @@ export class LedgerCheckpoint {
 
   /**
    * Updates the index with the entries in [from, to) of the log, and returns where they end. Java does not erase what
-   * it cuts, so unconfirmed entries that are out of order are not part of the log.
+   * it truncates, so unconfirmed entries that are out of order are not part of the log.
    * @throws GantryError STORE_DAMAGED, IO
    */
   async recoverIndex(from: number, to: number): Promise<number> {

@@ -17,7 +17,7 @@ import { type LogParts, ReservedOffsets } from '../../derived/dispatch/index.ts'
 import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { LogFolders } from '../../log/disks/index.ts';
 import { RawReader } from '../../read/index.ts';
-import type { AckQueue, AdmissionControl, WritePipeline } from '../../write/flush/index.ts';
+import type { AckQueue, AdmissionControl, WritePipeline } from '../../write/pipeline/index.ts';
 import type { MessageAppender } from '../../write/put/index.ts';
 import type { Replication } from '../replica/index.ts';
 import { checkEntry, checkPlace, type Entries, misplaced, wholeEntries } from './entry-checks.ts';
@@ -54,7 +54,7 @@ export class Ledger {
   /** The start of the log when `index.begin` was last adjusted to it. */
   #minimum = 0;
   readonly #plain: PlainLog;
-  #isCutting = false;
+  #isTruncating = false;
   #timer: Timer | undefined;
 
   constructor(deps: LedgerDependencies) {
@@ -85,11 +85,11 @@ export class Ledger {
     const end = await this.#checkpoint.recoverIndex(this.#firstOffset, log.wrote);
     if (end < log.wrote) {
       logger.warn(
-        `the entries from ${end} on are out of order; they are kept in ${await this.#deps.replication.cutAndKeep(end)}`,
+        `the entries from ${end} on are out of order; they are kept in ${await this.#deps.replication.truncateAndKeep(end)}`,
       );
     }
     this.committedIndex = this.#index.lastBelow(report.confirmed);
-    await this.cutLastFiller();
+    await this.truncateLastFiller();
     await this.#save();
     this.#timer = clock.every(CHECKPOINT_MS, () => {
       this.#save().then(
@@ -220,29 +220,29 @@ export class Ledger {
     return record.entryIndex;
   }
 
-  /** Durably cuts all entries after `index`, and keeps their bytes in `gantry/cut`. With -1 it cuts all entries. */
-  async cutAfter(index: number): Promise<void> {
+  /** Durably truncates all entries after `index`, and keeps their bytes in `gantry/cut`. With -1 it truncates all entries. */
+  async truncateAfter(index: number): Promise<void> {
     if (index >= this.#index.end) return;
     const offset = index < this.beginIndex ? this.#firstOffset : this.#index.endOf(index);
     const text = `the entries after ${index}, up to ${this.#index.end}, are not in the leader's log`;
-    await this.#cut(index, async () => {
-      this.#deps.logger.warn(`${text}; they are kept in ${await this.#deps.replication.cutAndKeep(offset)}`);
+    await this.#truncate(index, async () => {
+      this.#deps.logger.warn(`${text}; they are kept in ${await this.#deps.replication.truncateAndKeep(offset)}`);
     });
   }
 
-  /** Cuts a filler whose next entry was lost. Other members may have a shorter entry in the filler's place. */
-  async cutLastFiller(): Promise<void> {
+  /** Truncates a filler whose next entry was lost. Other members may have a shorter entry in the filler's place. */
+  async truncateLastFiller(): Promise<void> {
     const { end } = this.#index;
     const offset = end < 0 ? -1 : this.#index.endOf(end);
     if (offset <= this.#log.minimum || offset >= this.#log.wrote) return;
-    await this.#cut(end, () => this.#deps.replication.cutAndKeep(offset));
+    await this.#truncate(end, () => this.#deps.replication.truncateAndKeep(offset));
   }
 
   /** Empties the log, so that it can begin with the oldest entry that the leader still has. */
   async restartAt({ index, pos }: EntryHead): Promise<void> {
     const log = this.#log;
     if (pos % log.fileSize !== 0 || pos < 0) throw misplaced(index, pos, 'the start of a file');
-    if (pos === this.#firstOffset) return this.cutAfter(-1);
+    if (pos === this.#firstOffset) return this.truncateAfter(-1);
     if (pos < log.entriesFrom || (this.#index.end < 0 && log.wrote > log.minimum)) {
       const advice = "give this member a copy of the leader's store, or an empty one";
       throw new GantryError(
@@ -250,9 +250,9 @@ export class Ledger {
         `the leader's entries begin at ${pos}, not after this plain log; ${advice}`,
       );
     }
-    await this.cutAfter(Math.min(this.committedIndex, index - 1));
+    await this.truncateAfter(Math.min(this.committedIndex, index - 1));
     this.#deps.logger.warn(`the leader's log begins with entry ${index} at ${pos}; this log starts from scratch there`);
-    await this.#cut(-1, async () => {
+    await this.#truncate(-1, async () => {
       await this.#deps.replication.truncateAll();
       await this.#deps.replication.beginAt(pos);
       log.entriesFrom = 0;
@@ -263,20 +263,20 @@ export class Ledger {
     return Math.max(this.#log.minimum, this.#log.entriesFrom);
   }
 
-  async #cut(index: number, cut: () => Promise<unknown>): Promise<void> {
-    this.#isCutting = true;
+  async #truncate(index: number, truncate: () => Promise<unknown>): Promise<void> {
+    this.#isTruncating = true;
     try {
       await this.#deps.replication.settle();
       await this.#checkpoint.save(index, this.committedIndex);
-      await cut();
+      await truncate();
     } finally {
-      this.#isCutting = false;
+      this.#isTruncating = false;
     }
   }
 
   /** The store calls this when the log has lost its bytes from `offset` on. */
-  logCut(offset: number): void {
-    this.#index.cutAfter(this.#index.lastBelow(offset));
+  logTruncated(offset: number): void {
+    this.#index.truncateAfter(this.#index.lastBelow(offset));
     this.committedIndex = Math.min(this.committedIndex, this.#index.end);
     this.#deps.acks.abandonReplicas(offset, 'the log was truncated');
   }
@@ -294,7 +294,7 @@ export class Ledger {
   }
 
   async #save(): Promise<void> {
-    if (this.#isCutting || this.hasFailed) return;
+    if (this.#isTruncating || this.hasFailed) return;
     this.#forgetExpired();
     await this.#checkpoint.save(this.#index.lastBelow(this.#log.flushed), this.committedIndex);
     this.#plain.saveIfExpired();

@@ -5,7 +5,7 @@ import { canBeFolder, type QueueStores } from '../../derived/consume-queue/index
 import type { CommitLog } from '../../log/commit-log/index.ts';
 import type { TopicDeletion } from '../../retention/index.ts';
 import type { DeletedTopics } from '../../state-files/index.ts';
-import type { Checkpointer } from '../../write/flush/index.ts';
+import type { Checkpointer } from '../../write/pipeline/index.ts';
 
 export interface QueueStateDependencies {
   readonly log: CommitLog;

@@ -21,7 +21,13 @@ import { scanLog } from '../../log/scan/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
 import type { MessageReader } from '../../read/index.ts';
 import { copyAside, reserveOffsets, type TruncationOptions, truncate } from '../../recovery/truncation/index.ts';
-import type { AckQueue, AdmissionControl, DiskMonitor, ReplicaState, WritePipeline } from '../../write/flush/index.ts';
+import type {
+  AckQueue,
+  AdmissionControl,
+  DiskMonitor,
+  ReplicaState,
+  WritePipeline,
+} from '../../write/pipeline/index.ts';
 import type { MessageAppender } from '../../write/put/index.ts';
 import { DiskProgress } from './disk-progress.ts';
 import { ElectionEligibility, type EligibilityDependencies } from './election-eligibility.ts';
@@ -258,10 +264,10 @@ export class Replication {
   }
 
   /**
-   * Copies the log from `offset` on to a file in `gantry/cut`, and then cuts it there, both durably. Returns the path
+   * Copies the log from `offset` on to a file in `gantry/cut`, and then truncates it there, both durably. Returns the path
    * of the copy. `offset` must be the end of a record or a file. @throws GantryError IO, DISK_FULL, REMOVED.
    */
-  cutAndKeep(offset: number): Promise<string> {
+  truncateAndKeep(offset: number): Promise<string> {
     const { fs, clock, config, log } = this.#deps;
     return this.#asTruncation(async () => {
       await this.settle();

@@ -95,9 +95,9 @@ export class Duties implements RoleDuties {
     // records, and their writers send them again, so no progress needs to change.
     if (this.#set === 'master' && logEnd >= store.watermarks.dispatched) return undefined;
     offsets.clampTo(store);
-    schedule.logCut();
-    revive.logCut();
-    transactions.logCut(logEnd);
+    schedule.logTruncated();
+    revive.logTruncated();
+    transactions.logTruncated(logEnd);
     const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
     return timer.pauseAbove(queueMax) ? () => timer.reload({ logEnd, queueMax }) : undefined;
   }
@@ -118,7 +118,7 @@ export class Duties implements RoleDuties {
     const pops = {
       isRecord: (topic: string) => topic === popTopic || topic === TIMER_TOPIC,
       findMaster: () => sender.targetsOf(popTopic),
-      cut: (end: number) => pop.queues.cut(end),
+      truncated: (end: number) => pop.queues.truncate(end),
     };
     this.#escapes = [
       connect(schedule.log, { name: 'delayed messages' }),

@@ -48,7 +48,7 @@ export interface EscapeOptions extends BaseDependencies {
     /** Rejects if there is no other master that could take the records. */
     readonly findMaster: () => Promise<unknown>;
     /** Called when the messages from `end` on are dropped. */
-    readonly cut: (end: number) => void;
+    readonly truncated: (end: number) => void;
   };
 }
 
@@ -162,7 +162,7 @@ export class Escape implements MessageSink {
     // Noting the position keeps that service from saving progress beyond them.
     this.#firstDropped = Math.min(this.#firstDropped, this.#tried);
     this.#untried.removeIf(() => true);
-    this.#options.pops?.cut(this.#tried);
+    this.#options.pops?.truncated(this.#tried);
     this.#release();
   }
 

@@ -116,7 +116,7 @@ export class Role {
   constructor(deps: RoleDependencies) {
     this.#deps = deps;
     this.#state = initialRoleState(deps.store.config.brokerRole);
-    deps.store.watchLog({ cut: (offset) => this.#logTruncated(offset) });
+    deps.store.watchLog({ truncated: (offset) => this.#logTruncated(offset) });
   }
 
   get isSlave(): boolean {

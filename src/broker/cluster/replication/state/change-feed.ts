@@ -89,7 +89,7 @@ export class ChangeFeed {
     this.#bornMs = deps.peerClock.now();
     // What was sent before may describe records that are gone.
     deps.store.watchLog({
-      cut: () => {
+      truncated: () => {
         for (const channel of this.#readers.keys()) this.#drop(channel);
         for (const id of this.#away.keys()) this.#dropAway(id);
       },

@@ -63,7 +63,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
       ...deps,
       journalEnd: () => this.journal.applied,
     });
-    deps.store.watchLog({ cut: () => this.#logTruncated() });
+    deps.store.watchLog({ truncated: () => this.#logTruncated() });
   }
 
   get lacksSnapshot(): boolean {

@@ -52,7 +52,7 @@ export class KvRevive {
     this.#retries = retries;
     this.#reviver = new MessageReviver(state, retries);
     state.deps.store.watchLog({
-      cut: (offset) => {
+      truncated: (offset) => {
         this.#moved = this.#moved.filter(({ end }) => end <= offset);
       },
     });

@@ -113,7 +113,7 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /** Resumes from the new end of the log after a truncation, which may have removed records that were already read. */
-  logCut(): void {
+  logTruncated(): void {
     this.#lowerPositions();
     this.forget();
     if (this.#state.running) this.#openQueues();

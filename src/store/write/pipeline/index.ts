@@ -1,4 +1,5 @@
-// Decides when data is written and synced, and releases the sends that wait for it.
+// Takes a message from its admission to its answer: decides when it is written and synced, releases the sends that wait
+// for that, and writes the checkpoints.
 
 export { AckQueue, type AckTarget, type WaitLevel } from './ack-queue.ts';
 export { AdmissionControl } from './admission.ts';

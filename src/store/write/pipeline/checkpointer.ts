@@ -4,9 +4,9 @@
 //
 //   note the position ─► sync every queue ─► sync index and log ─► save the queues' bounds ─► write the checkpoint
 //
-// This thorough flush runs after flushConsumeQueueThoroughInterval, or earlier if a start after a kill would have much
+// Such a checkpoint is made after flushConsumeQueueThoroughInterval, or earlier if a start after a kill would have much
 // to scan. In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units
-// are synced. Unlike a failed sync of the log, a failed flush is not fatal: the units can be rebuilt from the log.
+// are synced. Unlike a failed sync of the log, a failed sync of the queues is not fatal: the units can be rebuilt from the log.
 // An idle store writes nothing. RocketMQ calls this FlushConsumeQueueService.
 
 import {
@@ -37,18 +37,18 @@ import {
 import type { ReplicaState } from './replica-state.ts';
 
 /**
- * A flush starts when the log is this many files ahead of the checkpoint. Beyond MAX_AHEAD_FILES, writes to the log
- * wait for the flush.
+ * A checkpoint starts when the log is this many files ahead of the checkpoint. Beyond MAX_AHEAD_FILES, writes to the log
+ * wait for the checkpoint.
  */
-const FLUSH_AHEAD_FILES = 2;
+const CHECKPOINT_AHEAD_FILES = 2;
 const MAX_AHEAD_FILES = 7;
 /**
- * A flush also starts when the log is this many bytes ahead of the last one. Each queue that must be synced raises the
+ * A checkpoint also starts when the log is this many bytes ahead of the last one. Each queue that must be synced raises the
  * limit, by as many bytes as a start could scan in the time of that sync. For REST_FACTOR times the duration of the
- * last flush, the limit is at least twice FLUSH_AHEAD_BYTES.
+ * last checkpoint, the limit is at least twice CHECKPOINT_AHEAD_BYTES.
  */
-const FLUSH_AHEAD_BYTES = 256 * 1024 * 1024;
-const FLUSH_AHEAD_BYTES_PER_QUEUE = 16 * 1024;
+const CHECKPOINT_AHEAD_BYTES = 256 * 1024 * 1024;
+const CHECKPOINT_AHEAD_BYTES_PER_QUEUE = 16 * 1024;
 const REST_FACTOR = 10;
 /** If the checkpoint is this many files behind, it no longer waits for stores that lag (see CompactionLogs). */
 const LAG_FILES = 4;
@@ -89,29 +89,29 @@ export interface CompactionLogs {
 }
 
 export class Checkpointer {
-  /** The error of the last failed flush. A thorough flush that succeeds clears it. */
+  /** The error of the last failed checkpoint. A checkpoint that succeeds clears it. */
   trouble: string | undefined;
   readonly #deps: CheckpointerDependencies;
   readonly #warnings: RateLimitedWarning;
   #timers: Array<{ cancel(): void }> = [];
-  #lastFlush: number;
-  /** The end and the duration of the last thorough flush. */
+  #lastRun: number;
+  /** The end and the duration of the last checkpoint. */
   #ended: number;
   #tookMs = 0;
-  /** After a failure, growth of the log starts no flush before this time. */
+  /** After a failure, growth of the log starts no checkpoint before this time. */
   #retryAt = 0;
-  /** The positions of dispatch and index when the last thorough flush began. */
+  /** The positions of dispatch and index when the last checkpoint began. */
   #covered = -1;
   #coveredIndex = -1;
   /** Where the log began at that time. */
   #coveredMinimum = -1;
-  /** A flush or a sync of pages is running, or `pause` keeps them from starting. */
+  /** A checkpoint or a sync of pages is running, or `pause` keeps them from starting. */
   #isBusy = false;
   readonly #whenIdle: Array<() => void> = [];
   #closed = false;
   /**
    * Log and queues are durable below this offset, so retention may remove what is older. It begins at the checkpoint,
-   * because on a full disk no flush succeeds until retention has made room.
+   * because on a full disk no checkpoint succeeds until retention has made room.
    */
   durableTo: number;
   /** Holds the checkpoint's values as they were written last. */
@@ -125,8 +125,8 @@ export class Checkpointer {
   constructor(deps: CheckpointerDependencies) {
     this.#deps = deps;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
-    this.#lastFlush = deps.clock.monotonic();
-    this.#ended = this.#lastFlush;
+    this.#lastRun = deps.clock.monotonic();
+    this.#ended = this.#lastRun;
     this.#checkpointed = deps.checkpoint.logicsPhysicalOffset;
     this.durableTo = this.#checkpointed;
   }
@@ -155,20 +155,20 @@ export class Checkpointer {
     const { clock, log, queueStores, config } = this.#deps;
     const leastPages = config.flushConsumeQueueLeastPages;
     if (this.#isBusy || this.#isCovered()) return;
-    const isDue = clock.monotonic() - this.#lastFlush >= config.flushConsumeQueueThoroughInterval;
+    const isDue = clock.monotonic() - this.#lastRun >= config.flushConsumeQueueThoroughInterval;
     // If writes to the log wait for the checkpoint (`mayCommitInto`), the log doesn't grow, and only this timer starts
-    // a flush.
-    const isFarAhead = this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES;
-    if (leastPages === 0 || isDue || isFarAhead) return this.flush();
+    // a checkpoint.
+    const isFarAhead = this.#filesAhead(log.wrote) >= CHECKPOINT_AHEAD_FILES;
+    if (leastPages === 0 || isDue || isFarAhead) return this.run();
     this.#isBusy = true;
-    // Batch queues and extended units are few, and wait for the next flush.
+    // Batch queues and extended units are few, and wait for the next checkpoint.
     queueStores.queues.syncPages(leastPages, (error) => {
       this.#becomeIdle();
       if (error !== undefined && !this.#closed) this.#warnOf(error);
     });
   }
 
-  /** Tells whether nothing was dispatched or removed since the last thorough flush. */
+  /** Tells whether nothing was dispatched or removed since the last checkpoint. */
   #isCovered(): boolean {
     const { dispatcher, log, queueStores } = this.#deps;
     // The bounds must follow retention, or a start after a crash could blame another program for its removals.
@@ -189,25 +189,25 @@ export class Checkpointer {
   }
 
   /**
-   * Starts a thorough flush, unless a flush is running. It does not cover messages that are put meanwhile. After a
+   * Starts a checkpoint, unless a checkpoint is running. It does not cover messages that are put meanwhile. After a
    * failure it is tried again later.
    */
-  flush(done: (error: GantryError | undefined) => void = () => {}): void {
+  run(done: (error: GantryError | undefined) => void = () => {}): void {
     const { log, failStop } = this.#deps;
     if (log.status.error !== undefined || this.#isBusy) return done(log.status.error);
-    void this.#tryFlush().then(done, (error: unknown) => {
+    void this.#tryRun().then(done, (error: unknown) => {
       if (!reportBroken(failStop, error)) throw error;
       done(failStop.failure);
     });
   }
 
-  /** Runs a thorough flush, times it, and returns the disk's error if there was one. */
-  async #tryFlush(): Promise<GantryError | undefined> {
+  /** Runs a checkpoint, times it, and returns the disk's error if there was one. */
+  async #tryRun(): Promise<GantryError | undefined> {
     const { clock } = this.#deps;
     this.#isBusy = true;
-    this.#lastFlush = clock.monotonic();
+    this.#lastRun = clock.monotonic();
     try {
-      await this.#flushAndCheckpoint();
+      await this.#syncAndSave();
       return undefined;
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
@@ -216,13 +216,13 @@ export class Checkpointer {
       return error;
     } finally {
       this.#ended = clock.monotonic();
-      this.#tookMs = this.#ended - this.#lastFlush;
+      this.#tookMs = this.#ended - this.#lastRun;
       this.#becomeIdle();
     }
   }
 
   /** Takes the steps that the top of this file shows. No truncation can come between them, since it calls `pause`. */
-  async #flushAndCheckpoint(): Promise<void> {
+  async #syncAndSave(): Promise<void> {
     const { queueStores, index, log, dispatcher, compaction } = this.#deps;
     const { lastStoreTimestamp, lastPhysicalOffset, dispatched, indexed } = dispatcher;
     const { minimum } = log;
@@ -231,7 +231,7 @@ export class Checkpointer {
     const compactionFlush = compaction === undefined || compaction.isEmpty ? true : compaction.flush();
 
     await promised((done) => queueStores.flush(done));
-    // A failure of the index does not stop the flush. The bounds then keep the index's earlier position.
+    // A failure of the index does not stop the checkpoint. The bounds then keep the index's earlier position.
     if (index !== undefined) await new Promise((resolve) => index.flush(resolve));
     await promised((done) => log.syncTo(dispatched, done));
     if (this.#closed) return;
@@ -255,10 +255,10 @@ export class Checkpointer {
     assert(offset <= log.flushed, 'queue units count as durable before their records do (I5)', failStop);
   }
 
-  /** Flushes if necessary. Returns whether everything below `offset` is durable. */
+  /** Makes a checkpoint if necessary. Returns whether everything below `offset` is durable. */
   async makeDurable(offset: number): Promise<boolean> {
     while (this.durableTo < offset && this.#isBusy) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
-    if (this.durableTo < offset) await new Promise<void>((resolve) => this.flush(() => resolve()));
+    if (this.durableTo < offset) await new Promise<void>((resolve) => this.run(() => resolve()));
     return this.durableTo >= offset;
   }
 
@@ -270,21 +270,24 @@ export class Checkpointer {
     const { clock, log, dispatcher } = this.#deps;
     const { dispatched } = dispatcher;
     if (this.#isBusy || (this.#retryAt > 0 && clock.monotonic() < this.#retryAt)) return;
-    if (this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES) return this.flush();
+    if (this.#filesAhead(log.wrote) >= CHECKPOINT_AHEAD_FILES) return this.run();
     if (dispatched < this.#dueAt(false)) return;
-    if (dispatched >= this.#dueAt(clock.monotonic() - this.#ended < REST_FACTOR * this.#tookMs)) this.flush();
+    if (dispatched >= this.#dueAt(clock.monotonic() - this.#ended < REST_FACTOR * this.#tookMs)) this.run();
   }
 
-  /** Returns the offset at which the growth of the log starts a flush. */
+  /** Returns the offset at which the growth of the log starts a checkpoint. */
   #dueAt(isResting: boolean): number {
     const { log, queueStores } = this.#deps;
-    // `durableTo` counts too, or the next flush would begin while the checkpoint of the last one is being written.
+    // `durableTo` counts too, or the next checkpoint would begin while the last one is being written.
     const from = Math.max(this.#checkpointed, this.durableTo, log.minimum);
-    const more = Math.max(queueStores.queues.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE, isResting ? FLUSH_AHEAD_BYTES : 0);
-    return from + FLUSH_AHEAD_BYTES + more;
+    const more = Math.max(
+      queueStores.queues.toFlush * CHECKPOINT_AHEAD_BYTES_PER_QUEUE,
+      isResting ? CHECKPOINT_AHEAD_BYTES : 0,
+    );
+    return from + CHECKPOINT_AHEAD_BYTES + more;
   }
 
-  /** Tells whether the log may continue in the file that begins at `base`, or must wait for a flush. */
+  /** Tells whether the log may continue in the file that begins at `base`, or must wait for a checkpoint. */
   mayCommitInto(base: number): boolean {
     return this.#filesAhead(base) <= MAX_AHEAD_FILES;
   }
@@ -312,12 +315,12 @@ export class Checkpointer {
 
   #filesAhead(offset: number): number {
     const { fileSize, minimum } = this.#deps.log;
-    // No flush can cover what is not confirmed.
+    // No checkpoint can cover what is not confirmed.
     const end = Math.min(offset, this.#deps.replicas.limit);
     return Math.floor(end / fileSize) - Math.floor(Math.max(this.#checkpointed, minimum) / fileSize);
   }
 
-  /** Waits for the running flush, and keeps others from starting until the returned function is called. */
+  /** Waits for the running checkpoint, and keeps others from starting until the returned function is called. */
   async pause(): Promise<() => void> {
     while (this.#isBusy) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
     this.#isBusy = true;
@@ -325,7 +328,7 @@ export class Checkpointer {
   }
 
   /**
-   * Runs a change of queues that dispatch would not repeat after a crash, and makes it durable. No flush saves a state
+   * Runs a change of queues that dispatch would not repeat after a crash, and makes it durable. No checkpoint saves a state
    * in between. `whenDurable` is called before the bounds are saved.
    * @throws GantryError IO, DISK_FULL.
    */
@@ -347,14 +350,14 @@ export class Checkpointer {
 
   /**
    * Lowers all saved positions that are past `end`, where the log is about to be truncated. Call it before the
-   * truncation, while flushes pause.
+   * truncation, while checkpoints pause.
    * @throws GantryError IO, DISK_FULL.
    */
-  async logCutTo(end: number): Promise<void> {
+  async logTruncatedTo(end: number): Promise<void> {
     const { checkpoint, queueStores, failStop } = this.#deps;
     assert(
       this.#isBusy,
-      'the log is truncated without a pause, so a flush could save what is truncated (I5)',
+      'the log is truncated without a pause, so a checkpoint could save what is truncated (I5)',
       failStop,
     );
     this.#covered = -1;
@@ -370,7 +373,7 @@ export class Checkpointer {
 
   /**
    * Saves the queues' bounds, by which a start notices lost queue files. A failure raises a finding and stops nothing.
-   * `noted` replaces current values by those from the beginning of a flush.
+   * `noted` replaces current values by those from the beginning of a checkpoint.
    */
   async saveBounds(noted: Partial<Bounds> = {}): Promise<void> {
     const { clock, fs, findings, root } = this.#deps;
@@ -399,7 +402,7 @@ export class Checkpointer {
   }
 
   /**
-   * Runs the last flush. `physicMsgTimestamp` is the store time of the newest durable record. `lags` means that the
+   * Runs the last checkpoint. `physicMsgTimestamp` is the store time of the newest durable record. `lags` means that the
    * compaction logs lack messages; the checkpoint then does not advance.
    * @throws GantryError IO, DISK_FULL.
    */
@@ -407,7 +410,7 @@ export class Checkpointer {
     const { queueStores, index, checkpoint, dispatcher, log } = this.#deps;
     this.stop();
     queueStores.syncLanes = CLOSE_LANES;
-    // Flushes must not overlap: each would rely on syncs that the other has only begun.
+    // Checkpoints must not overlap: each would rely on syncs that the other has only begun.
     if (this.#isBusy) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
     const failure =
       log.status.error ?? (await new Promise<GantryError | undefined>((resolve) => queueStores.flush(resolve)));
