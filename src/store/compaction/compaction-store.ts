@@ -426,7 +426,7 @@ export class CompactionStore implements RetentionFloor {
   }
 
   /** The store calls this after the CommitLog and its queues were truncated. */
-  truncate(offset: number): void {
+  truncated(offset: number): void {
     for (const { log, run } of this.#entries()) {
       log.truncations++;
       log.takenEnd = Math.min(log.takenEnd, offset);
