@@ -222,6 +222,11 @@ export function preparePacedLoad(log: (line: string) => void, program: PacedLoad
   return compileJava(log, PACED_LOADS[program], sources);
 }
 
+/** Compiles the program with which the benchmark of syncs drives the remoting client. */
+export function prepareBulkLoad(log: (line: string) => void): JavaTools {
+  return compileJava(log, 'java', [join(ROOT, 'test/interop/peers/bulk/BulkLoad.java')]);
+}
+
 /** Compiles `sources` against the jars that the folder's pom.xml names. */
 function compileJava(log: (line: string) => void, folder: string, sources: readonly string[]): JavaTools {
   const source = join(ROOT, 'test/interop', folder);
