@@ -295,17 +295,22 @@ export class QueueVisit implements PoppedMessages {
     return false;
   }
 
+  /**
+   * An unordered retry that follows a reported failure is not separated. Its message has not crashed the consumer, and
+   * the consumers that report failures run their handlers side by side anyway. Each pop waits for a sync, so the last
+   * attempts after an outage would otherwise need one sync each.
+   */
   #separateLastAttempt(result: GetResult): void {
     const pop = this.#pop;
     const { attemptId, isOrder } = pop.wants;
-    const { queueOffsets, sizes } = result;
+    const { positions, queueOffsets, sizes } = result;
     const last = this.#handouts.lastByQueue(this.#queue);
     let end = pop.bodyBytes;
-    const attemptsOf = (i: number): number => {
+    const attemptsOf = (i: number): number | undefined => {
       end += sizes[i]!;
-      return isOrder
-        ? (last?.attemptsOf(queueOffsets[i]!, attemptId) ?? 0)
-        : attemptsAt(pop.body, end - sizes[i]!, sizes[i]!);
+      if (isOrder) return last?.attemptsOf(queueOffsets[i]!, attemptId) ?? 0;
+      const isSuspect = this.#isAgain || positions[i]! < this.#queue.suspectBelow;
+      return isSuspect ? attemptsAt(pop.body, end - sizes[i]!, sizes[i]!) : undefined;
     };
     keepFirst(result, countToTake(pop, result.count, attemptsOf));
   }

@@ -140,9 +140,10 @@ export interface Answer {
 /**
  * Returns how many of `count` further messages an answer may take. Consumers fetch several messages at once, and a
  * crash fails them all. So a message on its last attempt is delivered alone: if it crashes the process, only that
- * message becomes a dead letter. `attemptsOf` is called with ascending indexes.
+ * message becomes a dead letter. `attemptsOf` is called with ascending indexes, and returns undefined for a message
+ * that need not come alone.
  */
-export function countToTake(answer: Answer, count: number, attemptsOf: (index: number) => number): number {
+export function countToTake(answer: Answer, count: number, attemptsOf: (index: number) => number | undefined): number {
   for (let index = 0; index < count; index++) {
     if (attemptsOf(index) !== answer.maxRetries) continue;
     answer.hasLastAttempt = index === 0 && answer.count === 0;

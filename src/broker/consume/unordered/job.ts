@@ -262,7 +262,7 @@ export interface DelayedRetry {
   readonly queueOffset: number;
 }
 
-function stateOf({ isFailed, isLease, lastError, suspend }: PopCheckPoint): MessageState {
+export function stateOf({ isFailed, isLease, lastError, suspend }: PopCheckPoint): MessageState {
   if (isFailed || lastError !== undefined) return MessageState.FAILED;
   if (suspend) return MessageState.WAITING;
   return isLease ? MessageState.LEASED : MessageState.DELIVERED;

@@ -81,6 +81,12 @@ export class PopQueue extends ReadLock {
    */
   offeredOffset = -1;
   /**
+   * A retry in this queue that lies before this physical offset may follow an attempt that crashed its consumer. Each
+   * later one follows a failure that its consumer has reported. Nothing is known of the retries that are older than
+   * this object, or than this broker's role as master.
+   */
+  suspectBelow: number = Number.POSITIVE_INFINITY;
+  /**
    * This number rises when earlier knowledge about the queue becomes invalid: its topic or group was deleted, or its
    * offset was reset.
    */

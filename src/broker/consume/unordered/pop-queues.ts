@@ -82,6 +82,7 @@ export class PopQueues {
 
   start(): void {
     this.revivedToMs = 0;
+    for (const queue of this.all()) queue.suspectBelow = this.#options.store.watermarks.wrote;
     this.#timer = this.#clock.every(SWEEP_MS, () => {
       if (!this.#upkeep.isBusy) this.#upkeep.run(this.#sweep());
     });
@@ -108,6 +109,7 @@ export class PopQueues {
         this.#options.offsets,
         new JobTable(this.budget, this.#options.failStop),
       );
+      queue.suspectBelow = this.#options.store.watermarks.wrote;
       queues[queueId] = queue;
     }
     return queue;

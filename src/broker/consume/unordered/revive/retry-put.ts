@@ -16,9 +16,10 @@ import {
 import { isRetryTopic } from '../../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../../store/index.ts';
 import { type InternalMessage, toPutRequest } from '../../../base/internal-put.ts';
+import { MessageState } from '../../popped/open-message.ts';
 import { buildPopRetry, type EndedDelivery, FIRST_POP_TIME, popRetryTopicOf } from '../../popped/retry-message.ts';
 import { makeRetryTopic, missingRetryQueues, retryQueueOf } from '../../popped/retry-topics.ts';
-import { Job, Place } from '../job.ts';
+import { Job, Place, stateOf } from '../job.ts';
 import type { ReviveState } from './revive-state.ts';
 
 /** A put returns this instead of an offset if the store accepts nothing at the moment. */
@@ -46,13 +47,18 @@ export class RetryPut {
    * at the moment, or NEVER if it rejects the record.
    */
   revive(ck: PopCheckPoint, messages: readonly StoredMessage[]): number {
-    const { checkPoints, late, store } = this.#state.deps;
+    const { checkPoints, late, queues, store } = this.#state.deps;
+    const isReported = stateOf(ck) === MessageState.FAILED;
     let end = NEVER;
     for (const message of messages) {
       const topic = this.retryTopicOf(ck, message);
       if (!this.isReady(topic, ck.group)) return LATER;
-      end = this.#put(buildPopRetry(this.#state.deps, topic, message, this.#deliveryOf(ck, message)));
+      const retry = buildPopRetry(this.#state.deps, topic, message, this.#deliveryOf(ck, message));
+      // This precedes the put, because a queue that is made later would know nothing of this retry.
+      const queue = queues.of(topic, ck.group, retry.queueId);
+      end = this.#put(retry);
       if (end < 0) return end;
+      if (!isReported) queue.suspectBelow = store.watermarks.wrote;
       const isOwnRecord = checkPoints.log.sink === store && message.topic === ck.topic && messages.length === 1;
       if (ck.isLease && isOwnRecord) late.revived(ck, message.queueOffset, this.#result.wroteOffset);
     }

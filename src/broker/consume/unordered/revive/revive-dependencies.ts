@@ -20,7 +20,7 @@ export interface ReviveDependencies extends BaseDependencies, PutDependencies, C
   readonly stats: BrokerStats;
   readonly checkPoints: RevivePut;
   readonly jobs: Pick<JobTracker, 'expired' | 'postponed'>;
-  readonly queues: Pick<PopQueues, 'revivedToMs'>;
+  readonly queues: Pick<PopQueues, 'of' | 'revivedToMs'>;
   readonly late: LateResults;
   readonly leases: Pick<Leases, 'protectedAt'>;
   readonly reach: NameServers;
