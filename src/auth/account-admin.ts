@@ -1,4 +1,5 @@
 // Serves the ten requests with which mqadmin manages users and ACLs. RocketMQ calls this AdminBrokerProcessor.
+// Gantry's tools can also send many changes in one request.
 
 import { isDeepStrictEqual } from 'node:util';
 import { GantryError, type Logger } from '../common/index.ts';
@@ -15,7 +16,7 @@ import { Account } from './account.ts';
 import { aclInfo, choice, readAclInfo, readUserInfo } from './account-info.ts';
 import type { AccountStore } from './account-store.ts';
 import { quoted } from './audit-log.ts';
-import { parseObject, refuse, textIn } from './fields.ts';
+import { type Fields, objectOf, objectsIn, parseObject, refuse, textIn } from './fields.ts';
 import {
   mergeEntries,
   POLICY_TYPES,
@@ -39,6 +40,11 @@ interface Call {
   changed(what: string): void;
 }
 
+/** What a change of one account works on. In a list of changes, its store only collects them. */
+interface Edit extends Pick<Call, 'changed' | 'isSuper'> {
+  readonly store: Pick<AccountStore, 'get' | 'isCopy' | 'put'>;
+}
+
 const ONLY_SUPER = 'The super user can only be update by super user';
 const OFF = 'this broker keeps no users: set authenticationEnabled=true, or name an authenticationMetadataProvider';
 const NO_RULES = 'no rule allows this yet, so only a super user may change users and rules';
@@ -54,8 +60,8 @@ const READS: readonly number[] = [
 
 /** Each handler returns the body of its answer, if there is one. */
 const HANDLERS: ReadonlyArray<[number, (call: Call) => unknown]> = [
-  [RequestCode.AUTH_CREATE_USER, createUser],
-  [RequestCode.AUTH_UPDATE_USER, updateUser],
+  [RequestCode.AUTH_CREATE_USER, (call) => createUser(call, usernameIn(call.request), bodyOf(call))],
+  [RequestCode.AUTH_UPDATE_USER, (call) => checkInner(call, updateUser(call, usernameIn(call.request), bodyOf(call)))],
   [RequestCode.AUTH_DELETE_USER, deleteUser],
   [RequestCode.AUTH_GET_USER, getUser],
   [RequestCode.AUTH_LIST_USER, listUsers],
@@ -64,6 +70,7 @@ const HANDLERS: ReadonlyArray<[number, (call: Call) => unknown]> = [
   [RequestCode.AUTH_DELETE_ACL, deleteAcl],
   [RequestCode.AUTH_GET_ACL, getAcl],
   [RequestCode.AUTH_LIST_ACL, listAcls],
+  [RequestCode.GANTRY_UPDATE_ACCOUNTS, updateAccounts],
 ];
 
 export function registerAccountAdmin(
@@ -112,8 +119,44 @@ function usernameIn({ header }: Request): string {
   return header.get('username') || fail(ResponseCode.INVALID_PARAMETER, 'The username is blank');
 }
 
-function createUser({ changed, isSuper, request, store }: Call): void {
-  const user = readUserInfo(usernameIn(request), parseObject(request.bodyCopy()));
+function bodyOf({ request }: Call): Fields {
+  return parseObject(request.bodyCopy());
+}
+
+/**
+ * Each change has any of `create`, `acl` and `update`, which are the bodies of the single requests, and are applied in
+ * that order. If one is refused, nothing is changed.
+ */
+function updateAccounts(call: Call): void {
+  const { isSuper, store } = call;
+  const accounts = new Map<string, Account>();
+  const notes: string[] = [];
+  const updated: User[] = [];
+  const edit: Edit = {
+    isSuper,
+    changed: (what) => notes.push(what),
+    store: {
+      isCopy: store.isCopy,
+      get: (username) => accounts.get(username) ?? store.get(username),
+      put: (account) => accounts.set(account!.user.username, account!),
+    },
+  };
+  const nameIn = (json: Fields): string => textIn(json, 'username') || refuse('The username is blank');
+  for (const change of objectsIn(bodyOf(call), 'changes')) {
+    const [create, acl, update] = ['create', 'acl', 'update'].map((name) =>
+      change[name] === undefined ? undefined : objectOf(change[name], name),
+    );
+    if (create) createUser(edit, nameIn(create), create);
+    if (acl) addEntries(edit, usernameOf(textIn(acl, 'subject')) ?? refuse('The subject is null.'), acl);
+    if (update) updated.push(updateUser(edit, nameIn(update), update));
+  }
+  if (accounts.size > 0) store.put(...accounts.values());
+  for (const what of notes) call.changed(what);
+  for (const user of updated) checkInner(call, user);
+}
+
+function createUser({ changed, isSuper, store }: Edit, username: string, json: Fields): void {
+  const user = readUserInfo(username, json);
   if (user.userType === 'Super' && !isSuper) {
     fail(ResponseCode.SYSTEM_ERROR, 'The super user can only be create by super user');
   }
@@ -125,14 +168,18 @@ function createUser({ changed, isSuper, request, store }: Call): void {
   changed(`created User:${user.username} (${user.userType})`);
 }
 
-function updateUser({ changed, inner, isSuper, logger, request, store }: Call): void {
-  const old = store.get(usernameIn(request)) ?? refuse('The user is not exist');
-  const user = readUserInfo(old.user.username, parseObject(request.bodyCopy()), old.user);
+function updateUser({ changed, isSuper, store }: Edit, username: string, json: Fields): User {
+  const old = store.get(username) ?? refuse('The user is not exist');
+  const user = readUserInfo(username, json, old.user);
   if (old.isSuper && !isSuper) refuse(ONLY_SUPER);
   if (user.userType === 'Super' && !isSuper) fail(ResponseCode.SYSTEM_ERROR, ONLY_SUPER);
   store.put(new Account(user, old.entries));
   const password = user.password === old.user.password ? '' : ', new password';
   changed(`updated User:${user.username} (${user.userType}, ${user.userStatus}${password})`);
+  return user;
+}
+
+function checkInner({ inner, logger }: Call, user: User): void {
   if (user.username === inner?.accessKey) warnOfInnerUser(user, inner, logger);
 }
 
@@ -200,9 +247,12 @@ function subjectIn({ header }: Request): string {
   return usernameOf(header.get('subject')) ?? refuse('The subject is null.');
 }
 
-function updateAcl({ changed, request, store }: Call): void {
-  const json = parseObject(request.bodyCopy());
-  const username = usernameOf(textIn(json, 'subject')) ?? subjectIn(request);
+function updateAcl(call: Call): void {
+  const json = bodyOf(call);
+  addEntries(call, usernameOf(textIn(json, 'subject')) ?? subjectIn(call.request), json);
+}
+
+function addEntries({ changed, store }: Edit, username: string, json: Fields): void {
   const entries = readAclInfo(json);
   if (entries.length === 0) refuse('The policies is empty.');
   const old = store.get(username) ?? refuse(`The subject of User:${username} is not exist.`);

@@ -38,6 +38,7 @@ export class AccountStore implements Accounts {
   /** Whether this broker is a slave, which gets the changes of its master too. */
   isCopy: () => boolean = () => false;
   readonly #listeners: Array<(username: string) => void> = [];
+  readonly #afterListeners: Array<() => void> = [];
   readonly #users: RocksFolder;
   readonly #acls: RocksFolder;
   readonly #accounts = new Map<string, Account>();
@@ -75,19 +76,29 @@ export class AccountStore implements Accounts {
       accounts.map(({ user }) => [user.username, userJson(user)]),
     );
     for (const account of accounts) this.#accounts.set(account.user.username, account);
-    for (const { user } of accounts) for (const listener of this.#listeners) listener(user.username);
+    this.#announce(accounts.map(({ user }) => user.username));
   }
 
   delete(username: string): void {
     saveChanged(this.#users, [[username, undefined]]);
     this.#accounts.delete(username);
-    for (const listener of this.#listeners) listener(username);
+    this.#announce([username]);
     saveChanged(this.#acls, [[subjectOf(username), undefined]]);
   }
 
   /** Calls `listener` for each account that is put or deleted. */
   whenChanged(listener: (username: string) => void): void {
     this.#listeners.push(listener);
+  }
+
+  /** Calls `listener` once for each call of `put` or `delete`, after all calls for its single accounts. */
+  afterChanges(listener: () => void): void {
+    this.#afterListeners.push(listener);
+  }
+
+  #announce(usernames: readonly string[]): void {
+    for (const username of usernames) for (const listener of this.#listeners) listener(username);
+    for (const listener of this.#afterListeners) listener();
   }
 
   keys(): Iterable<string> {

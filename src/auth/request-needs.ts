@@ -352,6 +352,7 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   AUTH_CREATE_ACL: clusterUpdate,
   AUTH_UPDATE_ACL: clusterUpdate,
   AUTH_DELETE_ACL: clusterUpdate,
+  GANTRY_UPDATE_ACCOUNTS: clusterUpdate,
   SWITCH_TIMER_ENGINE: clusterUpdate,
   GANTRY_ACKNOWLEDGE_LOSSES: clusterUpdate,
   POP_ROLLBACK: clusterUpdate,

@@ -175,6 +175,8 @@ export const RequestCode = {
   /** Only Gantry has these: an operator removes the messages of a topic. */
   GANTRY_PREVIEW_PURGE: 32491,
   GANTRY_PURGE_TOPIC: 32492,
+  /** Only Gantry has this: many changes of users and ACLs, which are saved together. */
+  GANTRY_UPDATE_ACCOUNTS: 32500,
   POP_MESSAGE: 200050,
   ACK_MESSAGE: 200051,
   PEEK_MESSAGE: 200052,

@@ -369,6 +369,7 @@ export const UNKNOWN_TO_JAVA: typeof SOUND = {
   GANTRY_GET_EVENTS: broker(),
   GANTRY_SET_QUOTA: broker({ resource: ['t', 'Topic:BadGone'] }, '{"sendMessages":1000}'),
   GANTRY_GET_QUOTAS: broker(),
+  GANTRY_UPDATE_ACCOUNTS: broker({}, '{"changes":[]}'),
   GANTRY_DELETE_QUOTA: broker({ resource: ['t', 'Topic:BadGone'] }),
   GANTRY_SUPER_USERS: namesrv(),
   GANTRY_DEAD_LETTER_MESSAGE: broker({ group: ['t', 'BadGone'], msgId: ['t', 'k'] }),

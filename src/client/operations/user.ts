@@ -2,6 +2,7 @@
 
 import type { User } from '../../auth/index.ts';
 import { parseJson } from '../../common/index.ts';
+import { ResponseCode } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 import { refusal } from './cluster-access.ts';
 
@@ -23,6 +24,18 @@ export interface Acl {
   readonly subject: string;
   readonly policies?: readonly object[];
 }
+
+/** The parts are applied in this order. `update` is last, because it may change the caller's own password. */
+export interface AccountChange {
+  readonly create?: UserChange | undefined;
+  readonly acl?: Acl | undefined;
+  readonly update?: UserChange | undefined;
+}
+
+/** A list of changes has at most this many characters of JSON, which even in UTF-8 stay below the limit of a body. */
+const MAX_LIST_LENGTH = 256 * 1024;
+/** After these answers to a list, nothing has changed. Brokers refuse an invalid user with NO_PERMISSION too. */
+const LIST_NOT_TAKEN = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
 
 export interface UserCopy {
   readonly users: readonly User[];
@@ -113,6 +126,51 @@ export async function saveAcl(requests: AdminRequests, address: string, acl: Acl
   );
 }
 
+/**
+ * Makes changes in their order. A broker saves all its users for each request, so the changes are sent as lists. If it
+ * does not take a list, as RocketMQ never does, they are sent singly, which also finds the one that it refuses.
+ * @param saved is called after each change that was made
+ */
+export async function saveAccounts(
+  requests: AdminRequests,
+  address: string,
+  changes: readonly AccountChange[],
+  saved: () => void = () => {},
+): Promise<void> {
+  const takes = async (list: readonly AccountChange[]): Promise<boolean> => {
+    const more = { body: JSON.stringify({ changes: list }), allowed: LIST_NOT_TAKEN, what: 'saving users' };
+    return (await requests.ask(address, 'GANTRY_UPDATE_ACCOUNTS', null, more)).code === ResponseCode.SUCCESS;
+  };
+  for (const list of listsOf(changes)) {
+    const isTaken = list.length > 1 && (await takes(list));
+    for (const change of list) {
+      if (!isTaken) await saveAccount(requests, address, change);
+      saved();
+    }
+  }
+}
+
+function listsOf(changes: readonly AccountChange[]): AccountChange[][] {
+  const lists: AccountChange[][] = [];
+  let room = 0;
+  for (const change of changes) {
+    const { length } = JSON.stringify(change);
+    if (length > room) {
+      lists.push([]);
+      room = MAX_LIST_LENGTH;
+    }
+    lists.at(-1)!.push(change);
+    room -= length;
+  }
+  return lists;
+}
+
+async function saveAccount(requests: AdminRequests, address: string, change: AccountChange): Promise<void> {
+  if (change.create) await saveUser(requests, address, 'CREATE', change.create);
+  if (change.acl) await saveAcl(requests, address, change.acl);
+  if (change.update) await saveUser(requests, address, 'UPDATE', change.update);
+}
+
 /** Without a resource, all entries are deleted. */
 export async function deleteAcl(
   requests: AdminRequests,
@@ -136,9 +194,12 @@ export async function applyUserCopy(
   { acls, users }: UserCopy,
   caller: string | undefined,
 ): Promise<void> {
-  const save = async (user: User): Promise<void> =>
-    saveUser(requests, address, (await userAt(requests, address, user.username)) ? 'UPDATE' : 'CREATE', user);
-  for (const user of users) if (user.username !== caller) await save(user);
-  for (const acl of acls) await saveAcl(requests, address, acl);
-  for (const user of users) if (user.username === caller) await save(user);
+  const present = (await accountJson<User[]>(requests, address, 'AUTH_LIST_USER', {})) ?? [];
+  const names = new Set(present.map(({ username }) => username));
+  const changeOf = (user: User): AccountChange => (names.has(user.username) ? { update: user } : { create: user });
+  await saveAccounts(requests, address, [
+    ...users.filter(({ username }) => username !== caller).map(changeOf),
+    ...acls.map((acl) => ({ acl })),
+    ...users.filter(({ username }) => username === caller).map(changeOf),
+  ]);
 }

@@ -49,7 +49,7 @@ export class AccountKind implements StateKind {
   #changedHereAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: AccountDependencies) {
-    const { accounts, versions } = deps;
+    const { accounts, note, versions } = deps;
     this.#deps = deps;
     this.tables = [versions];
     this.entries = {
@@ -59,6 +59,9 @@ export class AccountKind implements StateKind {
     };
     accounts.whenChanged((username) => {
       if (!this.#isAdopting) this.#changedByRequest(username);
+    });
+    accounts.afterChanges(() => {
+      if (!this.#isAdopting) for (const table of [versions, note]) table.persistIfChanged();
     });
   }
 
@@ -139,12 +142,10 @@ export class AccountKind implements StateKind {
     if (!accounts.isCopy()) {
       versions.adoptEntry(username, versionEntry(version, isForGroup ? baseOf(before) : undefined));
     }
-    versions.persistIfChanged();
     const others = note.noted.disputedUsers.filter((name) => name !== username);
     const isDisputed = accounts.isCopy() && this.#differs(username);
     this.#changedHereAtMs = peerClock.monotonic();
     note.change({ disputedUsers: isDisputed ? [...others, username] : others });
-    note.persistIfChanged();
   }
 
   #report(disputed: readonly string[]): void {
