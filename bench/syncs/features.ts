@@ -206,7 +206,7 @@ export function allRows(java: () => Child): Row[] {
       consuming(kind, 'Java remoting', remoting),
       consuming(kind, 'Node gRPC', grpcConsumes),
     ]),
-    consuming('pops', 'client, each ack awaited', acknowledgesSingly),
+    { ...consuming('pops', 'client, each ack awaited', acknowledgesSingly), counts: [100, 400] },
     consuming('pops', 'consume --pop', ({ count, name, site }) =>
       site.command(['consume', name, '--group', name, '--pop', '--count', String(count)]),
     ),
@@ -217,7 +217,7 @@ export function allRows(java: () => Child): Row[] {
     onFailed('dead', undefined, 'dead-letters', 'replay'),
     onFailed('dead', undefined, 'jobs', 'drop', '--state', 'dead', '--yes'),
     defining('topics', '', { queues: 4 }),
-    defining('groups', '', { retries: 3 }),
+    defining('groups', '', { retries: 3, handlerMinutes: 20 }),
     defining('users', '', { password: { env: 'HOME' }, acl: [{ resource: 'Topic:orders', allow: ['Pub'] }] }),
     defining('quotas', 'Topic:', { sendMessages: 500 }),
     RESET,

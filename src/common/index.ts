@@ -111,6 +111,7 @@ export { addressServerUrl, lookupOf, type NameServerLookup, splitEntries } from 
 export { editDistance, nearestName } from './nearest.ts';
 export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { openFileLimit } from './open-file-limit.ts';
+export { overlapping } from './overlapping.ts';
 export { setOwn } from './own-property.ts';
 export { ownText } from './own-text.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';

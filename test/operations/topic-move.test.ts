@@ -19,6 +19,7 @@ import {
   SHOP,
   sendFields,
 } from '../security/configured-cluster.ts';
+import { countSyncs } from './sync-count.ts';
 
 const topic = 'orders';
 const KEYS = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey };
@@ -299,6 +300,22 @@ test('a move whose record is lost does not report success while a group stays su
   await gantry.run(await failsWithoutRecord());
   await move('--to b');
   assert.deepEqual(perms(a, b), [0, 6]);
+});
+
+test('the groups of a move share the syncs that copy, suspend and resume them', async (t) => {
+  const { a, addGroup, b, commit, connect, move, send, world } = await shop(t);
+  const groups = Array.from({ length: 60 }, (_, at) => `group${at}`);
+  await send(a);
+  await commit(a, 'shop', 1);
+  await Promise.all(groups.map((group) => addGroup(a, group).then(() => connect(a, group))));
+  const suspended = () => groups.filter((group) => !b.internals.groups.find(group)!.consumeEnable);
+  const syncs = countSyncs(world.fs, /subscriptionGroup\.json|kvConfig/);
+  await move('--to b --timeout 0', 1);
+  assert.deepEqual(suspended(), groups);
+  await Promise.all(groups.map((group) => commit(a, group, 1)));
+  await move('--to b');
+  assert.deepEqual(suspended(), []);
+  assert.ok(syncs() < groups.length, `${syncs()} syncs`);
 });
 
 test('a move that has ended still succeeds after an operator has suspended a group', async (t) => {

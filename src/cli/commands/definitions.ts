@@ -31,7 +31,7 @@ async function exportAll(cluster: Cluster): Promise<void> {
 }
 
 async function apply(cluster: Cluster, file: string, { yes = false }: { yes?: boolean }): Promise<void> {
-  const { changeText, loadDefinitions, makeChange, planFile } = await import('../../client/definitions/index.ts');
+  const { changeText, loadDefinitions, makeChanges, planFile } = await import('../../client/definitions/index.ts');
   const { nodeFileSystem } = await import('../../io/index.ts');
   const { options } = cluster;
   const stream = (path: string) => (path === '-' || path === '/dev/stdin' ? process.stdin : createReadStream(path));
@@ -44,12 +44,16 @@ async function apply(cluster: Cluster, file: string, { yes = false }: { yes?: bo
   const { changes, risks: warnings } = await planFile(scope, entries);
   if (!options.json) for (const change of changes) print(safeText(changeText(change)));
   for (const warning of warnings) warn(warning);
-  for (const [made, change] of yes ? changes.entries() : []) {
-    await makeChange(cluster, change).catch((error: unknown) => {
+  let made = 0;
+  await makeChanges(cluster, yes ? changes : [], {
+    made: () => made++,
+    failed(change, error) {
       const { place } = entries.find(({ kind, name }) => kind === change.kind && name === change.name)!;
-      throw new CommandFailure(`${place}: ${failureLine(error)}; ${made} of ${changes.length} changes were made`);
-    });
-  }
+      throw new Error(`${place}: ${failureLine(error)}`);
+    },
+  }).catch(({ message }: Error) => {
+    throw new CommandFailure(`${message}; ${made} of ${changes.length} changes were made`);
+  });
   if (options.json) {
     const rows = changes.map((change) => {
       const { before, broker, kind, name } = change;

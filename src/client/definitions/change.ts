@@ -1,16 +1,11 @@
-// Works out what a broker lacks of a definition, and sends it. Nothing is ever removed.
+// Works out what a broker lacks of a definition. Nothing is ever removed.
 
 import {
-  type AdminRequests,
-  applyGroup,
-  applyTopic,
+  type AccountChange,
   type DesiredGroup,
   type GroupChange,
   groupChange,
   type Holder,
-  saveAcl,
-  saveQuota,
-  saveUser,
   type TopicChange,
   topicChange,
   type UserChange,
@@ -81,14 +76,6 @@ export function changeText({ before, broker, fields, kind, name }: Change): stri
   return `${before === undefined ? 'create' : 'change'} ${subjectText(kind, name)} on ${broker.brokerName}${details}`;
 }
 
-/** @throws GantryError if the broker refuses, or does not answer. */
-export async function makeChange(requests: AdminRequests, change: Change): Promise<void> {
-  if (change.kind === 'topics') await applyTopic(requests, asTopicChange(change));
-  else if (change.kind === 'groups') await applyGroup(requests, asGroupChange(change));
-  else if (change.kind === 'users') await saveAccount(requests, change);
-  else await saveQuota(requests, change.broker.address, change.name, change.fields);
-}
-
 export function holderOf(broker: BrokerDefinitions, kind: 'topics' | 'groups', name: string): Holder {
   const { address, brokerName, settings, stored } = broker;
   return { address, brokerName, cluster: settings.get('brokerClusterName') ?? '', before: stored[kind].get(name) };
@@ -127,7 +114,7 @@ function retryPolicy(delays: unknown): object {
   return { type: 'EXPONENTIAL', exponentialRetryPolicy: delays };
 }
 
-async function saveAccount(requests: AdminRequests, { before, broker, fields, name }: Change): Promise<void> {
+export function asAccountChange({ before, fields, name }: Change): AccountChange {
   const all = { ...before, ...fields };
   const user: UserChange = {
     username: name,
@@ -135,15 +122,14 @@ async function saveAccount(requests: AdminRequests, { before, broker, fields, na
     userType: all['super'] ? 'Super' : 'Normal',
     userStatus: all['enabled'] === false ? 'disable' : 'enable',
   };
-  if (before === undefined) await saveUser(requests, broker.address, 'CREATE', user);
   const entries = prefixed(fields, ACL).map(([, entry]) => entry as AclEntry);
   const policies = [...new Set(entries.map(({ policyType }) => policyType))].map((policyType) => ({
     policyType,
     entries: entries.filter((entry) => entry.policyType === policyType),
   }));
-  if (entries.length > 0) await saveAcl(requests, broker.address, { subject: `User:${name}`, policies });
-  // This comes last, because it may change the caller's own password.
-  if (before !== undefined && Object.keys(fields).length > entries.length) {
-    await saveUser(requests, broker.address, 'UPDATE', user);
-  }
+  return {
+    create: before === undefined ? user : undefined,
+    acl: entries.length > 0 ? { subject: `User:${name}`, policies } : undefined,
+    update: before !== undefined && Object.keys(fields).length > entries.length ? user : undefined,
+  };
 }

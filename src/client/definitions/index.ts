@@ -1,8 +1,9 @@
 import type { FileDependencies, FileEntry } from './file.ts';
 
-export { type Change, changesFor, changeText, lossesAt, makeChange } from './change.ts';
+export { type Change, changesFor, changeText, lossesAt } from './change.ts';
 export { differences, holdersOf } from './compare.ts';
 export { exportOf } from './export.ts';
+export { makeChanges } from './make-changes.ts';
 export * from './model.ts';
 export { applyFile, planFile } from './plan.ts';
 export { readDefinitions } from './read.ts';

@@ -5,9 +5,10 @@ import { KEEP_ATTRIBUTE, Perm, parseKeep } from '../../protocol/index.ts';
 import { BrokerError, ResponseCode } from '../../remoting/index.ts';
 import { type Plan, type Scope, takesUnnamed, topicRisks, topicsIfKnown } from '../index.ts';
 import { TOPIC_ATTRIBUTES } from './attributes.ts';
-import { asGroupChange, asTopicChange, type Change, changesFor, holderOf, lossesAt, makeChange } from './change.ts';
+import { asGroupChange, asTopicChange, type Change, changesFor, holderOf, lossesAt } from './change.ts';
 import { holdersOf } from './compare.ts';
 import type { FileEntry } from './file.ts';
+import { makeChanges } from './make-changes.ts';
 import { ATTRIBUTE, type BrokerDefinitions, type Definition, type Master, prefixed } from './model.ts';
 import { readDefinitions } from './read.ts';
 
@@ -74,19 +75,17 @@ export async function planFile(scope: FileScope, entries: readonly FileEntry[]):
  */
 export async function applyFile(scope: FileScope, entries: readonly FileEntry[]): Promise<Plan<Change>> {
   const plan = await planFile(scope, entries);
-  const changes: Change[] = [];
+  const refused = new Set<Change>();
   const risks = [...plan.risks];
-  for (const change of plan.changes) {
-    try {
-      await makeChange(scope.requests, change);
-      changes.push(change);
-    } catch (error) {
+  await makeChanges(scope.requests, plan.changes, {
+    failed(change, error) {
       const isRefused = error instanceof BrokerError && error.responseCode === ResponseCode.ILLEGAL_OPERATION;
       if (!isRefused || change.kind !== 'topics') throw error;
+      refused.add(change);
       risks.push(error.message);
-    }
-  }
-  return { changes, risks };
+    },
+  });
+  return { changes: plan.changes.filter((change) => !refused.has(change)), risks };
 }
 
 function clusterOf({ settings }: BrokerDefinitions): string | undefined {

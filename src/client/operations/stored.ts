@@ -5,6 +5,8 @@ import { TOPIC_PAGES } from '../../remoting/index.ts';
 import { type AdminRequests, ANSWER_MS } from './admin-requests.ts';
 import type { BrokerPlace, Scope } from './masters.ts';
 
+const GANTRY_CHANGES_IN_FLIGHT = 64;
+
 export type Product = 'Gantry' | 'RocketMQ 5' | 'RocketMQ 4';
 
 /** A topic or group in RocketMQ's form. */
@@ -31,6 +33,14 @@ export type Holder = BrokerPlace & Start;
 export function productOf(settings: ReadonlyMap<string, string>): Product {
   if (settings.has('gantrySpreadNewTopics') && settings.has('gantryYoungQueueFromZero')) return 'Gantry';
   return settings.has('enableSlaveActingMaster') ? 'RocketMQ 5' : 'RocketMQ 4';
+}
+
+/**
+ * Returns how many changes a tool sends to one broker without waiting for an answer. Gantry saves the changes that
+ * arrive together with one sync. RocketMQ saves and registers each by itself, so its answers would only come later.
+ */
+export function changesInFlight(product: Product): number {
+  return product === 'Gantry' ? GANTRY_CHANGES_IN_FLIGHT : 1;
 }
 
 export function attributesOf(stored: Stored | undefined): Map<string, string> {

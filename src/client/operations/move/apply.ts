@@ -1,17 +1,19 @@
 // Takes a move through its stages. The record is saved before each change that a later run or the way back must know
 // of, and every step may be repeated.
 
-import { isDeepStrictEqual } from 'node:util';
+import { overlapping } from '../../../common/index.ts';
 import type { Remainder } from '../../../protocol/index.ts';
 import { Perm } from '../../../protocol/index.ts';
 import {
   applyGroup,
   awaited,
+  changesInFlight,
   deadlineOf,
   groupChange,
   type MoveRecord,
   masterOf,
   poll,
+  productOf,
   readMoves,
   refusal,
   remainsText,
@@ -35,6 +37,9 @@ import { expectGroupsRead } from './suspensions.ts';
  * have a backlog at the sources.
  */
 const MAX_OVERTIME_MS = 30_000;
+
+/** A group that the move has suspended on a broker. */
+type Hold = MoveRecord['held'][number];
 
 export class RunningMove {
   readonly #cluster: MoveAccess;
@@ -202,42 +207,55 @@ export class RunningMove {
     if (rows.some(({ kind }) => kind === 'topic')) {
       this.#cluster.warn('the source still grows after --grace; what arrives there from now on can be overtaken');
     }
+    const behind = new Set<string>();
     for (const reader of readers.filter(({ group }) => rows.some(({ name }) => name === group))) {
-      if (isAllOrdered || (await orderOf(this.#cluster, reader)).kind !== 'none') await this.#hold(reader.group);
+      if (isAllOrdered || (await orderOf(this.#cluster, reader)).kind !== 'none') behind.add(reader.group);
     }
+    await this.#hold([...behind]);
     await this.#set(this.#goal(false));
   }
 
-  async #hold(group: string): Promise<void> {
+  async #hold(behind: readonly string[]): Promise<void> {
     // A group that an operator has suspended must stay so afterwards.
-    for (const { brokerName } of this.#plan.targets.filter(({ groups }) => groups.get(group)?.['consume'] !== false)) {
-      const { held } = this.record;
-      if (!held.some((one) => one.group === group && one.brokerName === brokerName)) {
-        await this.#save({ held: [...held, { brokerName, group }] });
-        this.#cluster.warn(
-          `${group} is behind, and is suspended on ${brokerName}, for all its topics there, to keep its order`,
-        );
-      }
-      await this.#setConsume(brokerName, group, false);
-    }
-  }
-
-  async #release(isDue: (hold: MoveRecord['held'][number]) => boolean): Promise<void> {
-    for (const hold of this.record.held.filter((one) => isDue(one) && !this.#plan.away.includes(one.brokerName))) {
-      const moves = await readMoves(this.#cluster, await this.#cluster.view.responsiveNameServers());
-      moves.delete(this.#plan.topic);
-      const isHeldByAnother = [...moves.values()].some((move) =>
-        move?.held.some((one) => isDeepStrictEqual(one, hold)),
+    const holds = behind.flatMap((group) =>
+      this.#plan.targets
+        .filter(({ groups }) => groups.get(group)?.['consume'] !== false)
+        .map(({ brokerName }) => ({ brokerName, group })),
+    );
+    const fresh = holds.filter((hold) => !isAmong(this.record.held, hold));
+    if (fresh.length > 0) await this.#save({ held: [...this.record.held, ...fresh] });
+    for (const { brokerName, group } of fresh) {
+      this.#cluster.warn(
+        `${group} is behind, and is suspended on ${brokerName}, for all its topics there, to keep its order`,
       );
-      if (!isHeldByAnother) await this.#setConsume(hold.brokerName, hold.group, true);
-      await this.#save({ held: this.record.held.filter((other) => other !== hold) });
     }
+    await this.#setConsume(holds, false);
   }
 
-  async #setConsume(brokerName: string, group: string, consumeEnable: boolean): Promise<void> {
-    const address = await masterOf(this.#cluster, brokerName);
-    const before = (await this.#cluster.groups(address)).get(group);
-    if (before) await applyGroup(this.#cluster, groupChange({ address, before }, group, { fields: { consumeEnable } }));
+  async #release(isDue: (hold: Hold) => boolean): Promise<void> {
+    const due = this.record.held.filter((one) => isDue(one) && !this.#plan.away.includes(one.brokerName));
+    if (due.length === 0) return;
+    const moves = await readMoves(this.#cluster, await this.#cluster.view.responsiveNameServers());
+    moves.delete(this.#plan.topic);
+    const heldByOthers = [...moves.values()].flatMap((move) => move?.held ?? []);
+    await this.#setConsume(
+      due.filter((hold) => !isAmong(heldByOthers, hold)),
+      true,
+    );
+    await this.#save({ held: this.record.held.filter((hold) => !due.includes(hold)) });
+  }
+
+  async #setConsume(holds: readonly Hold[], consumeEnable: boolean): Promise<void> {
+    const cluster = this.#cluster;
+    for (const [brokerName, own] of Map.groupBy(holds, (hold) => hold.brokerName)) {
+      const address = await masterOf(cluster, brokerName);
+      const groups = await cluster.groups(address);
+      const width = changesInFlight(productOf(await cluster.settings(address)));
+      await overlapping(own, width, async ({ group }) => {
+        const before = groups.get(group);
+        if (before) await applyGroup(cluster, groupChange({ address, before }, group, { fields: { consumeEnable } }));
+      });
+    }
   }
 
   #goal(isWriteOnly: boolean): Perms {
@@ -279,6 +297,10 @@ export class RunningMove {
     }
     this.#plan = { ...this.#plan, record };
   }
+}
+
+function isAmong(holds: readonly Hold[], { brokerName, group }: Hold): boolean {
+  return holds.some((one) => one.group === group && one.brokerName === brokerName);
 }
 
 /** Stands in for a first check that has failed: the sources count as they were when the plan was made. */
