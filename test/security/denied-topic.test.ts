@@ -122,6 +122,7 @@ const READS: Record<keyof Reads, Effect> = {
   group: 'shows',
   jobs: 'shows',
   messages: 'shows',
+  search: 'shows',
   message: 'shows',
   body: 'shows',
   waiting: 'shows',

@@ -4,9 +4,14 @@ import { GantryError, MINUTE_MS, parseJson } from '../../common/index.ts';
 import type { PurgePreview, PurgeResult } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
-import type { BrokerPlace, Scope } from './masters.ts';
+import type { BrokerPlace } from './masters.ts';
 
 export type BrokerPurge = Pick<BrokerPlace, 'address' | 'brokerName'> & PurgePreview;
+
+interface PurgeScope {
+  readonly masters: ReadonlyArray<Pick<BrokerPlace, 'address' | 'brokerName'>>;
+  readonly requests: AdminRequests;
+}
 
 export interface PurgePlan {
   readonly topic: string;
@@ -18,7 +23,11 @@ export interface PurgePlan {
 const PURGE_MS = 5 * MINUTE_MS;
 
 /** Without `beforeMs`, the plan has all messages. @throws GantryError RESPONSE if a broker cannot purge the topic */
-export async function planPurge({ masters, requests }: Scope, topic: string, beforeMs?: number): Promise<PurgePlan> {
+export async function planPurge(
+  { masters, requests }: PurgeScope,
+  topic: string,
+  beforeMs?: number,
+): Promise<PurgePlan> {
   const brokers: BrokerPurge[] = [];
   const allowed = [ResponseCode.TOPIC_NOT_EXIST, ResponseCode.REQUEST_CODE_NOT_SUPPORTED];
   for (const { address, brokerName } of masters) {

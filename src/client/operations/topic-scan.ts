@@ -27,6 +27,8 @@ export interface ScanOptions {
   readonly maxHeldBytes?: number;
 }
 
+export type ScannedMessage = StoredMessage & { brokerName: string };
+
 /** A broker sends fewer if its settings say so. */
 const PULL_MESSAGES = 1024;
 const MAX_HELD_BYTES = 64 * 1024 * 1024;
@@ -55,7 +57,7 @@ export async function* scanTopic(
   queues: readonly QueueRange[],
   wanted: MessageSelection,
   { maxHeldBytes = MAX_HELD_BYTES, onPacked, progress, signal }: ScanOptions = {},
-): AsyncGenerator<StoredMessage[], void> {
+): AsyncGenerator<ScannedMessage[], void> {
   const rests = await restsOf(requests, queues, wanted);
   const total = sumBy(rests, ({ end, next }) => Math.max(0, end - next));
   let [done, heldBytes] = [0, 0];
@@ -85,14 +87,14 @@ export async function* scanTopic(
     await fill(rest);
     enqueue(rest);
   }
-  let [batch, batchBytes]: [StoredMessage[], number] = [[], 0];
+  let [batch, batchBytes]: [ScannedMessage[], number] = [[], 0];
   for (let rest = line.pop(); rest !== undefined; rest = line.pop()) {
     if (rest.held.length === 0) await fill(rest);
     const record = rest.held.pop();
     for (const message of record === undefined ? [] : membersOf(record, onPacked)) {
       done++;
       if (!isInRange(message, wanted) || !hasContent(message, wanted)) continue;
-      batch.push(message);
+      batch.push(Object.assign(message, { brokerName: rest.queue.brokerName }));
       batchBytes += message.body.length;
     }
     if (rest.held.length === 0 || batchBytes > MAX_BATCH_BYTES) {

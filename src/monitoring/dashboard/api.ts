@@ -41,6 +41,7 @@ export interface Reads {
   group: GroupDetail;
   jobs: JobPage;
   messages: MessageList;
+  search: TextSearch;
   message: MessageDetail;
   body: { base64: string };
   waiting: WaitingPage;
@@ -75,11 +76,11 @@ export interface Saved {
 }
 
 /**
- * A POST that accepts `application/x-ndjson` may get such lines while it runs. The status is 200 then, and the last line
- * is the answer or `{ error, status }`. A line without `changed` only shows that the work goes on.
+ * A request that accepts `application/x-ndjson` may get such lines while it runs. The status is 200 then, and the last line
+ * is the answer or `{ error, status }`. An empty `progress` only shows that the work goes on.
  */
 export interface ProgressLine {
-  progress: { changed?: number };
+  progress: { changed?: number; search?: TextSearch };
 }
 
 export interface Session {
@@ -226,6 +227,8 @@ export interface TopicRow {
   messages: number;
   /** Messages per second, over the last minute. */
   rate: number;
+  /** The size of the messages in the brokers' logs. Only a request with `withBytes` or `sort=bytes` gets it. */
+  bytes?: Maybe<number>;
 }
 
 export interface TopicDetail
@@ -364,6 +367,21 @@ export interface MessageList extends Joined {
   cut?: boolean;
   /** Whether a list without a topic covers only the busiest topics. */
   someTopics?: Maybe<boolean>;
+}
+
+/** `line` is the message as `gantry topics cat --json` prints it. */
+export interface Match {
+  row: MessageRow;
+  line: string;
+}
+
+export interface TextSearch extends Joined {
+  /** The oldest come first. Those that a line of progress has had are left out. */
+  matches: Match[];
+  read: number;
+  total: number;
+  /** It is false if the result has reached its limit. */
+  isWhole: boolean;
 }
 
 export interface DeadLetterRow extends MessageRow {

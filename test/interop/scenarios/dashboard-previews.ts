@@ -1,6 +1,7 @@
 // The dashboard does what it has shown, and says what has happened.
 
 import assert from 'node:assert/strict';
+import { text } from 'node:stream/consumers';
 import type { Locator, Page } from 'playwright-core';
 import { PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
@@ -225,12 +226,33 @@ async function unknownNames(visit: Visit): Promise<void> {
   }
 }
 
+async function searchByText(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit, {}, { clock: systemClock });
+  for (let i = 0; i < 300; i++) await mq.publish(topic, { body: `${i} ${i % 2 ? 'EUT' : 'EUR'}` });
+  const page = await visit.open(`${api.url}/#/topics`);
+  await page.getByRole('row', { name: /orders.* 300 .*B/ }).waitFor();
+  await page.goto(`${api.url}/#/messages?topic=${topic}`);
+  await page.getByLabel('Find').selectOption('text');
+  await page.getByLabel('Text', { exact: true }).fill('eut');
+  await button(page, 'Search').click();
+  await see(page, '150 found in 300 of 300 messages.');
+  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download').click()]);
+  const lines = (await text(await download.createReadStream())).trimEnd().split('\n');
+  assert.equal(lines.filter((line) => JSON.parse(line).body.endsWith('EUT')).length, 150);
+
+  await page.route('**/api/search?*', () => {});
+  await button(page, 'Search').click();
+  await button(page, 'Stop').click();
+  await see(page, /The search has ended early/);
+}
+
 export const previewScenarios: Scenario[] = [
   inBrowser('a skip that the group has passed changes nothing, and gets a new preview', outdatedSkip),
   inBrowser('a replay takes the letters that show the filter, and that its preview has counted', filteredReplay),
   inBrowser('a form changes only what was filled in, and says if that was nothing', partialForms),
   inBrowser("any timed message can be cancelled, and a message's page follows its state", timedMessages),
   inBrowser('a search by key finds only that key, with the state of each message', searchByKey),
+  inBrowser('a search by text can be downloaded and stopped', searchByText),
   inBrowser('a bad send changes nothing, and one without an answer is unknown', doubtfulSends),
   inBrowser('a draft outlasts its login', endedLogin),
   inBrowser('an unknown name gets a sentence', unknownNames),

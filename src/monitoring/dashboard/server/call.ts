@@ -30,6 +30,8 @@ export interface SiteCall {
   readonly cluster: ClusterView;
   /** These belong to the broker in the dashboard's process, if there is one. */
   readonly snapshots: Snapshots | undefined;
-  /** Tells the page that a long change goes on, so that it keeps waiting. */
-  readonly report: (progress: ProgressLine['progress']) => void;
+  /** Tells the page that long work goes on, so that it keeps waiting. Returns false if the client takes no such lines. */
+  readonly report: (progress: ProgressLine['progress']) => boolean;
+  /** It is aborted when the client has gone. */
+  readonly signal: AbortSignal;
 }

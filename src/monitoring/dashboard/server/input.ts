@@ -22,7 +22,7 @@ export class Refusal extends Error {
 }
 
 /** All other values are names, keys and ids, which people paste with blanks around them. */
-const VERBATIM = ['body', 'password', 'kind', 'error', 'shardingKey'];
+const VERBATIM = ['body', 'text', 'password', 'kind', 'error', 'shardingKey'];
 
 /** The values of a query or a JSON body. An empty one counts as missing. */
 export class Input {

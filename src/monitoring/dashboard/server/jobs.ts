@@ -106,7 +106,7 @@ export async function changeGroupJobs(call: SiteCall): Promise<JobChange & Previ
   if (!isApplied) return { ...preview, expected };
   // The log comes first, because an action that fails may still have changed some jobs.
   logChange(deployment.logger, user, `asked to ${action} jobs of ${group}`);
-  const onProgress = (changed: number): void => report({ changed });
+  const onProgress = (changed: number): void => void report({ changed });
   return changeJobs(scope, action, { ...options, expected: options.expected ?? expected, onProgress }).catch(refuse);
 }
 

@@ -26,6 +26,7 @@ import { quotas, setQuota } from './quotas.ts';
 import type { RateHistory } from './rate-history.ts';
 import { reset } from './reset.ts';
 import { Roster } from './roster.ts';
+import { searchText } from './text-search.ts';
 import { User } from './user.ts';
 import { group, groups, topic, topics } from './views.ts';
 
@@ -40,6 +41,7 @@ const READS: Handlers<Omit<Reads, 'session'>> = {
   group,
   jobs,
   messages,
+  search: searchText,
   message,
   body,
   waiting,
@@ -109,10 +111,15 @@ export class Site {
       if (!path.startsWith('/api/')) return await this.#files.send(path, request, response);
       checkOrigin(request.headers);
       const report: SiteCall['report'] = (progress) => {
-        if (request.headers.accept === JSON_LINES) sendProgress(response, { progress });
+        if (request.headers.accept !== JSON_LINES) return false;
+        sendProgress(response, { progress });
+        return true;
       };
+      const gone = new AbortController();
+      response.once('close', () => gone.abort());
+      const link = { report, signal: gone.signal };
       const query = request.url!.slice(path.length);
-      sendJson(response, 200, await this.#api(path.slice('/api/'.length), query, request, report));
+      sendJson(response, 200, await this.#api(path.slice('/api/'.length), query, request, link));
     } catch (error) {
       if (error instanceof Refusal) return sendFailure(response, error.status, error.message);
       this.#options.logger.error(`the dashboard could not answer: ${errorText(error)}`);
@@ -120,7 +127,12 @@ export class Site {
     }
   }
 
-  async #api(name: string, query: string, request: IncomingMessage, report: SiteCall['report']): Promise<unknown> {
+  async #api(
+    name: string,
+    query: string,
+    request: IncomingMessage,
+    link: Pick<SiteCall, 'report' | 'signal'>,
+  ): Promise<unknown> {
     const { deployment } = this.#shared;
     const token = String(request.headers['x-gantry-token'] ?? '');
     const { remoteAddress = '0.0.0.0', remotePort: port = 0 } = request.socket;
@@ -132,7 +144,7 @@ export class Site {
     if (request.method !== 'POST') {
       if (name === 'session') return session({ deployment, user });
       if (!user.mayRead) throw new Refusal(401, 'Please log in.');
-      return this.#run(READS, name, { user, report, input: new Input(new URLSearchParams(query)) });
+      return this.#run(READS, name, { ...link, user, input: new Input(new URLSearchParams(query)) });
     }
     if (name === 'login') {
       return { token: await this.#logins.logIn(await readJson(request, MAX_LOGIN_BYTES), user.ip) };
@@ -140,8 +152,8 @@ export class Site {
     if (user.name === undefined) throw new Refusal(401, 'Please log in.');
     if (name === 'logout') return this.#logins.logOut(token);
     const answer = await this.#run(CHANGES, name, {
+      ...link,
       user,
-      report,
       input: await readJson(request, MAX_CHANGE_BYTES),
     });
     this.#shared.snapshots?.forget();
@@ -152,7 +164,7 @@ export class Site {
   async #run(
     handlers: Record<string, (call: SiteCall) => unknown>,
     name: string,
-    own: Pick<SiteCall, 'input' | 'report' | 'user'>,
+    own: Pick<SiteCall, 'input' | 'report' | 'signal' | 'user'>,
   ): Promise<unknown> {
     if (!Object.hasOwn(handlers, name)) throw new Refusal(404, 'The API has no such request.');
     if (this.#running >= MAX_RUNNING_REQUESTS) throw new Refusal(503, 'The dashboard is busy. Try again.');

@@ -14,10 +14,26 @@ import { visibleOf, visibleProblems } from './visible.ts';
 
 export async function topics(call: SiteCall): Promise<Listing<TopicRow>> {
   const { input, user } = call;
-  const sort = input.oneOf('sort', ['name', 'queues', 'rate', 'messages']);
+  const sort = input.oneOf('sort', ['name', 'queues', 'rate', 'messages', 'bytes']);
   const { answers, missing } = await call.brokers.all(call, 'topics');
   const rows = sumTopics(answers.flatMap(({ value }) => value)).filter(({ name }) => user.sees('Topic', name));
-  return { ...listing(input, rows, sort), missing: named(missing) };
+  const page = listing(input, sort === 'bytes' ? await withBytes(call, rows) : rows, sort);
+  if (sort !== 'bytes' && input.flag('withBytes')) page.rows = await withBytes(call, page.rows);
+  return { ...page, missing: named(missing) };
+}
+
+/** A topic's size stays unknown if a broker that has the topic does not tell its part, as a Java broker does not. */
+async function withBytes({ deployment, signal, topology }: SiteCall, rows: TopicRow[]): Promise<TopicRow[]> {
+  const addresses = topology.groups.flatMap((group) => answering(group)[0]?.address ?? []);
+  const sized: TopicRow[] = [];
+  for (const row of rows) {
+    if (signal.aborted) break;
+    const asked = addresses.map((address) => deployment.requests.queuesAt(address, row.name, true));
+    const queues = (await Promise.all(asked).catch(() => undefined))?.flat();
+    const isKnown = queues?.every(({ bytes }) => bytes !== undefined);
+    sized.push({ ...row, bytes: isKnown ? sumBy(queues!, ({ bytes }) => bytes!) : undefined });
+  }
+  return sized;
 }
 
 export function sumTopics(rows: readonly TopicRow[]): TopicRow[] {

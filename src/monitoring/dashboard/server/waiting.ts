@@ -69,13 +69,13 @@ async function messagesAt({ context }: Call, places: Iterable<Place>): Promise<S
 
 /** Returns the messages with the earliest times. `timeOf` returns undefined for a message that is not waiting. */
 function rowsOf(
-  { user }: Call,
+  { context, user }: Call,
   messages: readonly StoredMessage[],
   timeOf: (message: StoredMessage) => number | undefined,
 ): WaitingMessage[] {
   const found = messages.flatMap((message) => {
     const time = timeOf(message);
-    return time !== undefined && user.reads(message) ? [{ message, time }] : [];
+    return time !== undefined && user.reads(message) && !context.purges.covers(message) ? [{ message, time }] : [];
   });
   return found
     .sort((a, b) => a.time - b.time)

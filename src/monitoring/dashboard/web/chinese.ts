@@ -371,6 +371,13 @@ export const CHINESE = {
   Find: '查找方式',
   'the newest': '最新消息',
   'by key': '按 Key',
+  'by text or tag': '按文本或 Tag',
+  Text: '文本',
+  Stop: '停止',
+  '{0} found in {1} of {2} messages.': '已读取 {1} 条消息（共 {2} 条），找到 {0} 条。',
+  'The search has ended early, so there may be more. The command gantry topics cat has no limit.':
+    '搜索提前结束，可能还有更多结果。gantry topics cat 命令没有此限制。',
+  'The oldest {0} are shown. The download has all that were found.': '仅显示最早的 {0} 条，下载内容包含全部结果。',
   'by id': '按 ID',
   'from a time': '按时间',
   'from an offset': '按位点',

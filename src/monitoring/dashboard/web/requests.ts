@@ -32,7 +32,7 @@ type OnProgress = (progress: ProgressLine['progress']) => void;
 /** The time limit begins again whenever a part of the answer arrives, so a long change may take as long as it needs. */
 async function request<T>(path: string, init: RequestInit = {}, onProgress?: OnProgress): Promise<T> {
   const headers = {
-    accept: init.method === 'POST' ? 'application/x-ndjson' : 'application/json',
+    accept: onProgress || init.method === 'POST' ? 'application/x-ndjson' : 'application/json',
     'content-type': 'application/json',
     'x-gantry-token': saved('token'),
   };
@@ -41,7 +41,8 @@ async function request<T>(path: string, init: RequestInit = {}, onProgress?: OnP
   let response: Response;
   let json: T & { error?: string; status?: number };
   try {
-    response = await fetch(`api/${path}`, { ...init, headers, signal: limit.signal });
+    const signal = AbortSignal.any([limit.signal, ...(init.signal ? [init.signal] : [])]);
+    response = await fetch(`api/${path}`, { ...init, headers, signal });
     const last = await lastLine(response, (line) => {
       clearTimeout(timer);
       timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
@@ -71,6 +72,14 @@ async function lastLine(response: Response, onLine: (line: string) => void): Pro
 
 export const get = <Name extends keyof Reads>(name: Name, values: Values) =>
   request<Reads[Name]>(withQuery(name, values));
+
+/** Reads with lines of progress, until the answer has come or `signal` is aborted. */
+export const follow = <Name extends keyof Reads>(
+  name: Name,
+  values: Values,
+  onProgress: OnProgress,
+  signal: AbortSignal,
+) => request<Reads[Name]>(withQuery(name, values), { signal }, onProgress);
 
 export const post = <Name extends keyof Writes>(name: Name, values: object, onProgress?: OnProgress) =>
   request<Writes[Name]>(name, { method: 'POST', body: JSON.stringify(values) }, onProgress);

@@ -5,6 +5,7 @@ import { Fate } from '../parts/fate.tsx';
 import { Change } from '../parts/forms.tsx';
 import { LetterForm } from '../parts/letter-actions.tsx';
 import { CancelForm, isOpenLetter, mayCancel, ResendForm } from '../parts/message-actions.tsx';
+import { saveAs } from '../parts/save-as.ts';
 import { get, Shared, useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { bytes, dateTime, indented, t, visible } from '../text.ts';
@@ -114,13 +115,9 @@ function Body({ message: { body, place } }: { message: MessageDetail }) {
   );
 }
 
-/** Saves the body as a .bin file, which neither a browser nor a spreadsheet will run. */
 async function download(place: Place): Promise<void> {
   const content = Uint8Array.from(atob((await get('body', place)).base64), (character) => character.charCodeAt(0));
-  const href = URL.createObjectURL(new Blob([content], { type: 'application/octet-stream' }));
-  const name = `${place.topic.replace(/\W/g, '_')}-${place.queue}-${place.offset}.bin`;
-  Object.assign(document.createElement('a'), { href, download: name }).click();
-  URL.revokeObjectURL(href);
+  saveAs(`${place.topic}-${place.queue}-${place.offset}.bin`, [content]);
 }
 
 function FieldBytes({ field }: { field: RecordField }) {

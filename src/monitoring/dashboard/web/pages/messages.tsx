@@ -5,6 +5,7 @@ import { StateBadge } from '../parts/fate.tsx';
 import { BrokerField, Field, Form, InputField, QueueField, TopicField } from '../parts/forms.tsx';
 import { SendButton } from '../parts/send.tsx';
 import { type Column, Table } from '../parts/table.tsx';
+import { TextResults } from '../parts/text-search.tsx';
 import { Shared, useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { bytes, dateTime, localTime, t, timeLabel, visible } from '../text.ts';
@@ -35,7 +36,11 @@ export function MessagesPage({ query }: { query: Query }) {
       </Heading>
       <Search key={key} query={query} onSearch={search} />
       {!query.topic && !query.id && <TopicChoice />}
-      <Results key={key + searches} query={query} />
+      {query.by === 'text' ? (
+        <TextResults key={key + searches} query={query} table={(rows) => <MessageTable rows={rows} query={query} />} />
+      ) : (
+        <Results key={key + searches} query={query} />
+      )}
     </>
   );
 }
@@ -52,6 +57,7 @@ function Search({ query, onSearch }: { query: Query; onSearch(values: Query): vo
             <option value="newest">{t('the newest')}</option>
             <option value="key">{t('by key')}</option>
             <option value="id">{t('by id')}</option>
+            <option value="text">{t('by text or tag')}</option>
             <option value="time">{t('from a time')}</option>
             <option value="offset">{t('from an offset')}</option>
           </select>
@@ -61,8 +67,21 @@ function Search({ query, onSearch }: { query: Query; onSearch(values: Query): vo
         {by === 'time' && (
           <InputField label={timeLabel()} name="time" type="datetime-local" step={1} required defaultValue={time} />
         )}
-        <BrokerField broker={query.broker} none={['*', 'all']} />
-        {by !== 'key' && by !== 'id' && <QueueField required={by === 'offset'} defaultValue={query.queue} />}
+        {by === 'text' && (
+          <>
+            <InputField label={t('Text')} name="text" defaultValue={query.text} />
+            <InputField label={t('Tag')} name="tag" defaultValue={query.tag} />
+            <InputField
+              label={timeLabel()}
+              name="time"
+              type="datetime-local"
+              step={1}
+              defaultValue={query.time && time}
+            />
+          </>
+        )}
+        {by !== 'text' && <BrokerField broker={query.broker} none={['*', 'all']} />}
+        {!['key', 'id', 'text'].includes(by) && <QueueField required={by === 'offset'} defaultValue={query.queue} />}
         {by === 'offset' && (
           <InputField label={t('Offset')} name="offset" type="number" min={0} required defaultValue={query.offset} />
         )}
@@ -95,6 +114,26 @@ function Results({ query }: { query: Query }) {
     </label>
   );
   const isOfAll = newest && !query.topic;
+  return (
+    <Card
+      title={t(isOfAll ? 'The newest messages' : 'Results')}
+      note={data?.cut ? t('Only the newest {0} are shown.', data.rows.length) : note}
+    >
+      <Progress of={loaded} />
+      {data?.someTopics && <p class="muted">{t('These are from the busiest topics. Choose a topic to see others.')}</p>}
+      {data && <MessageTable rows={data.rows} query={query} />}
+      {data?.next && (
+        <div class="row end">
+          <a class="button" href={link('messages', { ...query, cursor: data.next })}>
+            {t(newest ? 'Older' : 'Newer')}
+          </a>
+        </div>
+      )}
+    </Card>
+  );
+}
+
+function MessageTable({ rows, query }: { rows: MessageRow[]; query: Query }) {
   const topic: Column<MessageRow> = {
     title: 'Topic',
     class: 'clipped',
@@ -104,47 +143,31 @@ function Results({ query }: { query: Query }) {
     title: 'State',
     cell: (row) => <StateBadge state={row.fate?.state ?? 'visible'} />,
   };
-  const hasFates = data?.rows.some((row) => row.fate);
+  const hasFates = rows.some((row) => row.fate);
   const { brokers, home } = useContext(Shared);
   const broker: Column<MessageRow> = {
     title: 'Broker',
     class: 'clipped',
     cell: (row) => row.place.broker ?? home,
   };
-  const hasBrokers = brokers.length > 1 || data?.rows.some((row) => row.place.broker !== data.rows[0]!.place.broker);
+  const hasBrokers = brokers.length > 1 || rows.some((row) => row.place.broker !== rows[0]!.place.broker);
   return (
-    <Card
-      title={t(isOfAll ? 'The newest messages' : 'Results')}
-      note={data?.cut ? t('Only the newest {0} are shown.', data.rows.length) : note}
-    >
-      <Progress of={loaded} />
-      {data?.someTopics && <p class="muted">{t('These are from the busiest topics. Choose a topic to see others.')}</p>}
-      {data && (
-        <Table
-          rows={data.rows}
-          id={messageLink}
-          empty="No message found."
-          columns={[
-            { title: 'Stored', cell: (row) => dateTime(row.storedAt) },
-            ...(hasFates || !query.topic ? [topic] : []),
-            ...(hasFates ? [state] : []),
-            ...(hasBrokers ? [broker] : []),
-            { title: 'Queue', class: 'number', cell: (row) => (row.fate ? '' : row.place.queue) },
-            { title: 'Offset', class: 'number', cell: (row) => (row.fate ? '' : row.place.offset) },
-            { title: 'Tag', class: 'clipped', cell: (row) => row.tag },
-            { title: 'Keys', class: 'clipped', cell: (row) => row.keys },
-            BODY_COLUMN,
-            { title: 'Size', class: 'number', cell: (row) => bytes(row.bytes) },
-          ]}
-        />
-      )}
-      {data?.next && (
-        <div class="row end">
-          <a class="button" href={link('messages', { ...query, cursor: data.next })}>
-            {t(newest ? 'Older' : 'Newer')}
-          </a>
-        </div>
-      )}
-    </Card>
+    <Table
+      rows={rows}
+      id={messageLink}
+      empty="No message found."
+      columns={[
+        { title: 'Stored', cell: (row) => dateTime(row.storedAt) },
+        ...(hasFates || !query.topic ? [topic] : []),
+        ...(hasFates ? [state] : []),
+        ...(hasBrokers ? [broker] : []),
+        { title: 'Queue', class: 'number', cell: (row) => (row.fate ? '' : row.place.queue) },
+        { title: 'Offset', class: 'number', cell: (row) => (row.fate ? '' : row.place.offset) },
+        { title: 'Tag', class: 'clipped', cell: (row) => row.tag },
+        { title: 'Keys', class: 'clipped', cell: (row) => row.keys },
+        BODY_COLUMN,
+        { title: 'Size', class: 'number', cell: (row) => bytes(row.bytes) },
+      ]}
+    />
   );
 }

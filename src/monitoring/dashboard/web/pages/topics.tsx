@@ -2,14 +2,25 @@ import type { TopicDetail, TopicRow } from '../../api.ts';
 import { Amount, BrokerBadge, Card, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Plot, type Point, remember } from '../parts/plot.tsx';
 import { SendButton } from '../parts/send.tsx';
-import { Filter, Pager, Table } from '../parts/table.tsx';
+import { type Column, Filter, Pager, Table } from '../parts/table.tsx';
 import { useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
-import { count, dateTime, type Phrase, t } from '../text.ts';
+import { bytes, count, dateTime, type Phrase, t } from '../text.ts';
+
+const SIZES_MS = 10_000;
+const SIZE_COLUMN: Column<TopicRow> = {
+  title: 'Size',
+  sort: 'bytes',
+  class: 'number',
+  cell: (row) => (row.bytes === undefined ? '' : bytes(row.bytes)),
+};
 
 export function TopicsPage({ query }: { query: Query }) {
   const sort = query.sort ?? 'messages';
-  const loaded = useRead('topics', { ...query, sort });
+  const loaded = useRead('topics', { ...query, sort }, sort === 'bytes' ? SIZES_MS : undefined);
+  // The first count of a large topic takes a while, and the list does not wait for it.
+  const sized = useRead('topics', { ...query, sort, withBytes: 'true' }, SIZES_MS).data?.rows;
+  const rows = loaded.data?.rows.map((row) => ({ bytes: sized?.find(({ name }) => name === row.name)?.bytes, ...row }));
   return (
     <>
       <Heading title={t('Topics')}>
@@ -17,9 +28,9 @@ export function TopicsPage({ query }: { query: Query }) {
         <SendButton />
       </Heading>
       <Progress of={loaded} />
-      {loaded.data && (
+      {loaded.data && rows && (
         <Card>
-          <TopicTable rows={loaded.data.rows} sortedBy={sort} empty="No topic found." />
+          <TopicTable rows={rows} withBytes sortedBy={sort} empty="No topic found." />
           <Pager of={loaded.data} />
         </Card>
       )}
@@ -27,7 +38,15 @@ export function TopicsPage({ query }: { query: Query }) {
   );
 }
 
-export function TopicTable(props: { rows: TopicRow[]; sortedBy?: string; empty: Phrase }) {
+export function TopicTable({
+  withBytes,
+  ...props
+}: {
+  rows: TopicRow[];
+  withBytes?: boolean;
+  sortedBy?: string;
+  empty: Phrase;
+}) {
   const sizes = props.rows.map((row) => row.messages);
   return (
     <Table
@@ -51,6 +70,7 @@ export function TopicTable(props: { rows: TopicRow[]; sortedBy?: string; empty: 
           class: 'number',
           cell: (row) => <Amount value={row.messages} among={sizes} />,
         },
+        ...(withBytes ? [SIZE_COLUMN] : []),
       ]}
     />
   );
