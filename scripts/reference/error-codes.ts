@@ -86,6 +86,16 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ],
       ['STORE_UNWRITABLE STORE_CLOSED', "The store can't be written, or is closed.", ''],
       [
+        'CONFLICT',
+        "The newest message of a key is not the one that a Store's commit expects. Nothing was stored.",
+        'Read the key again, and decide anew.',
+      ],
+      [
+        'OFFSET_RANGE',
+        "A Store's read needs an offset that has expired, or that lies beyond the end of its queue.",
+        '`store.offsets()` says which offsets the queue has.',
+      ],
+      [
         'IO DISK_FULL',
         'The system has refused an operation on a file, or the disk has no space.',
         'Remove the cause. Sends are taken again when there is space.',

@@ -19,7 +19,7 @@ async function withPurges(t: TestContext, options?: StartBrokerOptions) {
   const requests = new AdminRequests((...request) => client.invokeBroker(...request));
   const masters = [{ address: mq.address, brokerName: 'a', cluster: '' }];
   const plan = (beforeMs?: number) =>
-    planPurge({ requests, masters, others: [], isNamed: true, leftOut: [] }, topic, beforeMs);
+    planPurge({ requests, masters }, topic, beforeMs);
   return {
     ...rig,
     requests,

@@ -136,4 +136,5 @@ test('stores of three Java versions are ready to move, and what is not ready is 
   );
   writeFileSync(`${store}/config/topics.json`, '{');
   assert.match(await gantry.run(`doctor ${store}`, 1), /error +\S+topics.json/);
+  assert.ok((await gantry.run(`doctor ${store} --json`, 1)).includes(JSON.stringify('damaged-file')));
 });

@@ -12,7 +12,7 @@ scenario('a purge and a deduplication id survive their master', { mode: 'control
   await s.send(3);
   await producer.send({ topic: TOPIC, body: 'delayed', delayMs: 30_000 });
   const masters = [{ address: await s.operator.findMaster(), brokerName: BROKER_NAME, cluster: '' }];
-  await applyPurge(requests, await planPurge({ requests, masters, others: [], isNamed: true, leftOut: [] }, TOPIC));
+  await applyPurge(requests, await planPurge({ requests, masters }, TOPIC));
   const once = () => producer.send({ topic: TOPIC, body: 'kept', deduplicationId: 'a' });
   const { msgId } = await once();
   (await s.master()).end('power cut');

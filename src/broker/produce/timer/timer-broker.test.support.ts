@@ -11,12 +11,16 @@ export class TimerBroker extends BrokerRig {
     super({ mappedFileSizeTimerLog: 52 * 20 + 20, recallMessageEnable: true, ...config }, store, seed);
   }
 
-  async start(): Promise<this> {
+  async load(): Promise<void> {
     await this.open();
     this.haveTopics('T', 'U');
     await this.context.timer.load();
-    this.context.timer.start();
     this.services = [this.context.timer];
+  }
+
+  async start(): Promise<this> {
+    await this.load();
+    this.context.timer.start();
     await this.pass(0);
     return this;
   }

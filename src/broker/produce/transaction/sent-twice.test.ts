@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { type MessageStoreConfig, PutMessageStatus, type PutResult } from '../../../store/index.ts';
+import { SendDeduplication } from '../send/send-deduplication.ts';
 import { COMMIT, type Half, ROLLBACK, TransactionBroker } from './transaction-broker.test.support.ts';
 
 const STORES: Record<string, Partial<MessageStoreConfig>> = {
@@ -53,6 +54,21 @@ for (const [name, store] of Object.entries(STORES)) {
       assert.equal(w.context.stats.putDuplicates, 1);
       assert.deepEqual([answers.filter(({ code }) => code === 0), await w.delivered()], [[], []]);
       assert.deepEqual([await commitChecked(w), await commitChecked(w), await w.delivered()], [2, 0, ['a']]);
+    });
+
+    test('a half message is a repeat only once the first commit is written', async (t) => {
+      const { w, halves } = await sendTwice(store);
+      const repeats = t.mock.method(SendDeduplication.prototype, 'isRepeat');
+      const { committed } = w.context.store.watermarks;
+      await w.end(halves[0], COMMIT);
+      const watermarks = { ...w.context.store.watermarks, committed };
+      const unwritten = t.mock.getter(w.context.store, 'watermarks', () => watermarks);
+      w.connect();
+      await w.pass(7000);
+      await w.round();
+      unwritten.mock.restore();
+      assert.deepEqual([...new Set(repeats.mock.calls.map(({ result }) => result))], [false]);
+      assert.equal(w.context.stats.putDuplicates, 0);
     });
 
     test('a commit that the store refuses does not make the next one a duplicate', async (t) => {

@@ -59,7 +59,7 @@ export class Purges implements Feature {
     const plan = await attempt(
       operator.atMaster((address) => {
         const masters = [{ address, brokerName: BROKER_NAME, cluster: '' }];
-        return planPurge({ requests, masters, others: [], isNamed: true, leftOut: [] }, TOPIC);
+        return planPurge({ requests, masters }, TOPIC);
       }),
     );
     if (plan === undefined || plan.brokers.length === 0) return;
