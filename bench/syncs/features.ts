@@ -34,6 +34,7 @@ export interface Row {
   work(job: Job): Promise<unknown>;
 }
 
+export const JAVA = 'Java remoting';
 const MESSAGES = [100, 2000];
 const DEFINITIONS = [10, 200];
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 };
@@ -187,13 +188,13 @@ const RESTORE: Row = {
     site.command(['restore', name, '--from', pathToFileURL(join(site.folder, 'bucket')).href, '--rehearse']),
 };
 
-/** @param java starts the Java client at its first call. */
+/** @param java is called only by the rows of the Java client. */
 export function allRows(java: () => Child): Row[] {
   const remoting = (job: Job, kind: Sending | Consuming) => javaWorks(java(), job, kind);
   const single = [
     ...(['batches', 'transactions', 'delay-levels', 'timers'] as const).flatMap((kind) => [
       sending(kind, 'client', clientSends),
-      sending(kind, 'Java remoting', remoting),
+      sending(kind, JAVA, remoting),
       ...(kind === 'transactions' || kind === 'timers' ? [sending(kind, 'Node gRPC', grpcSends)] : []),
     ]),
     sending('delay-levels', 'produce', produce('--delay-level', '1')),
@@ -203,7 +204,7 @@ export function allRows(java: () => Child): Row[] {
     ...(['pops', 'ordered', 'retries', 'dead-letters'] as const).flatMap((kind) => [
       consuming(kind, 'Worker', workerConsumes),
       ...(kind === 'ordered' ? [] : [consuming(kind, 'client', clientConsumes)]),
-      consuming(kind, 'Java remoting', remoting),
+      consuming(kind, JAVA, remoting),
       consuming(kind, 'Node gRPC', grpcConsumes),
     ]),
     { ...consuming('pops', 'client, each ack awaited', acknowledgesSingly), counts: [100, 400] },
@@ -223,7 +224,10 @@ export function allRows(java: () => Child): Row[] {
     RESET,
   ];
   const replicated = single
-    .filter(({ feature, via }) => feature === 'definitions' || /^(client.*|Worker|pipe|dead-letters replay)$/.test(via))
+    .filter(
+      ({ feature, via }) =>
+        feature === 'definitions' || /^(client.*|Worker|pipe|consume --pop|dead-letters replay)$/.test(via),
+    )
     .map((row): Row => ({ ...row, feature: 'replicas', via: `${row.feature}, ${row.via}`, layout: 'replicas' }));
   return [...single, MOVE, RESTORE, ...replicated];
 }

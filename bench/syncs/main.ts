@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Child } from '../../test/interop/child.ts';
 import { prepareBulkLoad } from '../../test/interop/toolchain.ts';
-import { allRows, type Row } from './features.ts';
+import { allRows, JAVA, type Row } from './features.ts';
 import { compileSlowSync, type Disk, Site } from './site.ts';
 
 const DISKS = new Map<string, Disk>([
@@ -38,10 +38,12 @@ function check(what: string, given: readonly string[], known: readonly string[])
   if (unknown !== undefined) throw new Error(`${unknown} is no ${what}; there are ${[...new Set(known)].join(', ')}`);
 }
 
-function startJava(): Child {
+async function startJava(): Promise<Child> {
   const { classPath, java } = prepareBulkLoad(console.error);
   const args = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', `-Duser.home=${base}`, '-cp', classPath, 'BulkLoad'];
-  return Child.client('BulkLoad', java, args, { cwd: base, logFile: join(base, 'java.log') });
+  const child = Child.client('BulkLoad', java, args, { cwd: base, logFile: join(base, 'java.log') });
+  await child.until('its start', (lines) => lines.length > 0);
+  return child;
 }
 
 /** Names the files that were synced most often. Paths that differ only in their numbers count as one. */
@@ -63,7 +65,7 @@ async function measure(row: Row, site: Site, name: string, count: number): Promi
 }
 
 let java: Child | undefined;
-const all = allRows(() => (java ??= startJava()));
+const all = allRows(() => java!);
 const features = all.map(({ feature }) => feature);
 check('feature', positionals, features);
 check('disk', values.disk, [...DISKS.keys()]);
@@ -81,6 +83,8 @@ try {
   console.log('Each cell has the time, the syncs of the log, and all other syncs.\n');
   printRow(['feature', 'through', 'items', ...disks.map(({ flush, syncMs }) => `${flush}, ${syncMs} ms`)]);
   printRow(['---', '---', '---:', ...disks.map(() => '---:')]);
+  // The start of the JVM belongs to no row.
+  if (rows.some(({ via }) => via === JAVA)) java = await startJava();
   let jobs = 0;
   for (const [layout, own] of Map.groupBy(rows, (row) => row.layout)) {
     const sites: Site[] = [];

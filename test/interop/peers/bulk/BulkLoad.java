@@ -19,7 +19,7 @@ import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageRequestMode;
 
 /**
- * RocketMQ's remoting client for the benchmark of syncs. It does the work of each line of standard input,
+ * RocketMQ's remoting client for the benchmark of syncs. It prints a line when it is ready, does the work of each line of standard input,
  * {@code KIND NAME COUNT NAMESRV BROKER}, and then prints a line. NAME is that of both the topic and the group.
  */
 public record BulkLoad(String kind, String name, int count, String namesrv, String broker) {
@@ -29,6 +29,9 @@ public record BulkLoad(String kind, String name, int count, String namesrv, Stri
 
     public static void main(String[] args) {
         try (BufferedReader input = new BufferedReader(new InputStreamReader(System.in))) {
+            // This loads the client's classes.
+            new TransactionMQProducer("idle").start();
+            System.out.println("{}");
             for (String line = input.readLine(); line != null; line = input.readLine()) {
                 String[] words = line.split(" ");
                 BulkLoad load = new BulkLoad(words[0], words[1], Integer.parseInt(words[2]), words[3], words[4]);
