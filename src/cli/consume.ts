@@ -168,23 +168,37 @@ async function consumeByPops(topic: string, options: GroupOptions, interrupted: 
     ...(options.fromNow === true && { consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET' }),
     logger: { ...quietLogger, warn },
   });
+  let acks: Array<Promise<unknown>> = [];
   void interrupted.then(async () => {
     ending = true;
+    await Promise.allSettled(acks);
     await consumer.close();
   });
   const count = options.count ?? Number.POSITIVE_INFINITY;
   let printed = 0;
+  // In a group of replicas each acknowledgement waits for their sync, so the next line does not wait for it.
+  const printAll = async (messages: readonly ReceivedMessage[]): Promise<void> => {
+    acks = [];
+    try {
+      for (const message of messages) {
+        if (ending) break;
+        await print(message, options);
+        const ack = consumer.ack(message).then(() => printed++);
+        // A failure is reported below.
+        ack.catch(() => {});
+        acks.push(ack);
+      }
+    } finally {
+      await Promise.allSettled(acks);
+    }
+    await Promise.all(acks);
+  };
   try {
     await consumer.start();
     await consumer.subscribe(topic, options.tags ?? '*');
     while (printed < count && !ending) {
       try {
-        for (const message of await consumer.receive(Math.min(BATCH, count - printed))) {
-          if (ending) break;
-          await print(message, options);
-          await consumer.ack(message);
-          printed++;
-        }
+        await printAll(await consumer.receive(Math.min(BATCH, count - printed)));
       } catch (error) {
         if (ending) break;
         if (printed === 0 && isRefusal(errorText(error))) throw error;

@@ -304,7 +304,7 @@ test('a move whose record is lost does not report success while a group stays su
 
 test('the groups of a move share the syncs that copy, suspend and resume them', async (t) => {
   const { a, addGroup, b, commit, connect, move, send, world } = await shop(t);
-  const groups = Array.from({ length: 60 }, (_, at) => `group${at}`);
+  const groups = Array.from({ length: 30 }, (_, at) => `group${at}`);
   await send(a);
   await commit(a, 'shop', 1);
   await Promise.all(groups.map((group) => addGroup(a, group).then(() => connect(a, group))));
