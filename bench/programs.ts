@@ -27,7 +27,7 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
   dashboard: { file: 'monitoring/dashboard', quick: '--rounds 1 --seconds 2' },
   'dead-letters': { file: 'jobs/dead-letters', quick: '--letters 2000' },
   'job-outage': { file: 'jobs/job-outage', quick: '--jobs 2000' },
-  syncs: { file: 'syncs/main', quick: 'batches pops --via client --only small' },
+  syncs: { file: 'syncs/main', quick: 'batches pops --via client --size small' },
   'client-outage': { file: 'clients/client-outage', quick: 'dead 45', nodeOptions: ['--expose-gc'] },
 };
 

@@ -2,8 +2,9 @@
 // commands: those of the log, and those of all other files and folders. It needs Linux and a C compiler, and the rows
 // of the Java client need a JDK.
 //
-//   npm run bench -- syncs -- [FEATURE...] [--via TEXT] [--only small|large] [--disk 0.2|10|async] [--files]
+//   npm run bench -- syncs -- [FEATURE...] [--via TEXT] [--size small|large] [--disk 0.2|10|async] [--files]
 //
+// --size and --disk may be repeated. By default it runs the large inputs on all three disks.
 // A time includes the start of the client or command. Delays, timers and retries also wait for one second.
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -27,7 +28,7 @@ const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     via: { type: 'string', default: '' },
-    only: { type: 'string' },
+    size: { type: 'string', multiple: true, default: ['large'] },
     disk: { type: 'string', multiple: true, default: [...DISKS.keys()] },
     files: { type: 'boolean', default: false },
   },
@@ -69,7 +70,7 @@ const all = allRows(() => java!);
 const features = all.map(({ feature }) => feature);
 check('feature', positionals, features);
 check('disk', values.disk, [...DISKS.keys()]);
-check('size', values.only === undefined ? [] : [values.only], SIZES);
+check('size', values.size, SIZES);
 const wanted = positionals.length > 0 ? positionals : features;
 const rows = [...new Set(wanted)].flatMap((name) =>
   all.filter(({ feature, via }) => feature === name && via.includes(values.via)),
@@ -92,7 +93,7 @@ try {
       for (const [at, disk] of disks.entries())
         sites.push(await Site.start(join(base, layout + at), library, disk, layout));
       for (const row of own) {
-        for (const count of row.counts.filter((_, at) => SIZES[at] === (values.only ?? SIZES[at]))) {
+        for (const count of row.counts.filter((_, at) => values.size.includes(SIZES[at]!))) {
           const cells: string[] = [];
           for (const site of sites) {
             const failed = (error: unknown): string => {
