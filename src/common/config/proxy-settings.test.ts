@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { CHECKOUT } from '../checkout.test.support.ts';
 import { GantryError } from '../errors.ts';
+import { decodeProperties } from './properties.ts';
 import { PROXY_SETTINGS } from './proxy-settings.ts';
 import { readProxySettings } from './roles.ts';
 
@@ -21,13 +22,14 @@ test("the table knows every key of RocketMQ 5.5.0's proxy with its type and defa
 });
 
 test('rmq-proxy.json is read as it is: comments, a comma too many, numbers and texts', () => {
-  const text = `\uFEFF// ours
+  const saved = `\uFEFF// ours
 {
   "grpcServerPort": 18081, /* not 8081 */
   "namesrvAddr": "10.0.0.1:9876;10.0.0.2:9876",
   "metricsPromExporterHost": "http://x",
   "grpcPort": 1,
 }`;
+  const { text } = decodeProperties(Buffer.from(saved));
   const settings = readProxySettings({ file: { path: 'rmq-proxy.json', text } });
   assert.equal(settings.number('grpcServerPort'), 18_081);
   assert.equal(settings.text('namesrvAddr'), '10.0.0.1:9876;10.0.0.2:9876');

@@ -43,7 +43,9 @@ test('a search finds a text in any letter case and a tag on all brokers, and its
 
 test('a search sends each match once while it runs, and says when it has reached its limit', async (t) => {
   const { api, mq } = await world(t);
-  await Promise.all(Array.from({ length: MAX_FOUND + 1 }, (_, i) => mq.publish(topic, { body: `${i}` })));
+  for (let sent = 0; sent <= MAX_FOUND; sent += 100) {
+    await Promise.all(Array.from({ length: 100 }, (_, i) => mq.publish(topic, { body: `${sent + i}` })));
+  }
   const text = await api.raw({ path: `/api/search?topic=${topic}`, headers: { accept: 'application/x-ndjson' } });
   const lines = text.split('\n').map((line) => JSON.parse(line));
   const last: TextSearch = lines.pop();
