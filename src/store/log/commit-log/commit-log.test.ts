@@ -169,3 +169,17 @@ test('a write of which the copy lane has made only a part is repeated', async ()
   log.files[0]!.handle().readSync(bytes, 0, bytes.length, 0);
   assert.equal(bytes.at(-1), 1);
 });
+
+test('the steps in which blocks are taken ahead grow to a MiB, also if many senders share each sync', async () => {
+  const fs = new MemoryFileSystem({ directories: ['/store', '/store/commitlog'], schedule: (task) => task() });
+  const log = await openLog(fs, fs.openSyncLane());
+  let writes = 0;
+  fs.onOperation = (operation) => {
+    if (operation === 'write') writes++;
+  };
+  for (let i = 0; i < 40; i++) {
+    append(log, 80_000);
+    log.flush();
+  }
+  assert.ok(writes > 40 && writes <= 52, `${writes} writes`);
+});

@@ -7,9 +7,13 @@ import { assert, attempt, type GantryError, guarded, Latencies } from '../../../
 import { type SegmentFile, segmentAt, zeroBytes } from '../segment/index.ts';
 import type { CommitLogDependencies } from './dependencies.ts';
 
-/** While syncs cover at most SMALL_SYNC_BYTES, disk blocks are allocated ahead of the log, in steps of AHEAD_BYTES. */
-const AHEAD_BYTES = 64 * 1024;
-const SMALL_SYNC_BYTES = 16 * 1024;
+/**
+ * While syncs cover at most SMALL_SYNC_BYTES, disk blocks are allocated ahead of the log. Each step is twice the one
+ * before, so that a store with few messages stays small.
+ */
+const MIN_AHEAD_BYTES = 64 * 1024;
+const MAX_AHEAD_BYTES = 1024 * 1024;
+const SMALL_SYNC_BYTES = 256 * 1024;
 
 /** The part of the CommitLog that syncs use. */
 export interface LogWrites {
@@ -40,6 +44,7 @@ export class LogSync {
   readonly #log: LogWrites;
   /** The file system has blocks for the log up to here. */
   #hasBlocksTo = 0;
+  #aheadBytes = MIN_AHEAD_BYTES;
   #waiters: Array<{ offset: number; done: (error: GantryError | undefined) => void }> = [];
 
   constructor(deps: CommitLogDependencies, log: LogWrites) {
@@ -112,7 +117,8 @@ export class LogSync {
     if (at < this.#hasBlocksTo || at >= file.end || at - this.flushed > SMALL_SYNC_BYTES) return;
     if (!log.writeTiming.mayWrite) return;
     const started = clock.monotonic();
-    const end = Math.min(file.end, at - (at % AHEAD_BYTES) + 2 * AHEAD_BYTES);
+    const end = Math.min(file.end, at - (at % MIN_AHEAD_BYTES) + MIN_AHEAD_BYTES + this.#aheadBytes);
+    this.#aheadBytes = Math.min(MAX_AHEAD_BYTES, 2 * this.#aheadBytes);
     this.#hasBlocksTo = end;
     // The next append reports it.
     attempt(() => zeroBytes(file.handle(), at - file.base, end - at));
