@@ -13,7 +13,7 @@ import { DAY_SETUPS } from './day/rounds.ts';
 import { measureGrpc } from './grpc/grpc.ts';
 import { measureJobs } from './jobs/jobs.ts';
 import { startTimed } from './load/requests.ts';
-import { measureEcho, measureLoop, measureWrite } from './method/limits.ts';
+import { measureEcho, measureLoop, measureSync, measureWrite } from './method/limits.ts';
 import { warmUp } from './method/rounds.ts';
 import type { Setup, SharedBroker } from './method/shared-brokers.ts';
 import { PROGRAM_ROWS } from './programs.ts';
@@ -89,6 +89,9 @@ function restartEffort({ effort, isQuick }: RowDependencies): RestartEffort {
 export const TABLE: Readonly<Record<string, number>> = {
   day: 15,
   '64x1': 3,
+  '8x1': 3,
+  '1x1': 3,
+  '8x64': 2,
   'job-4k': 0,
   'shared-log': 1.5,
   production: 5,
@@ -102,8 +105,8 @@ export const TABLE: Readonly<Record<string, number>> = {
 export const ROWS: readonly Row[] = [
   dayRow('day'),
   ...workloads.map(workloadRow),
-  clientRow('remoting', 'async'),
-  { name: 'neighbour', setup: 'async', run: measureNeighbour },
+  clientRow('remoting', 'default'),
+  { name: 'neighbour', setup: 'default', run: measureNeighbour },
   dayRow('day-sync'),
   dayRow('day-replica'),
   { name: 'shared-log', run: (d) => measureSharedLog(sharedLogWorkloads(d.isQuick ? 40_000 : 400_000), d) },
@@ -166,6 +169,7 @@ async function measureWorkload(workload: Workload, deps: RowDependencies): Promi
       note(broker.kind, result[broker.kind], await broker.run(() => workload.run(broker, effort)));
     }
     if (limit?.kind === 'write') note('write', limits, measureWrite(limit.shape.size!, base, effort));
+    else if (limit?.kind === 'sync') note('sync', limits, measureSync(limit.shape, base, effort));
     else if (limit !== undefined && hasCommand('go')) {
       const measure = limit.kind === 'echo' ? measureEcho : measureLoop;
       note(limit.kind, limits, await measure(limit.shape, base, effort, say));

@@ -11,7 +11,7 @@ import { QUEUES, TOPICS } from './traffic.ts';
 import { takeTurn } from './turn.ts';
 
 export const DAY_SETUPS: Readonly<Record<string, Setup>> = {
-  day: 'async',
+  day: 'default',
   'day-sync': 'sync',
   'day-replica': 'replica',
 };

@@ -33,7 +33,7 @@ export async function measureJobs({
     return figures as Figures;
   };
   const settings = ['--bind', '127.0.0.1', '--port', port, '--dir', dir, '--appendonly', 'yes', '--save', ''];
-  const own = await startShared(gantry, 'async', join(dir, 'gantry'));
+  const own = await startShared(gantry, 'default', join(dir, 'gantry'));
   const redis = Child.server('Redis', redisServer, settings, { logFile: join(dir, 'redis.log') });
   const ours: Figures[] = [];
   const theirs: Figures[] = [];

@@ -8,8 +8,15 @@ import type { BrokerOptions, RunningBroker, System, SystemKind } from '../../tes
 import { startPair } from '../replicas/replication.ts';
 import type { Target } from '../throughput/workloads.ts';
 
-/** Says how brokers are set up: with their defaults, with SYNC_FLUSH, with a synchronous slave, or with a proxy. */
-export type Setup = 'async' | 'sync' | 'replica' | 'grpc';
+/**
+ * Says how brokers are set up: with their defaults, both with one flush mode, with a synchronous slave, or with a proxy.
+ */
+export type Setup = 'default' | 'async' | 'sync' | 'replica' | 'grpc';
+
+const FLUSH: Partial<Record<Setup, BrokerOptions['conf']>> = {
+  async: { flushDiskType: 'ASYNC_FLUSH' },
+  sync: { flushDiskType: 'SYNC_FLUSH' },
+};
 
 /** No measurement begins with less free space than this. */
 const MIN_FREE_BYTES = 8e9;
@@ -106,7 +113,7 @@ export async function startShared(
     const { master, slave, stop } = await startPair(system, storeDir, 'SYNC_MASTER');
     return new SharedBroker([master, slave], stop);
   }
-  const conf = setup === 'sync' ? { flushDiskType: 'SYNC_FLUSH', ...more } : more;
+  const conf = { ...FLUSH[setup], ...more };
   const broker = await system.startBroker({ storeDir, plain: true, conf, ...(setup === 'grpc' && { grpcPort: 0 }) });
   return new SharedBroker([broker], async () => {
     await broker.kill();

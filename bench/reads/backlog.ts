@@ -30,7 +30,7 @@ export async function measureBacklog({
   const result: WorkloadResult = { name: 'backlog', title, java: [], gantry: [] };
   const send = { ...PACED, ...OLD, size: BODY_BYTES, window: 16, rate: undefined, count: bytes / BODY_BYTES };
   for (const system of systems) {
-    const broker = await startShared(system, 'async', join(base, 'store-backlog'));
+    const broker = await startShared(system, 'default', join(base, 'store-backlog'));
     try {
       const { sends } = await broker.run(async () => {
         for (const topics of [OLD, LIVE]) await createAll(broker.addr, topics);

@@ -80,7 +80,7 @@ export async function measureSharedLog(
   try {
     const portable = new GantrySystem(ports, join(base, 'portable'), undefined, [process.execPath, '--no-addons']);
     for (const [i, system] of [...systems, portable].entries()) {
-      brokers.push(await startShared(system, 'async', join(base, `store-shared-${i}`), CONF));
+      brokers.push(await startShared(system, 'default', join(base, `store-shared-${i}`), CONF));
     }
     for (const { name, title, prepare, run } of workloads) {
       for (const broker of brokers) {

@@ -17,6 +17,8 @@ export interface WorkloadResult {
   steps?: { java: Figures[]; gantry: Figures[] };
 }
 
+const FLUSH_MODES = 'Unless a row names a flush mode, each has its default: Java ASYNC_FLUSH, and Gantry SYNC_FLUSH.';
+
 /** One line of the table. */
 export interface Line {
   figure: string;
@@ -73,6 +75,7 @@ export function table(results: readonly WorkloadResult[]): string {
   const widths = [0, 1, 2, 3].map((column) =>
     Math.max(...rows.filter((row) => row.length > 1).map((row) => row[column]!.length)),
   );
+  rows.push([FLUSH_MODES]);
   return rows
     .map((row) =>
       row

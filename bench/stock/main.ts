@@ -10,7 +10,7 @@ import { measureKafka } from './kafka.ts';
 import { LOAD, measureLoad, QUEUES } from './load.ts';
 
 const PROTOCOLS = {
-  remoting: { setup: 'async', program: 'RemotingLoad', endpoint: 'namesrvAddr' },
+  remoting: { setup: 'default', program: 'RemotingLoad', endpoint: 'namesrvAddr' },
   grpc: { setup: 'grpc', program: 'GrpcLoad', endpoint: 'grpcAddr' },
 } as const;
 

@@ -69,7 +69,7 @@ export async function measureFeature(feature: Feature, deps: RowDependencies): P
   const results: WorkloadResult[] = [];
   try {
     for (const conf of [{}, feature.conf?.(pathToFileURL(join(dir, 'bucket')).href)]) {
-      const broker = await startShared(gantry, 'async', join(dir, `store-${brokers.length}`), conf);
+      const broker = await startShared(gantry, 'default', join(dir, `store-${brokers.length}`), conf);
       brokers.push(broker);
       await broker.run(() =>
         createForShop(broker.addr, [TOPIC], SEND.queues, conf?.['authenticationEnabled'] !== undefined),

@@ -63,7 +63,7 @@ export async function measureNats({
   const dir = join(base, 'nats');
   mkdirSync(dir, { recursive: true });
   const results: WorkloadResult[] = [];
-  const own = await startShared(gantry, 'async', join(dir, 'gantry'));
+  const own = await startShared(gantry, 'default', join(dir, 'gantry'));
   let running: RunningPeer | undefined;
   try {
     running = await startNats(dir, ports, say);

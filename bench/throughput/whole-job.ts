@@ -26,7 +26,7 @@ export function wholeJob(name: string, burst: Burst): Workload {
   return {
     name,
     title: `a burst of ${burst.count} × ${burst.size} B, read by a new group, and again beside ${BESIDE.rate} sends/s`,
-    setup: 'async',
+    setup: 'default',
     warmShare: 0.12,
     prepare: (target) => createTopic(target.addr, BESIDE.topic, QUEUES),
     warm: (target, { seconds }) => runJob(target, `Bench${name}-${++jobs}`, { ...burst, seconds }),

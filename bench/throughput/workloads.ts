@@ -92,7 +92,7 @@ export function refused({ errors, messages }: LoadStatistics): number {
   return busy;
 }
 
-function sending(name: string, title: string, changes: Partial<SendOptions>, setup: Setup = 'async'): Workload {
+function sending(name: string, title: string, changes: Partial<SendOptions>, setup: Setup = 'default'): Workload {
   return {
     name,
     title,
@@ -115,7 +115,7 @@ function sending(name: string, title: string, changes: Partial<SendOptions>, set
 }
 
 /** Delays of 5 s, sent at 20,000 a second: `property` asks for them. */
-function delaying(name: string, title: string, property: [string, string], setup: Setup = 'async'): Workload {
+function delaying(name: string, title: string, property: [string, string], setup: Setup = 'default'): Workload {
   const topic = `BenchDelay${property[0]}`;
   return {
     name,
@@ -154,7 +154,7 @@ function pulling(name: string, size: number, count: number): Workload {
   return {
     name,
     title: `pulls of 32 × ${size} B, 8 queues over 4 connections`,
-    setup: 'async',
+    setup: 'default',
     warmShare: 0.25,
     ...(size >= 4096 && { limit: { kind: 'loop', shape: { size, count } } }),
     async prepare(target, effort) {
@@ -185,7 +185,9 @@ const MILLION = 1_000_000;
 export const workloads: readonly Workload[] = [
   limited('64x1', 64, 1, 1024, 'echo'),
   limited('1000x1', 1000, 1, 1024, 'echo'),
-  limited('1x1', 1, 1, 1024, 'echo'),
+  limited('8x1', 8, 1, 1024, 'sync'),
+  limited('1x1', 1, 1, 1024, 'sync'),
+  limited('8x64', 8, 64, 1024, 'write'),
   limited('4k', 8, 64, 4096, 'write'),
   limited('64k', 8, 8, 65_536, 'write'),
   pulling('pull-4k', 4096, 50_000),
@@ -195,7 +197,7 @@ export const workloads: readonly Workload[] = [
   {
     name: 'latency',
     title: `from send to consumer at ${PACED.rate}/s, 1 KiB`,
-    setup: 'async',
+    setup: 'default',
     warmShare: 0.6,
     prepare: (target) => createTopic(target.addr, 'BenchLatency', PACED.queues),
     async run(target, effort) {
@@ -211,14 +213,14 @@ export const workloads: readonly Workload[] = [
     },
   },
   sending('replica-sync', 'sends that wait for a slave, 8 × 64 in flight, 128 B', {}, 'replica'),
-  sending('send', 'async flush, 8 × 64 in flight, 128 B', {}),
+  sending('send', '8 × 64 in flight, 128 B', {}),
   sending('send-keys', 'the same with keys, all queues in turn', { topic: 'BenchKeys', keys: true, mixQueues: true }),
-  sending('batch', 'async flush, batches of 32, 8 × 8 in flight', { topic: 'BenchBatch', batch: 32, window: 8 }),
+  sending('batch', 'batches of 32, 8 × 8 in flight', { topic: 'BenchBatch', batch: 32, window: 8 }),
   pulling('pull', 128, 500_000),
   {
     name: 'pop',
     title: 'pop of 32 × 128 B, 8 queues, each message acknowledged by itself; 4 × 64 in flight',
-    setup: 'async',
+    setup: 'default',
     warmShare: 0.4,
     async prepare(target, effort) {
       await createTopic(target.addr, 'BenchPop', 8);
@@ -243,7 +245,7 @@ export const workloads: readonly Workload[] = [
     (queues): Workload => ({
       name: queues === 8 ? 'pop-keys' : `pop-keys-${queues}`,
       title: `the same pops in order by key, with 10,000 keys in ${queues} queues, and without order; Java orders by queue`,
-      setup: 'async',
+      setup: 'default',
       warmShare: 0.4,
       prepare: ({ addr }) => fillKeys(addr, queues),
       run: ({ addr, pid, brokerName }, { seconds, warmup }) =>
@@ -253,7 +255,7 @@ export const workloads: readonly Workload[] = [
   {
     name: 'pop-memory',
     title: 'a million messages of 128 B popped by one group, none acknowledged',
-    setup: 'async',
+    setup: 'default',
     warmShare: 0.4,
     async prepare(target, effort) {
       await createTopic(target.addr, 'BenchInFlight', 8);
@@ -289,7 +291,7 @@ export const workloads: readonly Workload[] = [
   {
     name: 'transactions',
     title: 'half message and commit, each answered; 1 of 100 left open',
-    setup: 'async',
+    setup: 'default',
     warmShare: 0.4,
     prepare: async (target) => await createTopic(target.addr, 'BenchTx', 8),
     async run({ addr, pid }, { seconds, warmup }) {
@@ -312,7 +314,7 @@ export const workloads: readonly Workload[] = [
   {
     name: 'many-topics',
     title: 'cost of a send over many topics, by that over one',
-    setup: 'async',
+    setup: 'default',
     warmShare: 0.4,
     async prepare(target, effort) {
       for (let i = 0; i < effort.manyTopics; i++) {
@@ -338,10 +340,15 @@ export const workloads: readonly Workload[] = [
       };
     },
   },
-  delaying('delay', 'delay level 2 at 20,000/s, async flush: how late', ['DELAY', '2']),
-  delaying('timer', 'TIMER_DELAY_MS=5000 at 20,000/s, async flush: how late', ['TIMER_DELAY_MS', '5000']),
-  delaying('sync-delay', 'delay level 2 at 20,000/s, sync flush: how late', ['DELAY', '2'], 'sync'),
-  sending('sync-8x64', 'sync flush, 8 × 64 in flight', { topic: 'BenchSync' }, 'sync'),
-  sending('sync-8x1', 'sync flush, 8 × 1 in flight', { topic: 'BenchSync', window: 1 }, 'sync'),
-  sending('sync-1x1', 'sync flush, 1 × 1 in flight', { topic: 'BenchSync', conns: 1, window: 1 }, 'sync'),
+  delaying('delay', 'delay level 2 at 20,000/s: how late', ['DELAY', '2']),
+  delaying('timer', 'TIMER_DELAY_MS=5000 at 20,000/s: how late', ['TIMER_DELAY_MS', '5000']),
+  delaying('sync-delay', 'delay level 2 at 20,000/s, both with SYNC_FLUSH: how late', ['DELAY', '2'], 'sync'),
+  {
+    ...limited('async-1x1', 1, 1, 1024, 'echo'),
+    title: 'both with ASYNC_FLUSH, 1 × 1 in flight, 1024 B, keys',
+    setup: 'async',
+  },
+  sending('sync-8x64', 'both with SYNC_FLUSH, 8 × 64 in flight', { topic: 'BenchSync' }, 'sync'),
+  sending('sync-8x1', 'both with SYNC_FLUSH, 8 × 1 in flight', { topic: 'BenchSync', window: 1 }, 'sync'),
+  sending('sync-1x1', 'both with SYNC_FLUSH, 1 × 1 in flight', { topic: 'BenchSync', conns: 1, window: 1 }, 'sync'),
 ];

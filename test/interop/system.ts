@@ -48,10 +48,7 @@ export interface BrokerOptions {
   brokers?: number;
   /** More settings of that proxy, as in rmq-proxy.json. */
   proxyConf?: BrokerOptions['conf'];
-  /**
-   * Only addresses, directories and RocketMQ's flush mode are set, so that both systems do the same work. Everything
-   * else is the system's own default (benchmarks).
-   */
+  /** Only addresses and directories are set. Everything else is the system's own default (benchmarks). */
   plain?: boolean;
   /** Called as soon as the process runs, long before it is ready. */
   spawned?: (brokerAddr: string) => void;
@@ -100,7 +97,7 @@ export function writeBrokerConf(
     namesrvAddr: options.namesrvAddr,
     storePathRootDir: options.storeDir,
     storePathCommitLog: `${options.storeDir}/commitlog`,
-    ...(options.plain ? { flushDiskType: 'ASYNC_FLUSH' } : convenient),
+    ...(options.plain ? {} : convenient),
     ...(options.smallFiles ? smallFiles : {}),
     ...options.conf,
   };
