@@ -38,6 +38,16 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
         "The text names the field. Don't send it again as it is.",
       ],
       ['CONFIG_VALUE', 'An argument or a setting has a value that is not allowed.', 'The text says what is allowed.'],
+      [
+        'OFFSET_RANGE',
+        'A read of a `Store` needs an offset that has expired, or that lies beyond the end of its queue.',
+        'Rebuild what depends on the missing messages, or read without `from` to begin at the oldest.',
+      ],
+      [
+        'CONFLICT',
+        'A condition of `Store.commit` does not hold. Nothing was stored.',
+        'Read the key again, and repeat the commit.',
+      ],
       ['SUBSCRIPTION', "A subscription's expression can't be understood.", 'Correct the expression.'],
       ['JSON', 'A text is not JSON, for instance the body in `message.json()`.', ''],
       [
