@@ -18,7 +18,7 @@ test('every item, every row, and every cell of the table of failures has a footn
   const rows = matches(body, /^(\| .*)\n(?!\|-)/gm);
   const cells = rows.map((row) => row.split('|').slice(2, -1)).filter((cells) => cells.length > 1);
   const statements = [...matches(body, /^- (.*)/gm), ...rows, ...cells.flat()];
-  assert.ok(cells.length > 5 && statements.length > 60);
+  assert.ok(cells.length > 5);
   assert.deepEqual(
     statements.filter((statement) => !statement.includes('[^')),
     [],

@@ -15,9 +15,23 @@ const FREE_PORTS = ['--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '
 /** One server lives through most of a tour, which takes over a minute on a busy machine. */
 const TOUR_LIMIT_MS = 300_000;
 
-for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
-  test(`the commands of ${page} print what the page says`, IN_UNIX_SHELL, async () => {
-    const [start, ...lines] = codeLinesOf(page, 'sh');
+/** Returns the commands of a page before the one that begins with `words`, and the commands from that one on. */
+function commandsAround(page: string, words: string): { before: string[]; from: string[] } {
+  const lines = codeLinesOf(page, 'sh');
+  const at = lines.findIndex((line) => line.startsWith(words));
+  assert.ok(at > 0, `${page} has no ${words}`);
+  return { before: lines.slice(0, at), from: lines.slice(at) };
+}
+
+const firstSteps = commandsAround('docs/start/first-message.md', 'gantry start --replicas');
+const SERVERS = {
+  // The commands before the first start install Gantry.
+  'one broker': firstSteps.before.slice(firstSteps.before.indexOf('gantry start')),
+  'three replicas': firstSteps.from,
+};
+
+for (const [name, [start, ...lines]] of Object.entries(SERVERS)) {
+  test(`the commands of docs/start/first-message.md for ${name} print what the page says`, IN_UNIX_SHELL, async () => {
     const server = new Run([...start!.split(' ').slice(1), ...FREE_PORTS]);
     const [banner, namesrv] = await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
     const env = { PATH: process.env['PATH'], HOME: base, NAMESRV_ADDR: namesrv };
@@ -32,13 +46,13 @@ for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
   });
 }
 
-/** Runs the commands of a page that starts and kills servers. Returns what each command has printed. */
-async function followTour(page: string): Promise<Map<string, string>> {
+/** Runs commands that start and kill servers. Returns what each command has printed. */
+async function followTour(lines: string[]): Promise<Map<string, string>> {
   const env = { PATH: process.env['PATH'], HOME: base, NAMESRV_ADDR: '' };
   const outputs = new Map<string, string>();
   let server!: Run;
   let store = '';
-  for (const line of codeLinesOf(page, 'sh')) {
+  for (const line of lines) {
     const [command = '', expected = ''] = line.split(/ +# → /);
     let output: string;
     if (command.startsWith('gantry start')) {
@@ -62,8 +76,10 @@ async function followTour(page: string): Promise<Map<string, string>> {
   return outputs;
 }
 
-test('the commands of docs/start/engine.md print what the page says', IN_UNIX_SHELL, async () => {
-  await followTour('docs/start/engine.md');
+const design = commandsAround('docs/start/storage-design.md', 'gantry start -c design.conf');
+
+test('the tour of docs/start/storage-design.md prints what the page says', IN_UNIX_SHELL, async () => {
+  await followTour(design.before);
 });
 
 test('the commands of docs/start/storage-design.md show the effects that the page says', IN_UNIX_SHELL, async () => {
@@ -71,7 +87,7 @@ test('the commands of docs/start/storage-design.md show the effects that the pag
   for (const [, name, text] of read(page).matchAll(/settings as `(\S+)`.*\n\n```properties\n([\s\S]*?)```/g)) {
     writeFileSync(`${base}/${name}`, text!);
   }
-  const outputs = await followTour(page);
+  const outputs = await followTour(design.from);
 
   // These numbers vary, so no arrow on the page can show them.
   const statistic = (name: string): number =>
