@@ -65,7 +65,7 @@ export function contractPage(): string {
       actionRow(STOCK_ROWS.grpc, GRPC_PUSH_ACTION_ORDERS, ['a restart']),
       actionRow(GRPC_SIMPLE_ROW, ORDERS, ['a restart']),
     ].join('\n'),
-    "A simple consumer can't report a failure, so an action changes its jobs only with `--with-held` or `withHeld`. In order by queue, a gRPC push consumer [retries inside the client](proxy.md#retries-and-dead-letters), so these rules do not apply to it.",
+    "A simple consumer can't report a failure, so an action changes its jobs only with `--with-held` or `withHeld`. In order by queue, a gRPC push consumer [retries inside the client](../develop/other-clients.md#retries-and-dead-letters), so these rules do not apply to it.",
   ];
   return `${parts.join('\n\n')}\n`;
 }

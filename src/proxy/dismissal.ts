@@ -3,6 +3,10 @@
 // Closing a connection is not enough, since a gRPC client then starts again at the first address of its list. So new
 // connections are refused for a moment too. Between such moments the proxy serves as usual. A client without another
 // proxy thus still gets the reason of its failures, and its back-off stays short.
+//
+// An isolated proxy logs the reason and fails its health check. Until a master answers, the proxy closes all
+// connections every 10 s and refuses new connections for 3 s, so that clients take the next address. A proxy that
+// reaches the master of one broker group keeps its clients, although they cannot use the other groups.
 
 import type { Socket } from 'node:net';
 import { type Clock, type Timer, TimeSlice } from '../common/index.ts';

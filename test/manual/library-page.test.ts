@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 
-test('the examples of docs/reference/library.md print what the page says', async (context) => {
+test('the examples of docs/develop/library.md print what the page says', async (context) => {
   const dir = mkdtempSync(join(tmpdir(), 'gantry-library-'));
   context.after(() => rmSync(dir, { recursive: true }));
-  const examples = Array.from(readFileSync('docs/reference/library.md', 'utf8').matchAll(/```ts\n([\s\S]*?)```/g));
+  const examples = Array.from(readFileSync('docs/develop/library.md', 'utf8').matchAll(/```ts\n([\s\S]*?)```/g));
   const program = examples
     .map(([, code]) => code!)
     .join('')

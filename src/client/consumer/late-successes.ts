@@ -1,6 +1,10 @@
 // A handler may succeed after its lease has expired. The broker then skips the message's retry, unless the retry has
 // been popped already. Usually the same consumer has popped it, so this class lets the consumer recognise the retry and
 // not run it.
+//
+// If a lease without `order` is renewed too late, as under a blocked event loop, the handler goes on, and its success
+// counts unless another consumer has got the message. If the message returns to this Worker within 10 s, the running
+// handler gets the new lease. Otherwise the lease is lost.
 
 import { createHash } from 'node:crypto';
 import { setNewest } from '../../common/index.ts';

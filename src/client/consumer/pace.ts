@@ -4,6 +4,10 @@
 // running handlers is limited. Such a limit would not help against a single handler that blocks. Node does not say
 // whose code has blocked the loop, so a block is attributed to the handlers that end with it or soon after it. The
 // others were waiting.
+//
+// If several handlers together block the loop after an `await`, for a sixth of the lease (at least 2 s), the Worker
+// warns, and runs fewer handlers at once. The full `concurrency` returns after 3 s without a block, or after at most
+// one lease.
 
 import { type Clock, durationText, type Timer } from '../../common/index.ts';
 

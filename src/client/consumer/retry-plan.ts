@@ -1,4 +1,6 @@
 // Decides what becomes of a message whose handler or listener has failed, and tells the program.
+//
+// The first retry of a new group can come a few seconds late, because its members must first find the retry topic.
 
 import { errorText, shown, type Warn } from '../../common/index.ts';
 import { lastErrorText } from '../../message/index.ts';

@@ -3,6 +3,9 @@
 //
 // It is merely a hint: however a watch ends, the source is popped again, and that pop reports errors. Pops take turns,
 // so those of idle sources would delay a message. A watch therefore repeats its notification while a call is open.
+//
+// When messages arrive, a Java broker notifies only one member of a group. If that member is busy, the other members
+// find the messages by polling. That takes at most 1 s, or 50 ms for each pair of topic and broker if that is longer.
 
 import type { Clock } from '../../common/index.ts';
 import type { PopSource, PopSourcesOptions } from './pop-sources.ts';

@@ -8,6 +8,10 @@
 //
 // Unlike RocketMQ, the proxy creates the topic only if heartbeatSyncerTopicClusterName is set. Otherwise it joins the
 // exchange as soon as a Java proxy has created the topic.
+//
+// - Each `gantry proxy` is a member of the group `CID_` + the topic's name, as Java's proxies are. Consoles such as
+//   RocketMQ Studio find proxies by listing that group.
+// - As with RocketMQ, a proxy in a broker's process does not use that topic.
 
 import { errorText, innerMap, removeInner, type Timer } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';

@@ -1,5 +1,9 @@
 // Chooses which queue a message goes to, and which broker is asked for messages. RocketMQ calls this
 // MessageQueueSelector.
+//
+// The proxy spreads messages over the writable queues of all masters. A message group gets the same queue through every
+// proxy. Consumers are registered at every broker of their topics, so `gantry lag`, `gantry groups show`, `gantry
+// doctor` and the dashboard show them. A broker in another process lists them with the proxy's address.
 
 import { javaStringHash, type Random } from '../../common/index.ts';
 import { consistentHash, Perm } from '../../protocol/index.ts';

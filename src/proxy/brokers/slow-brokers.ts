@@ -1,6 +1,11 @@
 // Keeps sends away from brokers that were slow or have failed (`sendLatencyEnable`), by the same rules as our producer.
 // With `startDetectorEnable`, a broker that has failed gets no sends until it answers a probe, so no client's message
 // is used to find out whether it is back. In RocketMQ, see TopicRouteService and MQFaultStrategy.
+//
+// If a request to a broker fails, the proxy sends no messages to that broker for 10 s, provided that the topic has
+// other brokers. With `sendLatencyEnable`, `gantry proxy` also avoids a broker for 2 to 30 s after a send to it has
+// taken 550 ms or more. Neither rule affects messages with a message group, which must stay in their queue, or remoting
+// clients, which choose their queues themselves.
 
 import { BrokerFaults } from '../../client/index.ts';
 import type { BaseDependencies, Timer } from '../../common/index.ts';

@@ -1,5 +1,9 @@
 // Builds the settings that are sent to a client: its own, overridden by those of the proxy and its group. Some clients
 // fail to start or crash if a field is missing. RocketMQ calls this GrpcClientSettingsManager.
+//
+// If a gRPC push consumer connects to a group that is ordered by key, the proxy tells the client that the group is not
+// FIFO, so that the client handles batches in parallel. If a broker doesn't confirm that it keeps order by key, the
+// proxy pops single messages.
 
 import { isIP } from 'node:net';
 import { isOrderedByKey } from '../../protocol/index.ts';

@@ -1,4 +1,6 @@
 // Decompresses bodies. gRPC clients support only gzip; remoting clients use zlib, LZ4 or zstd.
+//
+// A body that a gRPC client has labelled as GZIP keeps that label, and its bytes are not checked.
 
 import { decompressBody } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';

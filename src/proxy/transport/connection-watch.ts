@@ -1,5 +1,8 @@
 // Decides when a gRPC connection should be closed. A client that is merely paused, at a breakpoint or in long
 // synchronous work, keeps its connection, as with RocketMQ.
+//
+// TCP's keep-alive finds machines that have gone. A connection without a call is closed after
+// `grpcClientIdleTimeMills`, or two hours later if its client does not answer a ping.
 
 import type { Clock } from '../../common/index.ts';
 import type { AnswerHolder, MemoryBudget } from '../../remoting/index.ts';

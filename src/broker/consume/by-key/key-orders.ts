@@ -1,6 +1,11 @@
 // Holds and saves the sharding keys with unfinished messages, for all groups that are ordered by key
 // (config/gantryKeyOrders.json). Each entry of that file is the whole state of one queue at one moment. An outdated or
 // missing entry can cause duplicates but no loss, because the group's offset never passes an unfinished message.
+//
+// - A pop that names a queue gets messages of that queue only. They still wait for earlier messages of their keys in
+//   the other queues.
+// - After a reset, or when a queue loses its last messages, the broker forgets the state of that queue's keys, and the
+//   queue resumes at the group's offset.
 
 import {
   getOrCreate,

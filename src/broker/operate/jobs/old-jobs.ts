@@ -1,5 +1,10 @@
 // Decides which jobs `gantry reset --drop-retries` means: the unordered jobs whose messages were first popped before the
 // reset. A message that was popped after the reset is a new failure, which must keep its retry.
+//
+// In one case, an old job can remain without the command reporting it. This needs three things together: the job's
+// first attempt is running during the reset, the job fails with a retry delay that is shorter than one pass of the
+// command, and the reset also delivers the job's message again. The broker then can't tell the old job's retry from a
+// retry of the new delivery.
 
 import { isRetryTopic } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';

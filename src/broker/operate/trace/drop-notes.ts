@@ -1,6 +1,10 @@
 // Says in the log who has dropped which jobs, so that a trace can tell them from finished ones. The note is an
 // acknowledgement that belongs to no pop, which every revive service passes over. Its keys are the ids of the jobs, so
 // the index finds it for as long as it finds their messages.
+//
+// In JSON, `gantry trace` shows a dropped job as the state `skipped-by-reset`, with `droppedBy`. If a slave answers a
+// trace, it finds a retry that waits in the timer only if the message has a key, and otherwise reports the state
+// `unknown`.
 
 import { ACK_TAG, encodeAckMsg, PropertyName, reviveTopic, type StoredMessage } from '../../../message/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';

@@ -13,6 +13,10 @@
 //
 // limit-rules.ts has the rules of a single limit, and limit-checks.ts applies them. Pops need none, because the broker
 // keeps their offsets.
+//
+// When a queue has lost its last messages, the broker rewinds the members that had fetched them. Gantry's client then
+// continues at its first unhandled message, if that comes earlier. RocketMQ's stock clients drop what they had fetched
+// but not yet handled. The broker cannot prevent that, because it does not know how far a member has consumed.
 
 import {
   type BaseDependencies,
