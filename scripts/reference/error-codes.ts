@@ -150,7 +150,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['INVALID_PARAMETER', 'A field has a value that is not allowed.'],
       [
         'BROKER_NOT_EXIST',
-        'A [broker container](clusters.md#a-broker-container) does not have the broker that it is asked to remove.',
+        'A [broker container](commands.md#a-broker-container) does not have the broker that it is asked to remove.',
       ],
       ['NOT_LEADER_FOR_QUEUE', 'The queue of a static topic has moved. Clients ask for the route again.'],
       [
@@ -179,7 +179,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['LMQ_QUOTA_EXCEEDED', 'The broker has as many light queues as it may have.'],
     ],
   },
-  "RocketMQ's clients return 10, 11 and 12 as the `status` of a send, and throw no error. Gantry's `Producer` rejects with a `NotDurableError`, whose `result` has that status. [The guarantees](../concepts/guarantees.md) and [replication](replication.md#what-send_ok-promises) say what such a message survives.",
+  "RocketMQ's clients return 10, 11 and 12 as the `status` of a send, and throw no error. Gantry's `Producer` rejects with a `NotDurableError`, whose `result` has that status. [The guarantees](../concepts/guarantees.md) and [replication](../operate/replication.md#what-send_ok-promises) say what such a message survives.",
   '### Consumers',
   {
     codes: ResponseCode,

@@ -1,4 +1,10 @@
 // Knows the IP addresses of the other members of a group. They admit a peer that can give no other proof.
+//
+// Under access control, the ports for replicas admit these addresses:
+// - on `haListenPort`, those that a name server lists for the other brokers of the group;
+// - on DLedger's port, those of the other members in `dLegerPeers`;
+// - on both, an address from which a slave is logged in on the broker's main port, as a Java slave with inner
+//   credentials is.
 
 import { isIP } from 'node:net';
 import { type Clock, endsWithin } from '../common/index.ts';

@@ -1,4 +1,4 @@
-// Finds objects of the backup that are lost or corrupt, and stores them again (docs/reference/bucket.md, "Lost and
+// Finds objects of the backup that are lost or corrupt, and stores them again (docs/operate/backup.md, "Lost and
 // corrupt objects").
 //
 // The damage is found by a read, the indexer, the scrub, or the check before a file leaves the disk. The repair depends

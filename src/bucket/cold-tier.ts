@@ -1,5 +1,5 @@
 // The cold tier: the store's source of messages that have left the disk and are still in the bucket
-// (docs/reference/bucket.md). Every broker of a group reads it. Only the master that writes the backup changes it:
+// (docs/operate/backup.md). Every broker of a group reads it. Only the master that writes the backup changes it:
 //
 //   a file is finished and uploaded ─► it is indexed (cold/) ─► it may leave the disk ─► it expires (repack/)
 //

@@ -1,4 +1,4 @@
-// Reads the lines of `gantry topics cat --json` for `gantry produce --messages` (docs/formats/message-lines.md).
+// Reads the lines of `gantry topics cat --json` for `gantry produce --messages` (docs/operate/store.md).
 //
 // The input is read twice, so that all lines are checked before one is sent, and memory stays the same for any length. Input
 // that is not a file is copied to a temporary one meanwhile.

@@ -1,4 +1,4 @@
-// Defines the events that a broker remembers for `gantry events` (docs/reference/events.md). Any part reports one
+// Defines the events that a broker remembers for `gantry events` (docs/operate/monitoring.md). Any part reports one
 // with the `recordEvent` that it is given, and the broker keeps them in its history (src/broker/state/history).
 
 /** Messages that a group, or everybody, will never get. A loss is a finding until somebody acknowledges it. */

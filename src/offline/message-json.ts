@@ -1,4 +1,4 @@
-// Turns a message into one line of JSON, and back (docs/formats/message-lines.md).
+// Turns a message into one line of JSON, and back (docs/operate/store.md).
 
 import { isUtf8 } from 'node:buffer';
 import { errorText, GantryError, isJsonObject, type JsonObject, type JsonValue } from '../common/index.ts';

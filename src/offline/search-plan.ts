@@ -1,5 +1,9 @@
 // Chooses the parts of the log that can hold the wanted messages, with the help of queues and index. Where the queues
 // and index have not caught up yet, or look damaged, the log itself is scanned.
+//
+// `--since` and `--until` find all messages of their range even if the broker's clock was once set back. The exception
+// is a log of more than 256 MiB that a Java broker wrote: there the options assume that store times never decrease, and
+// say so.
 
 import { MIN_RECORD_BYTES } from '../message/index.ts';
 import { isLightQueue } from '../store/index.ts';

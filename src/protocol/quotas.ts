@@ -1,4 +1,4 @@
-// Quotas as clients, commands and brokers name them. RocketMQ has none (docs/reference/quotas.md).
+// Quotas as clients, commands and brokers name them. RocketMQ has none (docs/operate/administration.md).
 
 /** The limits of a quota. Each holds for one broker. `unlimited` lifts the limit of the default quota. */
 export interface QuotaLimits {

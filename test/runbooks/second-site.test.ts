@@ -1,4 +1,4 @@
-// Follows "A second site" of docs/reference/replication.md there and back, until the far machine is switched off.
+// Follows "A second site" of docs/operate/replication.md there and back, until the far machine is switched off.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { LOOKING, ON_LINUX, Shop, Site } from './site.ts';
 
 const HOME = ['127.0.0.11', '127.0.0.12'] as const;
 const FAR = '127.0.0.13';
-const PAGE = /## A second site.*?\n## /s.exec(readFileSync('docs/reference/replication.md', 'utf8'))![0];
+const PAGE = /## A second site.*?\n## /s.exec(readFileSync('docs/operate/replication.md', 'utf8'))![0];
 
 /** Returns the settings that the page names in the step with these words. */
 function settingsOf(words: string): Record<string, string> {

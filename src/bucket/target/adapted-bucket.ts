@@ -1,6 +1,24 @@
 // Makes a server keep the promises of bucket.ts although it lists objects late (listing-barrier.ts) or has no
 // conditional PUT (ballots.ts). The first PUT is preceded by a probe that finds out which of the two is needed. A
 // client that only reads needs neither, and so never writes.
+//
+// - If the server pages by marker, listings use the marker. That costs nothing.
+// - If the server demands a checksum, each PUT carries `Content-MD5`. That costs one more pass over the uploaded bytes.
+// - If the server lists new objects late, each listing waits up to a minute for the broker's own objects. That costs a
+//   few more listings in each round, and the backup is further behind by the delay.
+// - If the server has no conditional PUT, masters agree on each catalog of the cold tier through listings. That costs
+//   about nine more requests for each catalog, so for each file of the log.
+//
+// After a failover, the old master may still try to upload. On every provider it is fenced: it can neither overwrite
+// the new master's objects nor hide them from a restore. This relies on three assumptions about the server. An object
+// appears whole or not at all. A GET finds an object once its PUT was answered. And once a listing has shown an object,
+// every later listing shows it too.
+//
+// The old and the new master can both write for a while if a server breaks the third assumption, or if its listings are
+// late so rarely that the broker has not noticed. The new master's backup stays intact even then. But the bucket may
+// lack the old master's last messages, although the old master reported them as uploaded. On a server without a
+// conditional PUT, the old master may also replace the catalog, which is the object that lists the contents of the cold
+// tier.
 
 import { type Clock, type Logger, type Random, SharedRun, WorkQueue } from '../../common/index.ts';
 import { putByBallots } from './ballots.ts';

@@ -5,6 +5,10 @@
 // The address in memory, the position in the file and the length must all be multiples of the disk's block size, and
 // not every file system allows it. So these functions do the part that they can, and the caller does the rest in the
 // usual way.
+//
+// The upload holds at most two log objects of 16 MiB in memory. If the bucket is a directory on Linux, the upload
+// bypasses the page cache. Each buffer for such writes reserves 10 GiB of address space but no memory, so the broker's
+// virtual size looks large. Under `ulimit -v` or `node --jitless`, the upload uses the page cache instead.
 
 import { readFileSync } from 'node:fs';
 import { constants, type FileHandle, open } from 'node:fs/promises';

@@ -1,5 +1,8 @@
 // The four requests of a bucket in S3's protocol, signed with Signature Version 4. This module and its libraries
 // are loaded by the first request (s3-bucket.ts).
+//
+// A failed request is tried three times, and a request that stalls for 20 s is aborted. The upload then pauses before
+// it tries again, by default for up to 7 s, or 56 s if the bucket refuses or is full.
 
 import { createHash } from 'node:crypto';
 import aws4 from 'aws4';

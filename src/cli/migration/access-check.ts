@@ -8,7 +8,7 @@ import { CollectingLogger, errorText, GantryError, onlyLogging, systemClock } fr
 import { type FileSystem, MemoryFileSystem, nodeFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import type { Remark } from '../findings.ts';
 
-const ADVICE = 'See docs/reference/access-control.md. Clients without a valid user and signature are refused.';
+const ADVICE = 'See docs/operate/security.md. Clients without a valid user and signature are refused.';
 
 export async function checkAccess(root: string, settings: Settings | undefined): Promise<Remark[]> {
   if (settings === undefined) return [];

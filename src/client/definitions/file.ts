@@ -1,4 +1,4 @@
-// Reads and checks a file of definitions (docs/reference/definitions.md).
+// Reads and checks a file of definitions (docs/operate/administration.md).
 
 import { dirname, resolve } from 'node:path';
 import { isAddressRange, parseResource, resourceKey } from '../../auth/index.ts';

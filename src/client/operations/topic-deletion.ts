@@ -1,4 +1,8 @@
 // Deletes a topic from brokers, and those brokers from its route. Name servers keep a route until they are told.
+//
+// `AdminClient.deleteTopic` with `brokerAddr` takes only that broker out of the route. RocketMQ's name server can only
+// delete a whole route, so on such a name server the topic's other brokers are missing for a moment, until the client
+// has put them back.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { MASTER_ID, NOT_REPLICATED, ResponseCode, type TopicRoute } from '../../remoting/index.ts';

@@ -1,6 +1,12 @@
 // Decides which process owns the id of a replica, when a store has been cloned. A broker that restarts or moves differs
 // from a clone only in that its earlier process is gone. So an id belongs to the process whose heartbeats arrive, and
 // passes to another only after those have ended.
+//
+// The controller identifies a replica by its id and not by its address, so replicas may swap addresses, as Kubernetes
+// pods do. A broker whose store was emptied gets a new id. If that broker asks for its new id from the last known
+// address of exactly one replica, the controller assumes that it replaces that replica. The controller then stops
+// waiting for the old id, and removes the old id unless it registers again. In any other case, remove the old id with
+// `gantry replicas delete`.
 
 import { type Clock, setNewest } from '../../common/index.ts';
 import type { BrokerHeartbeat, IdRequest, Rival } from './protocol.ts';

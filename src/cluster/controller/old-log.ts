@@ -1,6 +1,14 @@
 // Tells which replicas lack old messages of the last master, as after syncFromLastFile or early deletion. Electing such
 // a replica counts as an unclean election. The replica set keeps where that master's log began, since it is needed when
 // the master is gone.
+//
+// - A complete candidate is elected instead. If `allAckInSyncStateSet` is off or all members have restarted, the
+//   complete candidate must also have the newest messages of the incomplete replica. Otherwise the controller waits.
+// - If the last master had deleted files early too, a member needs only half of that master's log. This lets a group
+//   fail over when all its disks are nearly full.
+// - Each member uses its own `fileReservedTime` to decide whether the missing messages would have expired. Unless that
+//   is set, a member that has restarted and not heard from a master since assumes that they were unread.
+// - The last master, the candidate and the controller must run Gantry.
 
 import { type LogStart, losesOldLog } from '../../protocol/index.ts';
 import type { Liveness } from './liveness.ts';

@@ -14,7 +14,7 @@ import { isGapless } from './raft-wire.ts';
 
 const FILE_NAME = 'raft.log';
 const CHECKSUM_DIGITS = 8;
-const ADVICE = 'restore the file, or replace this controller with a new member (docs/reference/controller.md)';
+const ADVICE = 'restore the file, or replace this controller with a new member (docs/operate/cluster-changes.md)';
 
 /** Returns what the folder holds, or undefined if it has no log. @throws GantryError STORE_DAMAGED */
 export function readRaftFile(fs: FileSystem, folder: string, logger: Logger): Saved | undefined {

@@ -1,4 +1,13 @@
 // Gantry's controllers send Raft messages as one-way requests with a JSON body (docs/formats/controller.md).
+//
+// Controllers that require signatures accept Raft messages only if they are signed with
+// `innerClientAuthenticationCredentials`, or by any super user except their `initAuthenticationUser`. Unless
+// `gantrySignatureRequired=true` is written, they also accept them from the addresses in their list of peers, so that
+// controllers can get the inner user one at a time. `gantryHaTrustedSubjects` and `gantryHaTrustCertPath` work for
+// these messages too, with or without signatures.
+//
+// With inner credentials, name servers and controllers also sign their notices about a new master. Without those
+// credentials, brokers with access control refuse the notices, and learn of a new master only at their next poll.
 
 import { GantryError } from '../../common/index.ts';
 import type { Append, Message } from '../raft/index.ts';

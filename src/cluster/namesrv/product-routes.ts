@@ -1,5 +1,7 @@
 // With clusterTest, a name server of a test environment asks the name servers of another environment for the routes
 // that it lacks. RocketMQ calls this ClusterTestRequestProcessor.
+//
+// Unlike RocketMQ, the name server doesn't read `NAMESRV_ADDR` for this.
 
 import { addressServerUrl, errorText, RateLimitedWarning, reportersOf, splitEntries } from '../../common/index.ts';
 import { NameServerList } from '../../remoting/discovery/index.ts';

@@ -7,6 +7,11 @@
 //
 // To add a setting, add a row. To make a missing one work, remove `missing` from its row. Then read the new field in
 // the code, and run scripts/make-conf.ts.
+//
+// Gantry treats every setting whose value is free text as secret, unless the setting is explicitly declared public in
+// the code. The values of secret settings are left out of answers to clients, of `gantry config` and of `gantry doctor
+// --report`. All passwords are secret, and so are `socksProxyConfig` and `metricsGrpcExporterHeader`. A report also
+// hides the text of any setting that Gantry doesn't know.
 
 /** A typed value. `null` means that the setting has no value, or one that is worked out at the start. */
 export type SettingValue = string | number | boolean | null;

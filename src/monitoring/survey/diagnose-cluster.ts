@@ -249,7 +249,7 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
         : 'Check the machines of the controllers, and the network between them.',
     };
   }
-  const ifGone = 'If it is gone for good, replace it (docs/reference/controller.md).';
+  const ifGone = 'If it is gone for good, replace it (docs/operate/cluster-changes.md).';
   const voters = members.find(({ isLeader }) => isLeader)?.peers.length || size;
   const ifLeaderless =
     voters < size

@@ -287,7 +287,7 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       yield problem(
         'unknown-to-controller',
         text,
-        'Read the logs of the broker and the controller, and see docs/reference/controller.md.',
+        'Read the logs of the broker and the controller, and see docs/operate/replication.md.',
       );
     } else if (replicas.every(({ alive }) => alive === false)) {
       const text = `The controller gets no heartbeats from ${address}, so it cannot elect it.`;

@@ -130,7 +130,7 @@ export function warningsOfLoneBroker(folder: string): string[] {
   if (foldersIn(`${store}/replicas`).length > 0) {
     return [
       `${folder} is one of several replicas: it may lack the newest messages, and those that it takes alone can be ` +
-        'lost when the group runs again. Use gantry start --replicas, or dissolve the group (docs/reference/clusters.md#replicas)',
+        'lost when the group runs again. Use gantry start --replicas, or dissolve the group (docs/operate/cluster-changes.md#replicas)',
     ];
   }
   const others = furtherStores(folder);

@@ -1,5 +1,9 @@
 // Logs the findings that `gantry doctor` derives from a broker's snapshot, and adds them to its history, when they begin
 // and when they end. The standing findings do that themselves.
+//
+// A broker also runs `doctor`'s checks on itself every 10 s, and the checks of its consumer groups every minute. It
+// logs each finding with the field `finding`, and logs `Resolved:` when the problem has ended. A broker that you embed
+// in your own program has neither these checks nor the watchdog.
 
 import {
   type BrokerContext,

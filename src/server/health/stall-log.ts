@@ -1,5 +1,8 @@
 // Logs one kind of stall: a warning for the first, and a summary when there has been none for a while. Stalls that
 // follow each other closely are one episode, so a disk that is slow all night logs one line a minute.
+//
+// A broker logs a warning when a write or sync of the CommitLog takes 500 ms, when dispatch or the event loop stalls
+// for 1 s, and after a pause of the whole process. Stalls that are less than 10 s apart are reported together.
 
 import { type Clock, countOf, durationText, type Logger, timeText } from '../../common/index.ts';
 

@@ -1,5 +1,10 @@
 // Watches the event loop of a server process, with the help of a thread (watchdog-worker.ts). Only the commands that run
 // servers use it, so a program that embeds a broker gets no such thread.
+//
+// The warning about a stalled event loop includes the stack of the code that was running. A watchdog thread, which
+// takes about 11 MB, captures that stack. The same thread answers `gantry profile`, on the socket `gantry-PID.sock` in
+// `TMPDIR`. The watchdog is not active during startup, and cannot capture a stack during a system call or a garbage
+// collection.
 
 import { rmSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';

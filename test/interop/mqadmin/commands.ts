@@ -38,7 +38,7 @@ function works(name: string, runs: readonly Words[], more: Partial<Command> = {}
 }
 
 const LIVE = '-g G-AdminLive';
-const CONTAINER = 'It goes to [`gantry container`](clusters.md#a-broker-container).';
+const CONTAINER = 'It goes to [`gantry container`](commands.md#a-broker-container).';
 const BROKER = '-b {broker}';
 const SYSTEM_TOPIC = {
   note: 'The refusal of a system topic also names the setting that causes it.',

@@ -80,7 +80,7 @@ async function underLoad(env: Env, broker: RunningBroker, work: (load: Load) => 
   }
 }
 
-/** Restarts the slaves and then the master, as docs/reference/controller.md says. */
+/** Restarts the slaves and then the master, as docs/operate/replication.md says. */
 async function roll(env: Env, members: readonly Member[]): Promise<void> {
   const gantry = new Gantry(members[0]!.broker.namesrvAddr);
   const inSync = (): Promise<string> =>

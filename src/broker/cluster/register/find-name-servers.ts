@@ -1,4 +1,17 @@
 // Turns the broker's settings into its list of name servers, and keeps the list in step when they change.
+//
+// A DNS name that has IPv4 and IPv6 addresses is used by its IPv4 addresses.
+//
+// DNS names and address servers are queried again every 2 minutes (`updateNameServerAddrPeriod` on a broker), or every
+// `fetchNamesrvAddrInterval` (10 s) with `fetchNamesrvAddrByAddressServer`. After a failure, the next look-up comes in
+// 5 s, or in 1 s while no name server is known.
+//
+// A broker starts even if it finds no name server, and keeps trying. Its startup message then says `but no name server
+// knows this broker` and gives the reason, which `--json` has in `whyUnregistered`. A client that knows no name server
+// fails its calls with `REMOTING_CONNECT` and the reason.
+//
+// Unlike RocketMQ, a broker ignores `ROCKETMQ_ZONE_MODE`, since it must find its replicas and the other brokers of a
+// topic in every zone. The commands that examine or change a cluster ignore it too, such as `gantry doctor`.
 
 import { addressServerUrl, lookupOf, splitEntries } from '../../../common/index.ts';
 import { type LookupNetwork, NameServerList } from '../../../remoting/discovery/index.ts';

@@ -10,6 +10,13 @@
 // written to it, and lacks this broker until then. With several name servers, a registration is also a lease, which the
 // heartbeats renew. So a name server that is cut off from the broker drops its route within seconds, and knows that it
 // should send its clients to the others.
+//
+// `compressedRegister` and `enableSplitRegistration` compress and split a broker's registration. If a topic has a
+// `topicSysFlag`, the part that contains this topic is sent uncompressed, because the compressed format has no field
+// for that flag.
+//
+// If you turn `deleteTopicWithBrokerRegistration` on while the name server runs, the next change of a topic can remove
+// other routes for a moment.
 
 import {
   type BaseDependencies,

@@ -9,6 +9,10 @@
 // - `gantryElectors`: the addresses of its controllers or DLedger members, separated by semicolons.
 // - `gantryHeldMs`: for how long it has been registered with any name server.
 // - `gantryRefused`: this name server has refused its last registration.
+//
+// A name server that has restarted does not know which of two conflicting brokers came first. It prefers the broker
+// that has been registered for longer with any name server. After the accepted broker has stopped, the refused broker
+// may have to wait for up to two minutes, unless you restart it.
 
 import type { Clock, Random } from '../../../common/index.ts';
 import { type ExtFields, type RemotingResponse, ResponseCode } from '../../../remoting/index.ts';

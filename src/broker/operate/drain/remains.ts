@@ -1,4 +1,7 @@
 // Lists what would be lost if this broker went away now: unread messages, and those that wait in its system topics.
+//
+// A drain does not wait for the retries of a deleted consumer group, unless more than 100,000 of them are waiting at
+// one delay level or for one topic.
 
 import { countOf, GantryError, listText, sumBy, timeText } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';

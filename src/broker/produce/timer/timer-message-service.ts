@@ -14,6 +14,11 @@
 //
 // RocketMQ's TimerMessageStore uses six polling threads. It drops a message after three failed puts, whereas here the
 // message waits. In RocketMQ a corrupt message stops all others; here it is skipped, logged and counted.
+//
+// If the clock goes back by more than 5 s, the broker logs a warning and rebuilds its timer. After a smaller step, the
+// timer just waits until the clock has caught up. The broker does not repeat timed messages that it has delivered. But
+// a slave may not yet have seen them delivered, for example because its own clock was right. If that slave becomes
+// master before those messages are due by its clock, it delivers them again.
 
 import {
   errorText,

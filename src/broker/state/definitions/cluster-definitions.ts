@@ -2,6 +2,10 @@
 // an added broker would make an orderly group unordered, as RocketMQ's does. The requests that need the definition are
 // held meanwhile, and handled again in their order of arrival on each connection. A master that has no groups yet
 // takes all of them when it joins, since the others may be down when it needs one.
+//
+// The client waits at most a second for that. If a master answers later, within 30 s, the broker still applies that
+// master's settings to the new group, unless the group has been changed meanwhile. With access control, the broker asks
+// as the user of `innerClientAuthenticationCredentials`.
 
 import { isDeepStrictEqual } from 'node:util';
 import { type Attribute, GROUP_ATTRIBUTES, TOPIC_ATTRIBUTES } from '../../../client/definitions/index.ts';

@@ -1,4 +1,4 @@
-// Keeps the broker's history of events (config/gantryEvents.json, docs/reference/events.md).
+// Keeps the broker's history of events (config/gantryEvents.json, docs/operate/monitoring.md).
 //
 // Events lie in five categories, each with its own limit, so that a finding that comes and goes can't push out a loss or a
 // change. The copies of a broker group merge their histories: a slave adds its master's events to its own, and each

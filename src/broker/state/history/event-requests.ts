@@ -1,5 +1,5 @@
-// Answers the requests about the history of events (docs/reference/events.md): to read it, to acknowledge losses, and to
-// silence a group.
+// Answers the requests about the history of events (docs/operate/monitoring.md): to read it, to acknowledge losses, and
+// to silence a group.
 
 import { isLoss, type RecordedEvent } from '../../../common/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';

@@ -1,4 +1,4 @@
-// A broker's quotas: their table, and the limiters that enforce them (docs/reference/quotas.md).
+// A broker's quotas: their table, and the limiters that enforce them (docs/operate/administration.md).
 
 import type { AccessControl } from '../../../auth/index.ts';
 import { type Clock, getOrCreate, type JsonObject } from '../../../common/index.ts';

@@ -1,5 +1,10 @@
 // Lists what can still surface in a topic on a source, and would reach nobody once the source is out of the route. The
 // retries of consumers that pull don't count, since their topic has a route of its own.
+//
+// A source cannot tell whether it has waiting messages of the topic if more than 20,000 messages wait at its delay
+// levels. If the source runs RocketMQ 5, the unfinished pops of all its topics postpone the last step. With
+// `popConsumerKVServiceEnable` or `enablePopBufferMerge`, the command cannot count those pops. If any group of the
+// topic may pop, the last step then stays postponed until you pass `--ignore`.
 
 import { errorText, sumBy } from '../../../common/index.ts';
 import type { Remainder } from '../../../protocol/index.ts';

@@ -1,5 +1,9 @@
 // Checks on the brokers themselves that a move leaves no group suspended. Its record says which groups it has suspended,
 // but a record can be lost with its name servers.
+//
+// If a group is suspended on a target but not on another broker of the topic, the move fails, and prints the command
+// that resumes the group. `--ignore GROUP` accepts the suspension. If the record says that the move has already
+// finished, running the command again only warns of such a group.
 
 import { shellWord } from '../../../common/index.ts';
 import { named, refusal } from '../../index.ts';

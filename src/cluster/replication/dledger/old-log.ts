@@ -1,6 +1,16 @@
 // Tells whether this member lacks old messages of the last leader, as after early deletion. Raft compares only the ends
 // of logs, so such a member can win an election. The leader's heartbeats say where its log begins, and a member that
 // has less keeps that in a file, since it is needed when the leader is gone.
+//
+// - An incomplete member that wins the election passes the lead to a complete member before it serves clients. While no
+//   complete member is available, the winner reports `election-waits`. The winner serves clients itself if all other
+//   members say that they lack the messages too.
+// - A DLedger member knows what it lacks only after it has heard from a leader.
+//
+// A member that has neither the old `commitlog` nor a bucket cannot serve the old messages. If such a member is
+// elected, it passes the lead to a member that has the folder, whatever `preferredLeaderId` says. If it finds no such
+// member in 2 s, and knows that the last leader had those messages, it waits for a complete member. If it does not know
+// that, or if `gantryUncleanElections=true`, it serves as leader until a complete member has followed it for 15 s.
 
 import { errorText, GantryError } from '../../../common/index.ts';
 import { type FileSystem, StateFile } from '../../../io/index.ts';

@@ -7,6 +7,8 @@
 //   slave ─► the master's port for clients    asks whether the token has arrived, which takes it off the connection
 //
 // Any other broker waits for the rest of a frame, and so never counts the connection as one of its slaves.
+//
+// A slave cannot make this check for a Java master, and does not check an address that `haMasterAddress` names.
 
 import { type Clock, errorText, type Waiter } from '../../../common/index.ts';
 import type { MasterLink } from './master-link.ts';

@@ -1,4 +1,13 @@
 // Lists and changes the jobs of a group on all masters, as `gantry jobs` does.
+//
+// A running job is not changed, with one exception. In an ordered group, "Dead-letter" in the row of a running job
+// removes that job, so that the broker delivers the message behind it. A Worker never runs two messages of one key or
+// queue at once, so if its handler hangs and ignores the abort signal, restart that Worker too.
+//
+// An action is refused while a broker group has no master, unless that group was shut down gracefully. The page shows
+// no list of jobs if the consumer group pulls, or while a new master is still rebuilding its list of unfinished jobs.
+// If a master runs Java, the page has no filters or actions, and each queue on a Gantry broker lists at most ten
+// running and ten waiting jobs.
 
 import {
   changeJobs,

@@ -35,6 +35,12 @@
 // The entry for the bytes that stay is written before the log is truncated. If the power fails between the two, the
 // rest of that block stays in the log without a checksum, until it is truncated again or the pass makes one from the
 // disk. A power failure that tears the entry itself leaves the whole block without a checksum.
+//
+// A replica may have to truncate its log at a position inside a corrupt or unreadable block. The block's checksum then
+// can't tell whether the remaining bytes are intact. So they count as corrupt until they have been compared with
+// another Gantry replica. A comparison with the bucket is not enough, since the bucket may have the same corruption. If
+// there is no other Gantry replica, wait for the file to expire, or start the broker once with
+// `gantrySelfRepair=false`, which removes all checksums.
 
 import { crc32, crc32On, longCrc32, setNewest, viewOf, writeI64 } from '../../../common/index.ts';
 import { type FileSystem, withFile } from '../../../io/index.ts';

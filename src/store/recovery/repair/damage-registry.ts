@@ -133,7 +133,7 @@ export class DamageRegistry {
         'The broker repairs the CommitLog as soon as a Gantry replica or the backup bucket can supply these ' +
         'bytes. Until then, a replica that lacks them cannot replicate past that offset. ' +
         'If no replica or backup has them, see ' +
-        `docs/reference/self-repair.md#if-no-copy-has-the-bytes.${this.#offer}`,
+        `docs/operate/store.md#if-no-copy-has-the-bytes.${this.#offer}`,
     });
   }
 }

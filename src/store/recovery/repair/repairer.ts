@@ -9,6 +9,9 @@
 // So a repair needs no journal: an interrupted one leaves damage that is found and repaired again. Repairs run one at a
 // time. The log may be truncated or lose files while a repair waits for a source. So each write is preceded by
 // `currentFile`, which returns the file, or throws OVERTAKEN if the log has changed.
+//
+// If the index lacks keys, the broker keeps up to 100,000 of those keys in memory only. So after a restart they are
+// missing again, until the next background pass finds them.
 
 import {
   errorText,

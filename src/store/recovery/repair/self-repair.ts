@@ -1,4 +1,4 @@
-// Runs self-repair in an open store (docs/reference/self-repair.md).
+// Runs self-repair in an open store (docs/operate/store.md).
 //
 //   new bytes, still in memory ──► checksum-table.ts ◄──── compared by ──┬── the background pass (scrubber.ts)
 //                                                                        ├── reads from the disk (read-guard.ts)

@@ -4,6 +4,13 @@
 // another one: that of an earlier master, of a later one, or of another store. So only a manifest that this master has
 // written is used. Before it wrote its first one, it compared the two logs and replaced what differed. If it could not
 // compare them, it put a gap between them (bucket/backup/take-over.ts).
+//
+// - The slave waits while the bucket is unavailable, or until a new master has taken the backup over. The master's log
+//   names the cause.
+// - The bucket must deliver faster than producers send, and answer each GET of 8 MiB within the slave's
+//   `haHousekeepingInterval` (20 s).
+// - Bytes that were corrupt before their upload reach the slave, which checks only each record's structure and physical
+//   offset.
 
 import type { Uploader } from '../../../../bucket/backup/index.ts';
 import type { BucketLog, Manifest } from '../../../../bucket/index.ts';

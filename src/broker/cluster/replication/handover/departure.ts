@@ -4,6 +4,12 @@
 // After SIGTERM or --wait-for-replicas, a broker is leaving. No master hands over to it, and a Gantry controller
 // prefers an equally complete replica that stays. A broker can't tell a stopped replica from a crashed one. So unless
 // it has seen another replica leave, it waits for the missing ones to return.
+//
+// If `gantry cluster handover` began the departure and no SIGTERM follows, the broker cancels the departure 15 s after
+// the command has ended.
+//
+// If two brokers are leaving and the group can spare only one, the second broker waits. If all running replicas are
+// leaving, they all stop.
 
 import { endsWithin, GantryError } from '../../../../common/index.ts';
 import type { Member } from '../role/member.ts';

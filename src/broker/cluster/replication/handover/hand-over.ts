@@ -11,6 +11,12 @@
 //
 // The master registers last because a name server would otherwise know no master for a moment, and a client that asked
 // just then could not send. Until the election is asked for, any failure leaves the master as it was.
+//
+// The old master holds and forwards sends, ends of transactions, recalls, pulls, pops, acknowledgements, offset
+// requests and locks, including those that come through a proxy. A forwarded message keeps the address of its producer.
+// If a step before the election fails, the master serves the held requests itself, and tries the handover again.
+// Administrative changes are held too, but are not forwarded. After the election, the old master answers them with the
+// error that it is not the master, as any slave of such a group does.
 
 import { endsWithin, errorText, GantryError } from '../../../../common/index.ts';
 import { type RemotingServer, RequestCode, ResponseCode, toJsonBytes } from '../../../../remoting/index.ts';

@@ -1,6 +1,9 @@
 // Makes a master hand over whose disk is far slower than those of enough other replicas. Such a master still
 // acknowledges sends, so only a handover is sure to lose none. One that acknowledges nothing is unfit instead
 // (store/replication/replica/election-eligibility.ts), and an election replaces it.
+//
+// A few operations, such as the first write to a disk that has begun to hang, block the event loop. The broker then
+// answers nothing, and is replaced like a broker whose machine has vanished.
 
 import { BackOff, durationText, isFarSlower, Rounds } from '../../../../common/index.ts';
 import type { Elector } from '../role/elector.ts';

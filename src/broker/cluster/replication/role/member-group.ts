@@ -2,6 +2,17 @@
 // in while the master is away. At its start, a broker talks to the others before it registers. That lets a returning
 // master take back the progress of the slave that stood in for it. RocketMQ calls this syncBrokerMemberGroup and
 // BrokerPreOnlineService.
+//
+// When a master returns for which a slave has acted, it copies the slave's progress before it registers with the name
+// servers, unless `skipPreOnline=true`. If the slave's log lacked an operator's last administrative change, the master
+// copies only the progress of timed and delayed messages, and logs a warning. Consumers, retries and transactions then
+// repeat what the slave had already done.
+//
+// A timed message stays with the slave until it is due, so that a recall still finds it after the master has returned.
+// A message that is due beyond `timerRollWindowSlot`, by default two days, must be stored again on its way, which only
+// the master can do. If that step falls due while the slave acts, the master takes it when it returns. The master then
+// repeats the timed messages that the slave has delivered since the step was due, but only if the slave has restarted
+// meanwhile, or if one of the two runs RocketMQ.
 
 import { type AutoSwitchHAService, DefaultHAService } from '../../../../cluster/replication/ha/index.ts';
 import { GantryError, Rounds, type Timer, waitFor } from '../../../../common/index.ts';
