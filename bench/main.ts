@@ -24,7 +24,7 @@ import { DIMENSION_NAMES, measureScale } from './scale/main.ts';
 import { type Effort, workloads } from './throughput/workloads.ts';
 
 const USAGE = `usage: npm run bench -- [options] [ROW…] [-- ARGUMENT…]
-  --table            the rows of docs/internals/performance.md in five rounds, or only the named ones.
+  --table            the rows of docs/reference/performance.md in five rounds, or only the named ones.
                      After each row, it updates the record and that page
   --against COMMIT   compare the CPU time for a message with that of a commit, or with \`release\`, the latest one.
                      OLD..NEW compares two commits.
@@ -96,7 +96,7 @@ else if (isScale) {
   process.stdout.write(`${machine}\n`);
   const divisors = values.quick ? [10] : values['full-size'] ? [1] : [10, 1];
   process.exit((await measureScale({ names: positionals.slice(1), base: temporaryFolder(), divisors })) ? 0 : 1);
-} else if (values.page) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
+} else if (values.page) writePage(readRecord(recordFile!), join(ROOT, 'docs/reference'));
 else if (values.against !== undefined) {
   const names = positionals.length > 0 ? positionals : AGAINST_ROWS;
   const other = names.find((name) => !(name in DAY_SETUPS) && !workloads.some((workload) => workload.name === name));
@@ -160,7 +160,7 @@ async function measureAll(): Promise<RowRecord[]> {
     record.seconds = Math.round((Date.now() - began.getTime()) / 1000);
     records.push(record);
     if (recordFile !== undefined) addRow(recordFile, machine, record);
-    if (values.table) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
+    if (values.table) writePage(readRecord(recordFile!), join(ROOT, 'docs/reference'));
     const outcome = record.error === undefined ? '' : `, and FAILED: ${record.error}`;
     say(`== row ${i + 1} of ${chosen.length}, ${name}, took ${record.seconds} s${outcome}`);
   }

@@ -85,7 +85,7 @@ function restartEffort({ effort, isQuick }: RowDependencies): RestartEffort {
   return { rounds: effort.rounds, bytes: isQuick ? 2e8 : 1.7e9, topics: isQuick ? 100 : 2500 };
 }
 
-/** The rows of docs/internals/performance.md, with the seconds of a turn. Those of one setup share a warm JVM. */
+/** The rows of docs/reference/performance.md, with the seconds of a turn. Those of one setup share a warm JVM. */
 export const TABLE: Readonly<Record<string, number>> = {
   day: 15,
   '64x1': 3,

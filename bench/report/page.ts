@@ -1,4 +1,4 @@
-// Writes the table and the plot of docs/internals/performance.md from the record of a run.
+// Writes the table and the plot of docs/reference/performance.md from the record of a run.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

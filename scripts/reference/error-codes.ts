@@ -258,7 +258,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['MULTIPLE_RESULTS', 'The entries of the response have different codes.'],
       ['BAD_REQUEST MESSAGE_CORRUPTED', 'The request is invalid, or a message is.'],
       ['ILLEGAL_TOPIC ILLEGAL_CONSUMER_GROUP ILLEGAL_LITE_TOPIC', 'That name is not allowed.'],
-      ['INVALID_CLIENT_PROPERTIES', "The client's properties break a limit."],
+      ['INVALID_CLIENT_PROPERTIES', "The client's [properties](limits.md#client-properties) break a limit."],
       [
         'ILLEGAL_MESSAGE_TAG ILLEGAL_MESSAGE_KEY ILLEGAL_MESSAGE_GROUP ILLEGAL_MESSAGE_PROPERTY_KEY ILLEGAL_MESSAGE_ID',
         'That field of a message is not allowed.',

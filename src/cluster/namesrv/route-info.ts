@@ -1,6 +1,9 @@
 // Holds the route tables: the addresses of the brokers, and their queues of each topic. RocketMQ calls this
 // RouteInfoManager. It has no socket, clock or log: callers pass the time in, and get back which channels to close and
 // which brokers to tell.
+//
+// Unlike RocketMQ, after `mqadmin wipeWritePerm`, `addWritePerm` gives each topic its own permission back. RocketMQ
+// opens all of them for reading and writing, which Gantry does only if nothing was wiped.
 
 import { innerMap, innerSet, removeInner } from '../../common/index.ts';
 import { Perm, SYNC_BROKER_MEMBER_PREFIX, TopicSysFlag } from '../../protocol/index.ts';

@@ -6,6 +6,12 @@
 //
 // An acknowledgement that can't be stored is refused. This is unlike RocketMQ, which answers SUCCESS and delivers the
 // message again. The answer does not wait for this broker's sync, since a lost acknowledgement only repeats a message.
+//
+// Unlike RocketMQ, a receipt handle that names another broker is refused. RocketMQ applies it to its own message at
+// that offset.
+//
+// Unlike RocketMQ, the limit `timerCongestNumEachSlot` never makes the broker refuse the acknowledgement of a popped
+// message. RocketMQ refuses the acknowledgement, and so repeats the finished message.
 
 import {
   type BatchAck,

@@ -4,6 +4,9 @@
 //   checks ─► look at the queues, one after the other ─► something: hasMsg
 //                │ bytes must come from disk first        └ nothing ─► held until an arrival or its time ─► looks again
 //                └ the same queue again when they are there
+//
+// Unlike RocketMQ, if the broker notifies a consumer of new messages and that consumer does not pop them, the broker
+// notifies the next member of the group 50 ms later.
 
 import type { Clock, GantryError } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';

@@ -1,5 +1,7 @@
 // Deletes lists of topics and of groups, with the requests that RocketMQ added in 5.5.1. All names are checked before
 // the first is deleted. The answer comes when the last deletion is on disk.
+//
+// Gantry stops such a deletion when its connection closes, whereas RocketMQ continues.
 
 import { errorText, GantryError, type JsonObject, nextTurn, pause } from '../../../common/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';

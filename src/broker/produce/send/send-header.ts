@@ -1,5 +1,8 @@
 // Reads the header fields of a send in one pass. Codes 310 and 320 use one-letter names, code 10 long ones
 // (docs/formats/remoting.md). RocketMQ calls this SendMessageRequestHeader(V2).
+//
+// Unlike RocketMQ, a boolean field may also be `1`, as older C++ and Python clients write it. RocketMQ reads that as
+// false, and stores their batch as one message. A send whose `batch` field is neither true nor false is refused.
 
 import { GantryError } from '../../../common/index.ts';
 import {

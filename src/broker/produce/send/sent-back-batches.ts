@@ -3,6 +3,11 @@
 // same delivery of the batch. Otherwise 100 failures in a batch of 100 would store 10,000 retries.
 //
 // Nothing is saved, because forgetting a batch costs only another set of copies.
+//
+// Unlike RocketMQ, if a consumer sends back one message of a `BatchCQ` batch, the broker retries that message. If the
+// id in the request matches no message of the batch, the broker retries the whole batch. It does so once for all
+// messages that fail in the same delivery of that batch, within ten minutes. The C++ client and the classic Python
+// packages send no id, so their other messages of the batch run twice. RocketMQ refuses such a request.
 
 import { type Clock, setNewest } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';

@@ -1,5 +1,8 @@
 // Redirects a message with a timer property to the timer's topic when it is stored, or refuses it. RocketMQ calls this
 // HookUtils#checkIfTimerMessage and transformTimerMessage.
+//
+// Unlike RocketMQ, a timed message whose properties have no room for `TIMER_ENQUEUE_MS` and `TIMER_DEQUEUE_MS` is
+// delivered without them.
 
 import type { Clock, Random } from '../../../common/index.ts';
 import { isCounted, PropertyName } from '../../../message/index.ts';

@@ -6,6 +6,9 @@
 //                         its queue is gone, or it is a duplicate ─► decode it first
 //
 // The fast way creates no objects per message: it reuses this processor's property table, request and result.
+//
+// Unlike RocketMQ, the end of a transaction, or a send-back, is refused if its id is not that of the message at its
+// offset. RocketMQ does not compare the id.
 
 import { sameBytes } from '../../../common/index.ts';
 import {

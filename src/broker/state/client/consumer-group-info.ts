@@ -1,5 +1,7 @@
 // Keeps a consumer group as its connected clients describe it: its members and their subscriptions. The name is
 // RocketMQ's.
+//
+// Unlike RocketMQ, a client id is listed once in its group, even while it has two connections.
 
 import type { Caller } from '../../../auth/index.ts';
 import type { Findings, Logger } from '../../../common/index.ts';

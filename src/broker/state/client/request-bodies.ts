@@ -1,4 +1,9 @@
 // Reads the JSON bodies of requests.
+//
+// Unlike RocketMQ, missing or malformed fields are refused and named. RocketMQ sometimes continues with an empty name.
+//
+// Unlike RocketMQ, the names of a heartbeat's fields may have any case, as in RocketMQ 4.9. RocketMQ 5.5.0 registers no
+// consumer of NewLife.RocketMQ, a .NET client that capitalises them.
 
 import { GantryError, isJsonObject } from '../../../common/index.ts';
 import { type JsonObject, parseJson } from '../../../remoting/index.ts';

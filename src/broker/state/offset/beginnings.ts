@@ -4,6 +4,10 @@
 //
 // This is unlike RocketMQ, which applies the client's setting ("new messages only") to each queue when the client first
 // sees it. There, a group skips what was sent to a new queue or broker before its client noticed that queue or broker.
+//
+// Unlike RocketMQ, if a group has no offset in a queue, the request QUERY_CONSUMER_OFFSET tells the consumer where to
+// begin. It does so for every consumer if the queue is empty, and in any queue for a push consumer that wants only new
+// messages. RocketMQ answers "not found".
 
 import { type BaseDependencies, errorText, getOrCreate, RateLimitedWarning } from '../../../common/index.ts';
 import {
