@@ -1,2 +1,4 @@
-@rem The script "start" begins with exec, so that no shell stands between npm and the broker. Windows has no exec: this is it.
+@rem This file makes "npm start" work on Windows. You never run it yourself.
+@rem The script "start" in package.json begins with the shell's exec, so that signals reach the broker and not a shell.
+@rem Windows has no exec, and looks for a command of that name in the current folder. So this file must stay in the root.
 @%*

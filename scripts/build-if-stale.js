@@ -19,7 +19,9 @@ const timeOf = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
 
 function sourcesIn(folder) {
   if (!existsSync(folder)) return [];
-  const names = readdirSync(folder, { recursive: true }).filter((name) => /\.(tsx?|css|html)$/.test(name));
+  const names = readdirSync(folder, { recursive: true }).filter((name) =>
+    /\.(tsx?|css|html)$|commands.notes\.md$/.test(name),
+  );
   const isBundled = (name) => BUNDLED_FOLDERS.includes(folder) && !name.includes('.test.');
   return names.map((name) => ({ changedAt: timeOf(join(folder, name)), isBundled: isBundled(name) }));
 }

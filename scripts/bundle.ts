@@ -7,8 +7,9 @@
 // A library that is only among the devDependencies becomes part of the bundles, as far as it is used. That keeps an
 // install small: the libraries for metrics alone are 39 MB as packages.
 
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { BUILT_NOTES } from '../src/cli/commands/notes.ts';
 import { builtCommit } from './commit.ts';
 import { inConstantScope } from './constant-scope.ts';
 import { licencesOf } from './licences.ts';
@@ -143,3 +144,4 @@ await build({
   },
 });
 writeFileSync('dist/lib/web/runbooks.html', runbooksPage());
+copyFileSync('src/cli/commands/notes.md', BUILT_NOTES);

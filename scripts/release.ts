@@ -11,7 +11,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { BUILD } from '../src/common/index.ts';
-import { releasedChangelog, VERSION_PLACES } from './release-files.ts';
+import { RELEASES } from '../test/promises/releases.ts';
+import { releasedChangelog, VERSION_PLACES, wordChanges } from './release-files.ts';
 
 const MESSAGE_LIMIT_MS = 120_000;
 const root = process.cwd();
@@ -27,6 +28,14 @@ const git = (cwd: string, ...words: string[]): string => output(cwd, 'git', word
 function npm(cwd: string, ...words: string[]): void {
   console.log(`== npm ${words.join(' ')}`);
   execFileSync(process.execPath, [process.env['npm_execpath']!, ...words], { cwd, env, stdio: ['ignore', 1, 2] });
+}
+
+/** Returns the texts of the manual's pages and the root's pages at a commit, by their paths. */
+function pagesAt(commit: string): Map<string, string> {
+  const files = git(root, 'ls-tree', '-r', '--name-only', commit, 'docs').split('\n');
+  const rootFiles = git(root, 'ls-tree', '--name-only', commit).split('\n');
+  const pages = [...rootFiles, ...files].filter((file) => file.endsWith('.md'));
+  return new Map(pages.map((page) => [page, git(root, 'show', `${commit}:${page}`)]));
 }
 
 /** Commits the version in `folder`, and returns the commit. */
@@ -75,6 +84,9 @@ async function release(version: string): Promise<void> {
   const tag = `v${version}`;
   const tarball = `gantry-${version}.tgz`;
   if (git(root, 'tag', '--list', tag) !== '') throw new Error(`the tag ${tag} exists`);
+
+  console.log('== the change of each page in words since the last release, for review');
+  console.log(wordChanges(pagesAt(RELEASES.at(-1)!.commit), pagesAt('HEAD')).join('\n'));
 
   const scratch = mkdtempSync(join(tmpdir(), 'gantry-release-'));
   const sources = join(scratch, 'sources');

@@ -10,6 +10,7 @@ import { renderReference } from '../../scripts/reference/index.ts';
 import { read, sources } from '../../scripts/reference/markdown.ts';
 import { LABELS, metrics } from '../../scripts/reference/metrics.ts';
 import { commandNotes } from '../../scripts/reference/notes.ts';
+import { succeed } from '../../src/cli/run.test.support.ts';
 import { RUNBOOKS, withRunbook } from '../../src/common/runbooks.ts';
 import { AdminClient } from '../../src/entry/client.ts';
 
@@ -114,4 +115,11 @@ test('each method of AdminClient is on its page', () => {
   const headings = captured(pages[`${API_FOLDER}/admin-client.md`]!, /^### (\w+)/gm);
   const missing = Object.getOwnPropertyNames(AdminClient.prototype).filter((name) => !headings.includes(name));
   assert.deepEqual(missing, []);
+});
+
+test('gantry help prints the notes on a command and on its parent, with links as paths', async () => {
+  const purge = await succeed(['help', 'topics', 'purge']);
+  assert.match(purge, /^Usage: gantry topics purge[\s\S]*first computes the preview/);
+  const retry = await succeed(['help', 'jobs', 'retry']);
+  assert.match(retry, /Selecting jobs[\s\S]*\(docs\/reference\/commands\.md#kinds-of-errors\)/);
 });

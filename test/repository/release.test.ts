@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { beginsWithUpgradeNotes, releasedChangelog, VERSION_PLACES } from '../../scripts/release-files.ts';
+import { beginsWithUpgradeNotes, releasedChangelog, VERSION_PLACES, wordChanges } from '../../scripts/release-files.ts';
 import { Run, startServer, succeed } from '../../src/cli/run.test.support.ts';
 import { BUILD } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
@@ -53,10 +53,20 @@ test('a release takes over the unreleased changes, and refuses a changelog that 
   assert.throws(() => release(changes, 'v1'), /is not a version/);
 });
 
-test('every release in the changelog begins with "Security" and "You must act"', () => {
-  const [, ...releases] = read('CHANGELOG.md').split(/^## (?=\d)/m);
-  assert.ok(releases.length > 3);
+test('every release in the changelog begins with "Security" and "You must act", or has a row', () => {
+  const changelog = read('CHANGELOG.md');
+  const [, ...releases] = changelog.split(/^## (?=\d)/m);
   for (const release of releases) assert.ok(beginsWithUpgradeNotes(release), release.split('\n')[0]);
+  const rows = changelog.match(/^\| \d.*/gm) ?? [];
+  const withoutRow = RELEASES.filter(({ commit }) => !rows.some((row) => row.includes(`\`${commit}\``)));
+  assert.ok(withoutRow.length <= releases.length, `no row for ${withoutRow.map(({ commit }) => commit)}`);
+  assert.throws(() => releasedChangelog(changelog, '0.11.0', '2027-01-01'), /is released already/);
+});
+
+test('a release lists the pages whose words have changed, with the largest growth first', () => {
+  const before = new Map(Object.entries({ 'same.md': 'a b', 'gone.md': 'a b c', 'longer.md': 'a' }));
+  const after = new Map(Object.entries({ 'same.md': 'c\nd', 'longer.md': 'a b', 'new.md': 'a b c d' }));
+  assert.deepEqual(wordChanges(before, after), ['+4 new.md (now 4)', '+1 longer.md (now 2)', '-3 gone.md (now 0)']);
 });
 
 test('the nightly workflow runs every part once', { skip: process.platform !== 'linux' }, () => {

@@ -37,7 +37,7 @@ A lower gantryLocalReservedBytes or gantryBucketReservedHours deletes only after
     notes: `The setting then counts as not written, so fileReservedTime, for example, no longer deletes unread messages.
 The broker removes the setting from its file, or says what its next start does. The rules are those of "config set".
 If the default keeps consumed messages for a shorter time, a terminal first gets a preview.
-A broker of RocketMQ, or of Gantry 0.11.0, cannot do this, and the command fails.`,
+A broker of RocketMQ, or of an older Gantry, cannot do this, and the command fails.`,
     examples: ['gantry config unset fileReservedTime', 'gantry config unset flushDiskType --next-start'],
   }).action(onCluster((cluster, key: string, options: ChangeOptions) => set(cluster, key, undefined, options)));
   for (const one of [setCommand, unsetCommand]) {
