@@ -1,4 +1,4 @@
-// Writes the table and the plot of docs/internals/performance.md from the record of a run.
+// Writes the table and the plot of docs/reference/performance.md from the record of a run.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,7 +30,11 @@ const LINES: ReadonlyArray<readonly [name: string, what: string, Shown]> = [
   ['stock-grpc', "**RocketMQ's gRPC client:** CPU time for a message at 1,000/s", CPU],
   ['stock-grpc', "**RocketMQ's gRPC client:** median from send to consumer", MEDIAN],
   ['stock-grpc', "**RocketMQ's gRPC client:** p99 from send to consumer", P99],
+  ['1x1', '1 synchronous producer, 1 KiB', RATE],
+  ['slow-sync', '1 synchronous producer, if a sync takes 10 ms', RATE],
+  ['8x1', '8 synchronous producers, 1 KiB', RATE],
   ['64x1', '64 synchronous producers, 1 KiB', RATE],
+  ['8x64', '512 sends in flight, 1 KiB', RATE],
   ['grpc-sends', 'Sends over gRPC, 256 B', RATE],
   ['grpc-receives', 'Receives over gRPC, with their acknowledgements', { figure: 'messages/s', unit: '/s' }],
   ['job-4k', 'A burst of 4 KiB is stored, and then read', { figure: 'whole job msg/s', unit: '/s' }],

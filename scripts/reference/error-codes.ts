@@ -38,6 +38,16 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
         "The text names the field. Don't send it again as it is.",
       ],
       ['CONFIG_VALUE', 'An argument or a setting has a value that is not allowed.', 'The text says what is allowed.'],
+      [
+        'OFFSET_RANGE',
+        'A read of a `Store` needs an offset that has expired, or that lies beyond the end of its queue.',
+        'Rebuild what depends on the missing messages, or read without `from` to begin at the oldest.',
+      ],
+      [
+        'CONFLICT',
+        'A condition of `Store.commit` does not hold. Nothing was stored.',
+        'Read the key again, and repeat the commit.',
+      ],
       ['SUBSCRIPTION', "A subscription's expression can't be understood.", 'Correct the expression.'],
       ['JSON', 'A text is not JSON, for instance the body in `message.json()`.', ''],
       [
@@ -85,16 +95,6 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
         'See [a store that does not start](../operate/runbooks.md#broker-does-not-start).',
       ],
       ['STORE_UNWRITABLE STORE_CLOSED', "The store can't be written, or is closed.", ''],
-      [
-        'CONFLICT',
-        "The newest message of a key is not the one that a Store's commit expects. Nothing was stored.",
-        'Read the key again, and decide anew.',
-      ],
-      [
-        'OFFSET_RANGE',
-        "A Store's read needs an offset that has expired, or that lies beyond the end of its queue.",
-        '`store.offsets()` says which offsets the queue has.',
-      ],
       [
         'IO DISK_FULL',
         'The system has refused an operation on a file, or the disk has no space.',
@@ -150,7 +150,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['INVALID_PARAMETER', 'A field has a value that is not allowed.'],
       [
         'BROKER_NOT_EXIST',
-        'A [broker container](clusters.md#a-broker-container) does not have the broker that it is asked to remove.',
+        'A [broker container](commands.md#a-broker-container) does not have the broker that it is asked to remove.',
       ],
       ['NOT_LEADER_FOR_QUEUE', 'The queue of a static topic has moved. Clients ask for the route again.'],
       [
@@ -179,7 +179,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['LMQ_QUOTA_EXCEEDED', 'The broker has as many light queues as it may have.'],
     ],
   },
-  "RocketMQ's clients return 10, 11 and 12 as the `status` of a send, and throw no error. Gantry's `Producer` rejects with a `NotDurableError`, whose `result` has that status. [The guarantees](../concepts/guarantees.md) and [replication](replication.md#what-send_ok-promises) say what such a message survives.",
+  "RocketMQ's clients return 10, 11 and 12 as the `status` of a send, and throw no error. Gantry's `Producer` rejects with a `NotDurableError`, whose `result` has that status. [The guarantees](../concepts/guarantees.md) and [replication](../operate/replication.md#what-send_ok-promises) say what such a message survives.",
   '### Consumers',
   {
     codes: ResponseCode,
@@ -258,7 +258,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['MULTIPLE_RESULTS', 'The entries of the response have different codes.'],
       ['BAD_REQUEST MESSAGE_CORRUPTED', 'The request is invalid, or a message is.'],
       ['ILLEGAL_TOPIC ILLEGAL_CONSUMER_GROUP ILLEGAL_LITE_TOPIC', 'That name is not allowed.'],
-      ['INVALID_CLIENT_PROPERTIES', "The client's [properties](proxy.md#client-properties) break a limit."],
+      ['INVALID_CLIENT_PROPERTIES', "The client's [properties](limits.md#client-properties) break a limit."],
       [
         'ILLEGAL_MESSAGE_TAG ILLEGAL_MESSAGE_KEY ILLEGAL_MESSAGE_GROUP ILLEGAL_MESSAGE_PROPERTY_KEY ILLEGAL_MESSAGE_ID',
         'That field of a message is not allowed.',
