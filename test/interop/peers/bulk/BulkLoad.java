@@ -40,7 +40,8 @@ public record BulkLoad(String kind, String name, int count, String namesrv, Stri
                     default -> load.send();
                 };
                 System.out.println("{}");
-                shutdown.run();
+                // A shutdown can take seconds, which would count for the next line.
+                new Thread(shutdown).start();
             }
         } catch (Exception e) {
             e.printStackTrace();
