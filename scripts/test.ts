@@ -8,6 +8,15 @@
 //
 // --jobs N runs so many files at a time. --record saves how long they took, so that later runs begin with the longest.
 // GANTRY_RECORD_DURATIONS=FILE does the same into that file, which may belong to another checkout.
+//
+// The runner in `scripts/runner` loads the product once for many files. A file that fails or leaves a timer behind ends
+// its process, and one that changes globals gets its own. `node --test` runs a built file too. The longest files start
+// first, by `test/durations.json`, which `--record` updates. One more file runs than there are cores, and a further one
+// whenever those mostly wait. A test that hangs is stopped and named, with its open servers, connections and child
+// processes.
+//
+// `npm test` builds the bundle only if a chosen test needs it, by the rule in `scripts/runner/needs-bundle.ts`.
+// Otherwise it deletes a bundle that is out of date, and the next script that needs one builds it.
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, watch } from 'node:fs';

@@ -132,7 +132,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['SYSTEM_ERROR', 'The request has failed for a reason that has no code of its own. Read the remark.'],
       [
         'SYSTEM_BUSY',
-        'The broker is [overloaded](../design/load.md#when-a-send-is-refused-as-busy), or is a slave. Nothing was stored.',
+        'The broker is [overloaded](../design/network.md#when-a-send-is-refused-as-busy), or is a slave. Nothing was stored.',
       ],
       ['REQUEST_CODE_NOT_SUPPORTED', 'This server does not serve the request.'],
       [

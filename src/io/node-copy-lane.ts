@@ -1,4 +1,4 @@
-// Lets a thread make the long writes of the log, while the loop serves its sockets (docs/design/load.md).
+// Lets a thread make the long writes of the log, while the loop serves its sockets (docs/design/network.md).
 //
 //   loop: job ─► ring ─► Atomics.notify ─► thread: pwrite ─► message ─► loop: done
 //

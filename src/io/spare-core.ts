@@ -1,5 +1,10 @@
 // Decides whether work should leave the event loop: only while the loop is busy, and another core has time to spare.
 // On a saturated machine, a thread would only add the cost of handing over.
+//
+// Handing writes to the copy lane costs CPU time, so the broker does it only while the loop is busy, several writes
+// come together, and a core is idle. The thread needs Linux, `koffi` and two whole cores, and is not used with mapped
+// segments or the transient store pool. `npm run bench -- spare-core` measures the gain, and `gantrySpareCoreEnable`
+// turns the thread on or off.
 
 import { readFileSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';

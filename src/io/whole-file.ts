@@ -1,5 +1,9 @@
 // Reads and writes small files whole. Primary data (topics, groups, consumer offsets) uses `saveDurably`, which
 // replaces a file atomically and keeps the last good version as a backup.
+//
+// A file that Gantry rewrites, such as `broker.conf`, keeps its mode and owner, and so does its `.bak`. If the file
+// belongs to another user, only root can preserve that owner. A broker that cannot preserve the owner logs that. If it
+// cannot preserve the file's group either, the file's new group gets no access. POSIX ACLs are not copied.
 
 import { GantryError } from '../common/index.ts';
 import type { FileHandle, FileSystem, OpenMode } from './file-system.ts';

@@ -1,3 +1,16 @@
+// A gRPC call is checked, and becomes one or more remoting requests:
+//
+// - `QueryRoute`, `QueryAssignment`: It takes the topic's queues from the name server, and names itself as their
+//   address.
+// - `SendMessage`: It chooses a queue, turns the message's fields into RocketMQ's properties, and sends it.
+// - `ReceiveMessage`: It pops from a broker, and gives each message a receipt handle.
+// - `AckMessage`, `ChangeInvisibleDuration`: It reads broker, queue and offset from the receipt handle, and asks that
+//   broker.
+// - `EndTransaction`: It reads the place of the half message from the transaction id, and asks that broker.
+// - `Heartbeat`: It registers the client with the brokers of its topics.
+// - `Telemetry`: This stream stays open. It brings the client its settings, and the brokers' questions, such as the
+//   check of a transaction.
+
 export { GrpcProxy, type ProxyOptions, proxyConfigOf, type RunningProxy } from './proxy.ts';
 export { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 

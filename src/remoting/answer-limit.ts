@@ -1,5 +1,10 @@
 // Refuses an answer that its receiver cannot take. RocketMQ's peers close the connection on a frame above 16 MiB, which
 // tells nobody why, and fails all other requests on it. Whole tables of a large broker can be that long.
+//
+// - A pull or pop stops adding messages once its answer has 8 MiB, and a look-up by key returns the newest messages
+//   that fit 15 MiB.
+// - Any other answer that would exceed the limit is refused. Gantry's own commands read tables in pages.
+// - A broker with more than 5,000 topics registers them in parts.
 
 import { requestRow } from './request-table.ts';
 

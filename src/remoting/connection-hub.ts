@@ -5,7 +5,7 @@
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
 // A turn with very many or long reads also runs the callbacks and writes the output in between.
 //
-// The shares of a connection (docs/design/load.md):
+// The shares of a connection (docs/design/network.md):
 //
 // - In one turn, a connection gets one read of 64 KiB, and at most 256 of its requests are handled. While others send
 //   too, the limit is 64.

@@ -20,6 +20,10 @@
 //
 // A value without a free byte is the same in every matching header. So its decoded text is kept with the layout, and a
 // handler can keep what it has worked out from such values in `notes`.
+//
+// This reuse, like that in send-pattern.ts, is only an optimisation. A header that does not match an earlier header is
+// read by the ordinary scanner, and JSON that the scanner does not understand is read by a general parser. Tests check
+// that all three give the same results.
 
 import type { HeaderView } from './header-view.ts';
 import { TextMask } from './text-mask.ts';

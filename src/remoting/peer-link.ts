@@ -22,6 +22,19 @@
 // - a DLedger heartbeat: It carries its term, as Raft requires of every message.
 // - queries of routes, settings, data versions and controllers: They change nothing, except that a query of the data
 //   version counts as a heartbeat.
+//
+// - Reads move. Open pulls and queries are repeated on the new connection. A pop is not repeated, since it takes
+//   messages away from other consumers.
+// - Order holds. Ordered sends, locks and commits wait until the old connection has delivered the earlier requests of
+//   that kind, or is closed. A send that has timed out may still be stored later.
+// - Registrations hold. The old connection stays until the server has read the heartbeat or registration on the new
+//   connection. A broker keeps its first connection to each controller for as long as that works, since RocketMQ's
+//   controller starts an election when that connection closes.
+//
+// A silent connection without open requests is closed after a minute. Each new connection resolves the host name again.
+// RocketMQ instead closes a connection at each time-out, which makes all clients of a slow server reconnect. All
+// connections also have TCP keep-alive after 15 s, and a server closes a connection on which nothing has arrived for
+// `serverChannelMaxIdleTimeSeconds`. The replication of the log has heartbeats of its own.
 
 import type { Socket } from 'node:net';
 import { durationText, getOrCreate, type Timer } from '../common/index.ts';

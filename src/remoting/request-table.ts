@@ -1,5 +1,20 @@
 // Declares how servers treat each request, in one row for each code. A code without a row doesn't compile. A broker builds
 // the guards of a handler from its row (src/broker/request-guards.ts). The rights are in src/auth/request-needs.ts.
+//
+// To add a request:
+//
+// 1. Add its code to `src/remoting/codes.ts`. The compiler then asks for its row in `src/remoting/request-table.ts`,
+//    and for its rights in `src/auth/request-needs.ts`.
+// 2. Register its handler, in a function that `src/broker/request-processors.ts` calls. The row brings the role guard,
+//    the journal, the relay and the body limit.
+//
+//   GANTRY_SILENCE_GROUP: { ...change('events', OWN_EVENT), role: 'master' },
+//   GANTRY_SILENCE_GROUP: group(UPDATE, 'group'),
+//   registry.register(RequestCode.GANTRY_SILENCE_GROUP, (request) => silence(context, request));
+//
+// A request that acts on a message by its offset must prove which message it means. A request that reads a group's
+// messages has the kind `pull`, `pop` or `look`, and a class that extends `ReadRequest`.
+// `src/broker/consume/pop/peek-message.ts` is the shortest.
 
 import { RequestCode } from './codes.ts';
 

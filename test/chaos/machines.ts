@@ -1,5 +1,10 @@
 // Machines for `--machines`: network namespaces that hang on a bridge, with the kernel's own TCP between them. This
 // process is the clients' machine. It must run in namespaces of its own, from which no link leads out.
+//
+// Each machine has a name server, a controller and a member of each group. The clients and the proxy are on a fourth.
+// The machines know each other by name, through one hosts file, and elections have the time limits that `gantry cluster
+// init` writes. Machines vanish, change their addresses, lose packets and have hanging disks. The first three seeds
+// have all faults of `test/chaos/machine-faults.ts`.
 
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

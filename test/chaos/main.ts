@@ -1,5 +1,28 @@
-// The command `npm run chaos`: real clusters under faults, with real clients. docs/internals/chaos.md says what is
+// The command `npm run chaos`: real clusters under faults, with real clients. docs/internals/testing.md says what is
 // checked.
+//
+// A seed has four faults (`--steps`). It fixes their order and victims, but not their timing. Seeds take their faults
+// from a shuffled list, so the first ten have them all. `--help` names the faults. Each job uses 100 ports, from 22000
+// on. The mode `start` also uses those one and two thousand higher, and so allows ten jobs.
+//
+// - `dledger`: three DLedger members.
+// - `controller`: three brokers with `allAckInSyncStateSet` and `minInSyncReplicas=2`, under three controllers.
+// - `pair`: a `SYNC_MASTER` and its slave.
+// - `start`: three replicas of `gantry start --brokers 2 --replicas 3`.
+//
+// There is one name server and one proxy. Even seeds have a second broker group (`--groups`); faults hit the first. A
+// controller replaces a silent master after 4 s here, in place of 10.
+//
+// Before the load begins, the first group gets state that cannot be rebuilt from its log, such as expired queues and
+// deleted topics. Then Gantry's client and RocketMQ's gRPC client send and consume normal, ordered, timed and
+// transactional messages. A witness sends to every member ten times a second, and so measures when there is a master.
+//
+// In the table, NO MASTER is the longest time in which the group took no messages, and CLIENT GAP the longest in which
+// it took none of one client. On a machine that is too busy no master serves steadily. Gaps cannot be judged then, and
+// the seed fails.
+//
+// A failed seed keeps its folder: each server's `process.log` and store, `client-errors.txt`, and `history.json` with
+// every send and delivery.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-// More connections send at once than a turn reads before it answers (docs/design/wire.md).
+// More connections send at once than a turn reads before it answers (docs/design/network.md).
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -3,6 +3,12 @@
 // the interop suite with Java too.
 //
 // Today's broker runs with its clock put back, so the older one reaches the time of the long retries without a long wait.
+//
+// This suite and the interop suite kill a broker amid pops, acknowledgements and long failures, right after `gantry
+// jobs` has changed some. The older broker must skip no job, repeat none that was acknowledged in time below the saved
+// offset, and run none that was dropped. Java does not know the state of keys, and may repeat the pops and timers of
+// the last 5 seconds. It must start before the jobs' old time: if it reads a change of the last seconds only after that
+// time, the job runs after all.
 
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';

@@ -1,5 +1,9 @@
 // Today's commands must act on a broker of the last release, and refuse one of the release before it. That holds for a
 // super user, to whom the broker tells its version, and for a user with rights only on a group and its topic.
+//
+// The check `rollback …` runs an action on jobs against the brokers of the last two releases. The newer broker must
+// carry it out, and the older one must be refused with no change. So must a replay of dead letters by the older
+// release's command.
 
 import assert from 'node:assert/strict';
 import { HOUR_MS } from '../../src/common/index.ts';

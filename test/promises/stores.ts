@@ -1,6 +1,36 @@
 // Upgrades a deployment. A release fills its stores with every kind of state and stops. Today's package starts on the
 // same files, and must show the same state, deliver what was waiting, log no error and pass `store verify`. A rollback
 // is the same with the two packages swapped.
+//
+// The release's servers store every kind of state that their format has, and shut down. Today's servers start on the
+// same files, with their clock moved ahead. They must show the same state, deliver what was waiting, log no error, and
+// pass `store verify`.
+//
+// The layouts are files, RocksDB, a group under a controller, a DLedger group, and a master and a slave with a bucket.
+// `test/promises/state.ts` stores topics, groups, offsets, users, quotas, timed messages, transactions and pops. Four
+// further kinds of state are first looked up in the files, and then judged by what the broker does with them:
+//
+// - order by key: 6. What the broker must do: It delivers the messages of a blocked key in order, lets another key
+//   overtake them, and repeats no finished message.
+// - delayed retries: 7. What the broker must do: It delivers the retry under the id of its message, as the second
+//   attempt.
+// - dropped jobs: 9. What the broker must do: It does not deliver them, and their trace says who has dropped them.
+// - the timer's earlier progress: 11. What the broker must do: It does not repeat a timed message that was delivered
+//   before the clock was set back. This part uses a single broker whose store is in files.
+//
+// The stores are written anew in each run, because their timers must be fresh. If an old commit no longer builds,
+// replace it by a packed store that is opened with a shifted clock.
+//
+// For a rollback, today's servers store the same state as a release does. Then:
+//
+// 1. With replicas, one broker, the name server and the controller start as the release, and the other brokers as
+//    today's. They must agree.
+// 2. All start as the release. They must show the same state, deliver what was waiting, log no error, and pass the
+//    release's `store verify`.
+// 3. All start as today's again, and must show the same settled state.
+//
+// That state lacks running leases and replayed dead letters. `npm run test:interop -- roll-back` covers those with the
+// latest release and with Java, but only for a single broker whose store is in files.
 
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';

@@ -3,6 +3,25 @@
 //
 // Java and Go clients send enums as names. C++ clients send them as numbers, write numbers as text, and leave out empty
 // sets. NewLife.RocketMQ, a .NET client, capitalises the names of fields, so case is ignored, as in RocketMQ 4.9.
+//
+// The broker trusts only the filter expression, and computes the tags and their hashes from it. These fields differ
+// between clients:
+//
+// - all names: NewLife.RocketMQ, a .NET client, capitalises them. What the broker does: It ignores case, and refuses a
+//   heartbeat that has two spellings of one name with different values.
+// - all numbers: NewLife.RocketMQ leaves out a number that is 0, also the `queueId` of a lock. What the broker does: It
+//   reads a missing number as 0, as Java does.
+// - `codeSet`, `tagsSet`: C++, and so the classic Python packages, send each tag's value as a number, which is mostly
+//   0. Go hashes the bytes of UTF-8, which is wrong outside ASCII. What the broker does: It ignores both.
+// - `subString` of a pull consumer: Java's `DefaultMQPullConsumer`, C++ and NewLife.RocketMQ send `*` for a registered
+//   topic, and the real filter in each pull. What the broker does: Lag, reports of losses and traces use the filter of
+//   the pulls. If another member has a different filter, such a member counts as wanting every message.
+// - `subVersion`: Go sends nanoseconds, and 0 in the pulls of a push consumer. The others send milliseconds. What the
+//   broker does: It ignores the version, and drops a filter when the member that has it leaves.
+// - `consumeFromWhere`: Pull consumers always send "last offset", wherever they really begin. What the broker does: It
+//   uses the field only if the client is a push consumer.
+// - `messageModel` of Go before 2.1.0: always `CLUSTERING`. What the broker does: It can't tell that such a group
+//   broadcasts, so members with different filters wait for each other.
 
 import { isDeepStrictEqual } from 'node:util';
 import {

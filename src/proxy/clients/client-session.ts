@@ -1,5 +1,13 @@
 // Holds the state of one client, kept by client id. A connection can carry several clients, and a client can have
 // several connections. It may also keep working for minutes without a telemetry stream.
+//
+// A gRPC push consumer uses `ChangeInvisibleDuration` to report a failed message. Go's consumer also uses it to ask for
+// more time. A consumer repeats the call after an error or a timeout. So the session remembers its last 1,024 failures,
+// and answers a repeated call as it answered the first, without creating a second retry.
+//
+// The proxy refuses a receipt handle that has expired. But the C# client keeps its first handle after it has asked for
+// more time. So the session also remembers the new handles of the last 1,024 such messages, and uses them once the
+// first has expired.
 
 import type { Clock } from '../../common/index.ts';
 import type { BrokerLink, Brokers, ConsumerMembership, MemberSubscription, Membership } from '../brokers/brokers.ts';

@@ -4,6 +4,14 @@
 //
 // A failed look-up never shortens the list: each entry keeps its last good answer. Unlike Gantry, RocketMQ forgets all
 // name servers when their DNS name fails once, and treats any text from an address server as a list of addresses.
+//
+// If a server or client cannot get the list of name servers from DNS or from an address server, it keeps using the last
+// good list. It logs the cause once, and `gantry doctor` reports `name-servers-not-found` for that server until a
+// look-up succeeds. A look-up fails if it takes more than 3 s, or if the answer
+//
+// - has another status than 200, including a redirection,
+// - is empty, or anything but `host:port;host:port`,
+// - has more than 64 KiB or 64 addresses.
 
 import {
   BackOffs,

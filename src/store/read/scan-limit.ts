@@ -1,5 +1,9 @@
 // A filter may need the disk for each of hundreds of candidates, and a client that has timed out asks for the same
 // offset again. So a scan ends by the time that it has taken, and answers with the offset that it has reached.
+//
+// A scan always advances by at least one message. For a pop, the one second covers all its queues together. A
+// `NOTIFICATION` request with a filter also has one second for all its queues, after which the broker answers that
+// there may be messages.
 
 import type { LogParts } from '../derived/dispatch/index.ts';
 

@@ -1,4 +1,4 @@
-// Says of every file in a store what it is (docs/design/primary-state.md). A restore and an offline copy take the
+// Says of every file in a store what it is (docs/design/replication.md). A restore and an offline copy take the
 // primary files from here. test/repository/store-files.test.ts fails on a file that is missing.
 
 /**

@@ -26,6 +26,25 @@
 // - with kvStore, an action comes just before a failover (kv-store.ts).
 // - consumers fail and retry while one disk stalls, all disks stall, or all count as full (disk-troubles.ts).
 // - the slave of a pair acts as master for seconds or days, and its master returns (acting-master.ts).
+//
+// A seed randomly chooses its servers, durability, settings and features (`test/sim/brokers/set-up.ts`), and then a few
+// episodes (`test/sim/brokers/history.ts`). An episode may be a storm of overlapping faults, an outage, a lost disk, a
+// restore, or days that pass. Each episode begins with a group that `doctor` calls healthy.
+//
+// Simulated clients and a simulated operator keep working during the faults. After each episode, the broker group must
+// become healthy by itself. If it does not, the operator may take a step that `doctor` advises, or that the refusal of
+// such a step advises. The report counts such runs separately. Any other finding that lasts for 75 s fails the seed.
+//
+// Two variants each add an episode of their own:
+//
+// - kvStore, in one seed of six. The brokers start with `popConsumerKVServiceInit`, and in half of these seeds the
+//   operator turns `popConsumerKVServiceEnable` on and off while they run. In the episode, the change feed is blocked,
+//   jobs are popped and acted on, and the master crashes.
+// - An acting master, in about a quarter of the pairs. The cluster has a second master, which takes the messages that
+//   the slave hands over. In the episode, the master stays away for seconds or days. Each timed or delayed message,
+//   transaction and retry must arrive from one of the two groups, and the returning master must not repeat the timed
+//   and delayed messages that its slave has delivered. The model allows only what the reference describes: a repeated
+//   job, and repeats after a retry that no other master takes.
 
 import assert from 'node:assert/strict';
 import { type Random, SeededRandom } from '../../../src/common/index.ts';

@@ -1,5 +1,16 @@
 // Producers that retry, and know all name servers. While a connected majority exists, the sends of each must succeed
 // again within a stated time, with no help from the operator.
+//
+// Producers with default settings, which retry and know all name servers, live through the whole history. Each must get
+// `SEND_OK` within the limits of recovery, even while the fault still lasts. That time is measured from the beginning
+// again only if the operator takes a step that `doctor` has asked for.
+//
+// After the last fault of any episode, a send must succeed within 40 s. That includes the 20 s for which a master with
+// a fixed role waits for its slave. If a disk or a slave's link stays slow, the group has 25 s to work around it, and
+// after that no send may take 250 ms.
+//
+// With the timeouts of `gantry cluster init`, a round trip of 30 ms with 1 % loss, or a pause of 2 s, must cause no
+// election.
 
 import assert from 'node:assert/strict';
 import { Producer } from '../../../src/client/index.ts';

@@ -13,6 +13,11 @@
 // - sockets that fill: in half of the seeds, a socket takes only 2 to 16 KiB that its peer has not read. The rest stays
 //   in the writer's own buffer, so a buffer that is reused too early corrupts the stream.
 // - resets: all connections of a machine break, and what is on its way is lost.
+//
+// The simulated network drops packets without telling either side, as a real network does. Simulated TCP has Linux's
+// timing: it retransmits after 0.2 s, then after twice as long each time, and gives up after a quarter of an hour. It
+// has keep-alive where the product turns that on. Links can be partitioned, slow or lossy, connections can fall silent
+// or be reset, and a machine can return with another address.
 
 import { EventEmitter } from 'node:events';
 import type { Server, ServerOpts, Socket } from 'node:net';

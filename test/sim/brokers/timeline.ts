@@ -1,5 +1,9 @@
 // Puts the events of all simulated processes in one order. Time jumps from each event to the next, and nothing waits
 // for the real event loop, so a seed replays exactly.
+//
+// A server takes part by getting its disk, clock, randomness and network from `deps`. Work in Node's thread pool, such
+// as asynchronous zlib, never completes during a simulated run. So the simulation keeps bodies and tables small enough
+// that the broker does not use the thread pool for them.
 
 import type { Clock, Timer } from '../../../src/common/index.ts';
 import { compressWithoutThreads } from './inline-zlib.ts';

@@ -8,6 +8,13 @@
 //
 // The send doesn't wait for the topic to spread, and succeeds even if spreading fails. In RocketMQ, by contrast, such a
 // topic stays on one broker until an administrator creates it on others.
+//
+// Retry, dead-letter and system topics are not spread, and neither are topics that were created from a template other
+// than the default.
+//
+// If another master already has the topic, its settings there are not overwritten. A Java broker has no request that
+// creates a topic only if it is absent. So if the topic is created on a Java broker at the same moment, it can be
+// overwritten there.
 
 import { errorText, getOrCreate, RateLimitedWarning } from '../../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../../protocol/index.ts';

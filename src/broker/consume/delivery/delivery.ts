@@ -10,6 +10,12 @@
 //
 // A step that returns false has answered the request, or resumes it later. No step allocates objects for a read that it
 // allows.
+//
+// To add a rule of delivery:
+//
+// 1. Put it into its step: who may read into `read-permissions.ts`, where a read begins into `read-offsets.ts`, room
+//    into `read-request.ts`, and rights, quotas and counts into `delivery.ts`.
+// 2. Add an entry to `RULES` in `rules.test.ts`. It runs against every reading request of the table.
 
 import type { Clock } from '../../../common/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';

@@ -5,6 +5,16 @@
 //   LiteSubscriptions   which client subscribes to what     QueueTracker     delivered, unacknowledged messages
 //   LiteEvents          which client must read what         LiteLifecycle   deletes expired lite topics
 //   LiteHold            pops that wait for messages         LiteLags        unread messages
+//
+// - Which messages are delivered and not yet acknowledged is kept in memory, as in RocketMQ. After a restart those
+//   messages are delivered again.
+// - After a restart an acknowledgement of a message that was delivered before the restart counts only if it is for the
+//   first unacknowledged message. In RocketMQ, such an acknowledgement advances the offset past messages that nobody
+//   has seen.
+// - A send that could reach nobody, because `enableLmq` or `enableMultiDispatch` is off, is refused with that reason.
+//   RocketMQ stores it and answers success.
+// - Just before an expired lite topic is deleted, it is checked again for new messages, so that none is lost with it.
+// - The limits on subscriptions apply to every way of subscribing. RocketMQ checks some ways only in part.
 
 import { type BaseDependencies, type Clock, everyLive, type Random, type Timer } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';

@@ -3,6 +3,21 @@
 //
 // All job tables share one budget of memory. If they exceed it, the largest group's jobs are forgotten. Only that
 // group's jobs then count as unknown, and only they are counted again later.
+//
+// - A message with several check points counts once. A message that a crash or a reset will repeat is counted in
+//   addition to its delayed retry, since both will be delivered.
+// - During an outage of a dependency, every job fails and waits, so the tables must be small. A table holds only
+//   numbers, and one copy of each distinct error text, in the order of offsets (`sorted-rows.ts`). To list or select
+//   jobs, the broker reads their ids and keys from the log. The row of a delayed retry also holds hashes of these
+//   values, so that a search can skip most of those reads.
+// - All tables and the rebuild share one budget of bytes. Beyond it, the broker forgets the jobs of the largest group,
+//   which is safe because a table never decides a redelivery. Every minute, the broker tries to rebuild that group's
+//   tables.
+// - The counts of failures behind the finding `messages-failing` are not saved. So for each group with failed jobs, a
+//   new master looks up in the tables what has become of the group's last 20 messages. It reports the group if most of
+//   those messages have failed (`inherited-failures.ts`).
+// - While a slave acts as master, it sends its check points to another broker. The returning master does not count
+//   those jobs among its pending messages.
 
 import {
   bytesText,

@@ -11,6 +11,13 @@
 //
 // A receipt handle does not say which way was used. So an acknowledgement is always stored, unless the table shows that
 // its job exists only in memory.
+//
+// A change of the invisible time gives a job a new receipt handle. But a consumer can miss the answer, and RocketMQ's
+// C# client keeps its first handle. So an acknowledgement or a change also counts if it has the handle of the job's
+// pop, or the handle that was sent with the last change (`JobTracker.latestHandle`). Such a handle never reaches
+// another delivery of the message. The link is kept only in memory, and for delayed retries only for the last 4,096.
+// Without it, as after a restart or a failover, the old handle ends nothing, and the job runs again. An ordered job
+// keeps the pop time in its handle, and needs no link.
 
 import { type BaseDependencies, errorText, isSlaveRole, RateLimitedWarning } from '../../../common/index.ts';
 import {

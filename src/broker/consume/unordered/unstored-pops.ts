@@ -4,6 +4,11 @@
 // returns: the group goes on at its first unacknowledged message.
 //
 // This is unlike RocketMQ, which hands the messages out and loses their check points.
+//
+// While no other master accepts check points, the slave keeps up to 10,000 unfinished popped messages of each queue in
+// memory (`unstored-pops.ts`). It then refuses acknowledgements of messages that were popped from the old master.
+// Without `enableRemoteEscape`, the slave may not send to other masters at all, so it also refuses every pop that needs
+// a check point.
 
 import type { Clock, Timer } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';

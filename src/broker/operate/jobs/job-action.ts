@@ -9,6 +9,20 @@
 //
 // An ordered head is the first unfinished message of a sharding key or queue. To retry it now, only its due time is
 // changed, so it keeps its place in the order.
+//
+// - A cancellation deletes every record that has its id and waits in its timer slot. So a delayed retry waits under an
+//   id of its own, and its cancellation deletes nothing else. The retry of a pulling consumer (a send-back) keeps the
+//   id of its message. It needs no id of its own, because no action cancels such a retry. A trace could not find it
+//   under another id either, because no job table tracks it.
+// - In an ordered group, dropping a failed message releases the messages that wait behind it. A reset that drops
+//   retries must not release messages that it is about to skip. So the reset first moves the offsets, which makes an
+//   ordered group forget its failed messages. It then drops only the retries of unordered jobs that were popped before
+//   the reset.
+// - A retry that waits at a delay level cannot be changed by `gantry jobs`. `gantry cancel` can cancel a message at a
+//   delay level, but it does so in a table that a Java broker ignores. So a delayed retry goes to a delay level only if
+//   the timer refuses it.
+// - A command takes only the records that the log had when it began, so a job that fails again is not retried twice by
+//   the same command.
 
 import { countOf, errorText, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';

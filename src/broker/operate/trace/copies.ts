@@ -2,6 +2,12 @@
 // delay level, the timer or a transaction, or into a retry or dead-letter topic. Each copy keeps the keys and the id, and
 // is in the index under its own topic. Only the retry of a pop has another id while it is in the timer
 // (src/message/timer-id.ts), so such a record is looked up by that id.
+//
+// The broker derives the state of each record from four sources: the progress of the delay, timer or transaction
+// service, the group's offsets, the group's unfinished popped messages, and the group's history of filters and resets.
+// For example, a transaction that has ended and has no record in its real topic was rolled back. If a message has
+// several retries or dead letters in a group, the newest record decides its state, unless an earlier record will be
+// delivered again.
 
 import { errorText, isSlaveRole, type RecordedEvent, TimeSlice, within } from '../../../common/index.ts';
 import {

@@ -16,6 +16,9 @@
 // RocketMQ's ScheduleMessageService differs. It polls each level ten times a second, repeats deliveries whose flush
 // timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
 // Here undeliverable messages are set aside, logged and counted.
+//
+// If you remove a level from `messageDelayLevel`, the messages of that level keep waiting, since the broker can't know
+// whether they are still wanted.
 
 import { BackOffs, errorText, RateLimitedWarning, type Timer, TimeSlice, viewOf } from '../../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, toMessage, Verify } from '../../../message/index.ts';

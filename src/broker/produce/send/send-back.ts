@@ -1,5 +1,8 @@
 // A consumer returns a message that failed. A delayed copy goes to the group's retry topic, or after too
 // many tries to its dead-letter topic. RocketMQ calls this AbstractSendMessageProcessor#consumerSendMsgBack.
+//
+// The Go client takes any answer to a send-back for success, even a refusal, and would then drop the message. So the
+// broker sends no refusal to a Go client. The request times out instead, and the client keeps the message.
 
 import { normalTopicOf, PropertyName, type StoredMessage, setLastError } from '../../../message/index.ts';
 import { dlqTopic, retryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';

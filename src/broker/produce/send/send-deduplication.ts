@@ -12,6 +12,12 @@
 // A response never names a message that will not be delivered. So a message is forgotten once it is purged, recalled or
 // cancelled (cancelled-sends.ts). A half message may still be rolled back, so a transaction is de-duplicated when it is
 // committed, and not when it is sent. The next round of checks then ends the other half messages with that key.
+//
+// The content is compared as well as the id, because Java's producer keeps the id of a `Message` object that the
+// application fills again. The comparison ignores the `flag`. It also ignores the properties of tracing, which differ
+// for each attempt: `traceparent`, `tracestate`, `b3`, `sw8` and `TRACE_CONTEXT`, and all names that begin with
+// `X-B3-`, `uber-trace-id`, `X-Amzn-Trace-Id` or `sw8-`, in any case. Baggage is the same for each attempt, so it
+// counts as content. A slave keeps the table of recent sends too.
 
 import { type Clock, viewOf } from '../../../common/index.ts';
 import {

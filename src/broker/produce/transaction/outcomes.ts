@@ -5,6 +5,9 @@
 //   a check's rollback       a client's commit         the message is delivered, as in RocketMQ
 //   any other rollback       a commit                  the commit is refused
 //   a commit                 a rollback                the commit stands
+//
+// To apply these rules, the broker remembers the last 20,000 transactions that were checked or rolled back since its
+// start. An operator's rollback is saved in a table, because the log doesn't say who ended a transaction.
 
 import { type Clock, countOf, type Findings, type Logger } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';

@@ -21,6 +21,10 @@
 //
 // The saved positions move even if a round does not reach the end of the queue. They are committed when everything
 // before them is on disk. RocketMQ calls this TransactionalMessageServiceImpl#check.
+//
+// Commits and rollbacks are recorded in batches, so after a kill the transactions that ended in the last 3 s are
+// checked again. A repeated commit stores no second copy. After a restart, the broker relies on the index to recognise
+// such a repetition.
 
 import {
   assert,

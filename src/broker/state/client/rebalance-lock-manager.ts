@@ -1,5 +1,10 @@
 // Keeps the locks on queues, for groups that consume in order: only the client that holds a queue's lock may consume
 // it. Clients renew a lock every 20 s, and it expires after a minute. The name is RocketMQ's.
+//
+// The broker saves the locks in `config/gantryQueueLocks.json`. It saves a new owner at once, and renewals every 10 s.
+// After a restart or a failover, the owner gets its lock back at once, and other clients wait until the lock has
+// expired. The answer to a lock request doesn't wait for the save, so a crash can lose a lock that was granted just
+// before.
 
 import { type Clock, innerMap, type Logger } from '../../../common/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';

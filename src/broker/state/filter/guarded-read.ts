@@ -7,6 +7,22 @@
 //   the answer         10    ─ ends before 12, which waits for another member
 //
 // Once the protection has ended, the answer has 10 and 13, and 12 is counted as skipped.
+//
+// These rules decide whose filters count:
+//
+// - The rule is the same for tags and SQL92. Two tags with the same hash count as one.
+// - A filter stops counting when its member leaves, or 5 s after its connection breaks. So two members that always
+//   differ begin a new grace period whenever one restarts, unless the period is 0.
+// - Pulling clients divide a topic's queues among all members, so the queues of a member that does not read the topic
+//   stay unread until it leaves.
+// - The broker saves a group's members and their differing filters. So the first member that returns after a restart or
+//   a failover does not skip the messages of the absent members. The saved filters apply for 45 s, and absent members
+//   keep their queues for 35 s. After a crash, the wait for absent members ends 3 s after the most recent member has
+//   returned, unless the filters differ.
+// - A slave learns of filters up to a second late, so a master does not direct a group with differing filters to read
+//   from a slave. Members that already read there, or behind a Java proxy, can skip messages.
+// - The proxy also takes a gRPC member's filter from its receive requests, because clients report a changed filter in
+//   their settings only minutes later.
 
 import {
   after,

@@ -8,6 +8,23 @@
 // Unlike RocketMQ, if a group has no offset in a queue, the request QUERY_CONSUMER_OFFSET tells the consumer where to
 // begin. It does so for every consumer if the queue is empty, and in any queue for a push consumer that wants only new
 // messages. RocketMQ answers "not found".
+//
+// These are the special cases:
+//
+// - A broker that does not know when the group began asks the topic's other brokers, and treats the group as new if
+//   they don't answer within 1.5 s.
+// - RocketMQ's exception for young queues applies too (`gantryYoungQueueFromZero`), except to Gantry's client with
+//   `CONSUME_FROM_TIMESTAMP`.
+// - A pulling client that finds no offset would by itself begin at the end of the queue. So when the client asks for
+//   its offset, the broker answers with the offset at which the group should begin. The broker can do so only if it
+//   knows the client's start position. It knows that for a push consumer and for Gantry's own clients, and in a queue
+//   that never had a message the start position makes no difference. Other pull consumers, requests with
+//   `setZeroIfNotFound=false`, static topics and broadcasting groups follow RocketMQ's rules.
+// - Java's broadcasting push consumer 5.x begins at the offset that the request `GET_MAX_OFFSET` returns. Until such a
+//   consumer has pulled, the broker answers 0 if the queue still has its first message and that message is under a
+//   minute old. The consumer can thus get messages from before its start. It can also miss the first messages, because
+//   the broker recognizes it only after its heartbeat, so create the topic before such consumers start.
+//   `gantryYoungQueueFromZero=false` turns this rule off.
 
 import { type BaseDependencies, errorText, getOrCreate, RateLimitedWarning } from '../../../common/index.ts';
 import {

@@ -1,4 +1,12 @@
 // The rules of one offset limit, as pure functions. offset-limits.ts explains why limits exist.
+//
+// A member of a clustering group goes back to the group's committed offset. If the group has no committed offset, the
+// member repeats at most a minute of messages. A broadcasting member goes back to the limit. An operator's reset, or a
+// commit by `AdminClient`, overrides a limit.
+//
+// Java's lite pull consumer and the C++ client go on committing their old offset after they were rewound. So the broker
+// accepts a commit only for an offset that was pulled after the loss. During the five minutes after the group's first
+// client has returned, the broker rewinds even a member that seeks or reconnects.
 
 import type { JsonObject } from '../../../common/index.ts';
 import { readInteger, readList, toInteger } from '../../base/json-fields.ts';

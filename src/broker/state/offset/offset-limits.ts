@@ -17,6 +17,27 @@
 // When a queue has lost its last messages, the broker rewinds the members that had fetched them. Gantry's client then
 // continues at its first unhandled message, if that comes earlier. RocketMQ's stock clients drop what they had fetched
 // but not yet handled. The broker cannot prevent that, because it does not know how far a member has consumed.
+//
+// This is how each cause is noticed:
+//
+// - a power failure: The store was not shut down gracefully, and the machine has booted since. The broker then assumes
+//   that the end of its log is lost. Under `SYNC_FLUSH` it assumes that only if it is a master with a fixed role. On
+//   macOS and Windows, Gantry can't tell whether the machine has booted, so it treats every crash as a power failure.
+// - a failover: The new master assumes a loss whenever it may have lagged: it was a slave with a fixed role,
+//   `allAckInSyncStateSet` is off, or the election may have been unclean. A DLedger leader also does so if one of its
+//   voters has noted a loss or runs RocketMQ.
+// - a master with a fixed role has lost part of its log: At its start, it finds a slave with a longer log.
+// - a restore, or a copy of a store: `gantry restore` notes it. A start recognizes a copy because its files are not
+//   those that the last run wrote.
+// - a disk is rolled back to a snapshot: Unless the operator creates `gantry/lost-end`, the broker learns of the loss
+//   only when a consumer pulls beyond the end of a queue, and protects only that group.
+// - a truncation: A start truncates the log, or finds consumer offsets beyond the ends of their queues.
+// - a topic is deleted: Its queues begin at 0 again if it is recreated.
+//
+// The broker records the cause in the file `gantry/lost-end`. A broker that becomes master with that file gives each
+// group a limit for each queue. The limit is the queue's end after the loss, and a consumer that is beyond the limit
+// must go back. The broker also remembers the loss for groups that it does not know yet. Before it accepts its first
+// message, it writes the loss to the journal, so that a later master can derive the same limits.
 
 import {
   type BaseDependencies,

@@ -7,6 +7,15 @@
 //
 // RocketMQ has this in TopicQueueMappingInfo, TopicQueueMappingDetail, LogicQueueMappingItem and
 // TopicQueueMappingUtils.
+//
+// A static topic has a fixed number of logic queues. A logic queue keeps its number and its offsets when it moves from
+// broker to broker. A mapping says which physical queue on which broker holds each range of its offsets.
+//
+// - A broker that no longer has the queue answers 501, and clients ask for the route again.
+// - A new mapping that does not fit the present one is refused, and nothing is changed. RocketMQ changes the topic
+//   before it refuses the mapping.
+// - A pull can commit an offset, which is an offset of the logic queue. RocketMQ stores it as an offset of the physical
+//   queue, so the group's position jumps. Gantry converts it.
 
 import type { JsonObject, PrettyBean } from '../../../common/index.ts';
 import {

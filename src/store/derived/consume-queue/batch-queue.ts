@@ -8,6 +8,9 @@
 //
 // `base` is the queue offset of the record's first message. Bases, store times and physical offsets only grow from unit
 // to unit, so a binary search finds the unit of a queue offset: the last one whose base is not higher.
+//
+// A record with several messages takes one entry in the queue. A single message that is sent to such a topic is
+// delivered too. RocketMQ stores that message and never delivers it.
 
 import { firstReached, innerList, type Logger, peekI64, viewOf, writeI64 } from '../../../common/index.ts';
 import type { ReadWindow, Steps } from '../../log/segment/index.ts';

@@ -2,6 +2,12 @@
 //
 // All queues of a topic are of the same kind. The topic's config says which (attribute queue.type). For a topic without
 // a config, its files decide, or its first record. Light queues (%LMQ%) are plain.
+//
+// Queues can be stored in files, in RocksDB, or in both, which is called double writes. All three variants implement
+// `QueueStore`, and share the code for a queue's newest entries and for recovery. With double writes, one copy serves
+// reads. The broker copies the older entries to the second copy in the background, and then writes new entries to both.
+// RocketMQ copies no old entries, so its second copy is complete only when those entries have expired. If the last run
+// of the broker did not write to a copy, that copy is never trusted. It is rebuilt before it is used on its own.
 
 import { GantryError, sameBytes } from '../../../common/index.ts';
 import { isLightQueue, LIGHT_QUEUE_PREFIX } from '../../../protocol/index.ts';

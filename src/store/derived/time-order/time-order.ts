@@ -10,6 +10,11 @@
 //
 // The number of stretches is limited. Beyond the limit, a step back in time begins no new stretch. It is recorded as
 // the `slack` of the present stretch instead, and a search allows for that much disorder there.
+//
+// A Java broker does not note these steps. In a part of the log that Java wrote, the background pass of self-repair
+// finds them. Until then, that part is searched as in RocketMQ, and the broker logs one warning. If that part has at
+// most 32 MiB, or the background pass is off, the first search starts a scan for the steps, and waits up to 1.5 s for
+// it. The scan stays within the budget for reads from disk.
 
 /**
  * A step back of up to a second begins a new stretch only while there are few stretches. There can be very many such

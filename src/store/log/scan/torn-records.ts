@@ -1,5 +1,23 @@
 // Recognizes records that have lost bytes of their topic or properties in a crash. Unless enabledAppendPropCRC is on,
 // no CRC covers these bytes, so all that shows the loss is zeros in their place.
+//
+// After a kill, the last record may be torn although its length field is right. The record's CRC does not reveal that,
+// because it covers neither the topic nor the properties. Unwritten bytes are zeros, so the record counts as torn if
+// its topic contains a zero byte, if its properties end with a zero byte, or if a whole sector of it is zeros. A client
+// that really sends such properties can lose that message, unless `enabledAppendPropCRC` is set.
+//
+// RocketMQ lacks this check for torn records. So when Gantry writes to a mapped file, it writes a record's magic number
+// last, and a Java broker that takes over sees no record until it is complete. After an interrupted system call or bulk
+// copy, RocketMQ may still deliver an unacknowledged message with truncated properties. How RocketMQ's DLedger treats
+// such a record is not tested.
+//
+// A replica truncates its log at a torn record even if intact records follow. Otherwise its log could differ from its
+// master's for ever. For this rule, an unsynced record counts as torn if its topic contains a zero byte, if its
+// properties end with a zero byte, or if eight zero bytes in its properties end a sector. The replica then copies the
+// truncated part again from its master, and a `SYNC_MASTER` copies it from its slave. After a power failure under
+// ASYNC_FLUSH, every broker on Linux truncates at such a record, because it had not promised that the unsynced messages
+// would survive. In all other cases, the zeros may be the client's own, and acknowledged messages may follow. So the
+// record stays, and the broker logs it.
 
 import { indexOfByte, viewOf } from '../../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../../message/index.ts';

@@ -9,6 +9,8 @@
 //
 // Reads of the index have no rate limit. Any other read from disk counts as at least a page of 4 KiB. Without
 // RWF_NOWAIT every read in a thread counts, even if the page cache has its bytes.
+//
+// The broker has no cache of its own for store files. It relies on the operating system's page cache.
 
 import { type Clock, setBytes, viewOf } from '../../../common/index.ts';
 import { type FileHandle, gatherCached } from '../../../io/index.ts';

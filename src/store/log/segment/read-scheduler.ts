@@ -3,8 +3,13 @@
 //
 //   asked ─► waiting ··· ─► in flight (at most `maxBytes`; one read while a sync is under way) ─► done
 //
-// A read above the limit runs alone. While messages are written, reads are also rate-limited (docs/design/load.md).
+// A read above the limit runs alone. While messages are written, reads are also rate-limited (docs/design/network.md).
 // A read that needs a buffer gets it only when its turn has come, so the same limit bounds that memory.
+//
+// - The system's read-ahead is turned off for these reads, because syncs would wait for it. That needs Linux and
+//   `koffi`.
+// - When a group pops a backlog, the broker keeps the group's queues at about the same place in the log. If the queues
+//   drifted apart, each queue would read the same blocks from the disk again.
 
 import { type Clock, type FailStop, Fifo, type GantryError, guarded, SlabPool } from '../../../common/index.ts';
 import { type DoneBytes, gather, gatherCached, gatheredBytes, type ReadThread } from '../../../io/index.ts';

@@ -1,6 +1,9 @@
 // Checks the records of a log while it is still being copied into a new store, and makes its checksums in the same
 // pass. The result is left in the note of an interrupted check (checked-ranges.ts), so the store's first start checks
 // only the records that this pass has not found intact. What a damaged record means is still decided by that start.
+//
+// `enableBuildConsumeQueueConcurrently` is off, and applies only during a start. Parsing the log in other threads costs
+// extra CPU time, so it can shorten a start only if cores are idle and bodies are large.
 
 import type { DiskDependencies } from '../../../io/index.ts';
 import { StoreCheckpoint } from '../../log/checkpoint/index.ts';

@@ -4,6 +4,11 @@
 //   beginChanges   empties the backends that are needed and not trusted; recovery or the back-fill builds them again
 //   noteProgress   during a long recovery: notes the leading backend as whole, so that the next start keeps it
 //   finish         after recovery: notes the state of both backends, before the log accepts a message
+//
+// If a store has more than `gantryQueuesLookedAt` (1,000) queues, a starting broker trusts the saved end of each queue,
+// and opens only the queue files that it must write to. After a crash of the machine, it examines all queues. Only on
+// Linux can the broker tell such a crash from a killed process (`gantry/boot`), so on other systems it examines all
+// queues after both.
 
 import { errorText, GantryError, promised, silentLogger } from '../../../common/index.ts';
 import type { StateFile } from '../../../io/index.ts';

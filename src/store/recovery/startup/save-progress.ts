@@ -2,6 +2,12 @@
 // saved is an ordinary checkpoint in the middle of the log, and the next start is an ordinary start after a crash:
 //
 //   sync the log ─► cut old units ─► write and sync queues and index ─► save the bounds ─► write the checkpoint (I5)
+//
+// A long recovery saves its progress, so it finishes in the end even if a supervisor keeps killing the process. Each
+// save must sync every changed queue. So the interval between saves is one second, plus a second for every 250 changed
+// queues. Two steps cannot be saved halfway, and must fit between two kills: opening the queues and the newest index
+// file, and replacing corrupt records under `skip`. The resumed recovery does not check the earlier records again. If
+// the body of such a record is corrupted in between, that is noticed when the message is read.
 
 import { GantryError, promised } from '../../../common/index.ts';
 import type { LogDispatcher } from '../../derived/dispatch/index.ts';

@@ -1,5 +1,9 @@
 // The last round of a start (start.ts): truncates the log after its last intact record, and fits the saved positions,
 // the queues and the index to that end.
+//
+// A zeroed end of the log is truncated, even if it had been synced. This applies when no intact record follows the bad
+// record, and the last bytes of the synced part are zeros. Refusing to start would protect no later message. The broker
+// logs the loss, and saves the truncated bytes unless they are all zeros.
 
 import { type ConsumeQueue, isLightQueue } from '../../derived/consume-queue/index.ts';
 import type { ScanResult } from '../../log/scan/index.ts';

@@ -1,5 +1,10 @@
 // Removes units from the end of queues of any kind. That is needed when the log is truncated, and before a start
 // dispatches their records again.
+//
+// Stale entries may lie behind a queue's end. Normally the broker looks for them in one page past the queue's last
+// entry. After a power failure, pages may have reached the disk out of order, so the broker searches across a gap of 64
+// KB. In a truncated queue it searches across 4 MiB, if the store has at most 1,000 queues. The changed queues are
+// synced together. Removed files, batch queues, extended entries and queues with double writes are synced separately.
 
 import type { Logger } from '../../../common/index.ts';
 import type { RecordView } from '../../../message/index.ts';

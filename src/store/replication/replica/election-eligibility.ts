@@ -86,7 +86,7 @@ export class ElectionEligibility {
 
   /**
    * Tells whether this replica has bytes of a log, but not the state that the log no longer tells
-   * (docs/design/primary-state.md). It is not in sync then, however long its log is.
+   * (docs/design/replication.md). It is not in sync then, however long its log is.
    */
   get lacksSnapshot(): boolean {
     return this.awaitsSnapshot && !this.#isLogEmpty;

@@ -1,5 +1,5 @@
 // What a store knows about its queues that its log doesn't say, or no longer says: which topics were deleted, and
-// where a queue ends whose records have expired. A copy gets both beside the log (docs/design/primary-state.md).
+// where a queue ends whose records have expired. A copy gets both beside the log (docs/design/replication.md).
 
 import { canBeFolder, type QueueStores } from '../../derived/consume-queue/index.ts';
 import type { CommitLog } from '../../log/commit-log/index.ts';

@@ -8,6 +8,11 @@
 // to scan. In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units
 // are synced. Unlike a failed sync of the log, a failed sync of the queues is not fatal: the units can be rebuilt from the log.
 // An idle store writes nothing. RocketMQ calls this FlushConsumeQueueService.
+//
+// Checkpoints are made according to how much the log has grown, which bounds the part that a recovery must scan. One
+// begins when the log is 256 MiB ahead of the checkpoint, plus 16 KiB for each changed queue. Soon after a slow one,
+// the next waits for at least 512 MiB. On Linux one thread syncs the queues' files. On ext4 and XFS, from kernel 5.17
+// on, that thread makes a single `syncfs` call, which also waits for other programs' writes.
 
 import {
   assert,

@@ -45,6 +45,14 @@
 // and the operator may give up messages that only a stopped replica has. With DLedger, the operator repeats the
 // deletions and creations of such an episode before the audit. At the end, each slave must have the master's bytes, and
 // give consumers the same messages.
+//
+// A popped job that is not finished must come again within 35 hours after the last episode. A later check would not
+// notice a loss, because the message may have expired by then.
+//
+// The operator also retries, drops and dead-letters single jobs, and replays and drops single dead letters, with and
+// without order, in calm phases and during faults. The model keeps what the operator was told. An action that has
+// failed or timed out may or may not have changed its job, so the model then allows both outcomes for that job, and for
+// no other.
 
 import { ClientInstance, TransactionProducer } from '../../../../src/client/index.ts';
 import type { Random } from '../../../../src/common/index.ts';

@@ -1,6 +1,6 @@
 // Users and their ACLs as primary state. Operators and `mqadmin` may also change them on a slave, and members of an
 // older group were never made equal. A user that differs for such a reason is disputed: both versions stay, and the
-// operator decides (docs/design/primary-state.md).
+// operator decides (docs/design/replication.md).
 //
 // A change on the master is such a decision. Its version is copied with the user, and stays as a tombstone when the user
 // is deleted (config/gantryUserVersions.json). So a member that was down can tell which decisions it has missed.

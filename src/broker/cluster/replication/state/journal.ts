@@ -1,9 +1,41 @@
 // Writes the entries that administrative requests have changed into the log, and replays them before a copy leads
-// (docs/design/primary-state.md). docs/formats/replica-requests.md describes the records.
+// (docs/design/replication.md). docs/formats/replica-requests.md describes the records.
 //
 // A slave saves its position in the journal after the tables. That position goes back with a truncation, and to that of
 // any master that it copies from. The records after it are replayed before a copy leads, be it by an election, a
 // changed `brokerRole` or a restore.
+//
+// An elected master also writes to the journal when it creates a topic automatically, for a send or for the retries of
+// pops. That record precedes the topic's first message, and nothing waits for it. Without the record, the next master
+// could deliver a delayed message into a topic that it does not know. A master with a fixed role does not write such
+// records. When it returns after a failure, it takes no offsets back from a slave that lacks a record of the journal,
+// so additional records would make that case more frequent.
+//
+// - Under `ASYNC_FLUSH` the replicas don't sync the record first, since that would hold up their acknowledgements of
+//   sends. So after a power failure of the group, a member that lacks the record can be elected, which undoes the
+//   change.
+// - Without `innerClientAuthenticationCredentials`, users can't be encrypted, so only the change feed copies them.
+// - A broker without replicas writes no journal, and a Java member ignores its records.
+//
+// A group's consumer offset has already passed every message that the group has popped, including the unfinished jobs.
+// Normally those jobs are recorded by check points in the log, so a replica that has an offset from the journal also
+// has the earlier check points. With `kvStore`, the jobs are rows in RocksDB instead, and are not in the log. A new
+// master that took an offset from the journal could then lack the rows of the jobs before that offset, and would lose
+// those jobs.
+//
+// While `kvStore` is open, an action on unordered jobs therefore does not journal the group's offsets. Instead, the
+// action waits until the slaves have made one pass of the change feed, which brings the rows and the offsets together:
+//
+// 1. The master appends a record without entries to the journal.
+// 2. When a slave has applied a pass that includes a new position in the journal, it saves its tables, and reports that
+//    position in its next request.
+// 3. The action answers when as many slaves have reported the position as are copying the log. After 1.5 s it answers
+//    anyway, and says that a slave has not confirmed. A failover can then repeat the changed jobs, but loses no others.
+//
+// An offset reset must go into the journal even with `kvStore`. So a reset first waits for such a pass, and its record
+// also contains the rows that have changed since that pass. If a slave does not confirm the pass, the master logs a
+// warning and makes the reset anyway. Should that slave become master before its change feed has caught up, the group's
+// jobs whose rows it lacks are not retried.
 
 import { createCipheriv, createDecipheriv, scryptSync } from 'node:crypto';
 import {

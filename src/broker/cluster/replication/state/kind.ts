@@ -1,4 +1,4 @@
-// What a kind of primary state declares about itself (docs/design/primary-state.md). The change feed, the journal and
+// What a kind of primary state declares about itself (docs/design/replication.md). The change feed, the journal and
 // the backup know nothing else about it.
 
 import type { TableSource } from '../../../../bucket/backup/index.ts';

@@ -1,4 +1,4 @@
-// Keeps a broker's primary state in step with its group (docs/design/primary-state.md): it serves the change feed,
+// Keeps a broker's primary state in step with its group (docs/design/replication.md): it serves the change feed,
 // copies from a master, and completes the state before this broker leads.
 
 import type { TableSource } from '../../../../bucket/backup/index.ts';

@@ -1,4 +1,8 @@
-// The one list of a broker's primary state (docs/design/primary-state.md).
+// The one list of a broker's primary state (docs/design/replication.md).
+//
+// Consumer filters, epochs and the settings of an embedded name server are not replicated, and go only into the backup.
+// A restore and an offline copy run without a broker, so they cannot use the list of kinds. They use a second table,
+// which classifies every file of a store as primary, derived, or local to its machine.
 
 import type { TableSource } from '../../../../bucket/backup/index.ts';
 import { type Clock, WorkQueue } from '../../../../common/index.ts';

@@ -1,4 +1,4 @@
-// Copies the primary state from one master (docs/design/primary-state.md). The more the copy lags, the more messages
+// Copies the primary state from one master (docs/design/replication.md). The more the copy lags, the more messages
 // are delivered again after a failover. So a slave asks a Gantry master for the changes five times a second. Any other
 // master can only send whole tables, and is asked every gantrySlaveSyncInterval.
 //

@@ -6,6 +6,11 @@
 // recent records for a send, and leaves the topic deleted if there is none, even if the deletion is older than the log.
 // If records are unreadable or not yet confirmed, it creates the topic, because a needless topic does less harm than
 // hidden messages.
+//
+// A former master may have deleted a topic just before it failed, so that no other replica learned of the deletion.
+// When it returns as a slave, it finds that the new master has an earlier deletion of that topic, or none. It then
+// undoes its own deletion, by rebuilding the topic's queues from its log. It may not become master until it has also
+// copied the ends of the queues, which its log no longer shows for expired messages.
 
 import { type Clock, errorText, type Logger, nextTurn } from '../../../../common/index.ts';
 import { PropertyName, type StoredMessage, SysFlag } from '../../../../message/index.ts';
