@@ -38,6 +38,7 @@ import { measureQueues, measureRestart, type RestartEffort } from './store/resta
 import { FEATURES, measureFeature } from './throughput/features.ts';
 import { measureNats } from './throughput/nats.ts';
 import { measureNeighbour } from './throughput/neighbour.ts';
+import { measureSlowSync } from './throughput/slow-sync.ts';
 import { measureSpareCore } from './throughput/spare-core.ts';
 import { type Effort, type Figures, REFUSED, type Workload, workloads } from './throughput/workloads.ts';
 
@@ -92,6 +93,7 @@ export const TABLE: Readonly<Record<string, number>> = {
   '8x1': 3,
   '1x1': 3,
   '8x64': 2,
+  'slow-sync': 2,
   'job-4k': 0,
   'shared-log': 1.5,
   production: 5,
@@ -105,6 +107,11 @@ export const TABLE: Readonly<Record<string, number>> = {
 export const ROWS: readonly Row[] = [
   dayRow('day'),
   ...workloads.map(workloadRow),
+  {
+    name: 'slow-sync',
+    setup: 'default',
+    run: (deps) => measureSlowSync(deps, (workload, brokers) => measureWorkload(workload, { ...deps, brokers })),
+  },
   clientRow('remoting', 'default'),
   { name: 'neighbour', setup: 'default', run: measureNeighbour },
   dayRow('day-sync'),
