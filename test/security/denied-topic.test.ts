@@ -350,6 +350,7 @@ function valuesFor(name: string, { group, record, topic }: Aim): Array<Record<st
   if (name === 'changeJobs') return [{ group, topic, action: 'dead-letter', apply: true }];
   if (name === 'reset') return [false, true].map((dropRetries) => ({ group, topic, apply: true, dropRetries }));
   if (name === 'topic') return [{ name: topic }];
+  if (name === 'search') return [{ topic }];
   if (name === 'messages') {
     const searches = [{}, { by: 'key', key: `${MARK}-key` }, { by: 'id', id: record.offsetMessageId }];
     return searches.map((search) => ({ topic, ...search }));

@@ -27,10 +27,6 @@
 // - consumers fail and retry while one disk stalls, all disks stall, or all count as full (disk-troubles.ts).
 // - the slave of a pair acts as master for seconds or days, and its master returns (acting-master.ts).
 //
-// A seed randomly chooses its servers, durability, settings and features (`test/sim/brokers/set-up.ts`), and then a few
-// episodes (`test/sim/brokers/history.ts`). An episode may be a storm of overlapping faults, an outage, a lost disk, a
-// restore, or days that pass. Each episode begins with a group that `doctor` calls healthy.
-//
 // Simulated clients and a simulated operator keep working during the faults. After each episode, the broker group must
 // become healthy by itself. If it does not, the operator may take a step that `doctor` advises, or that the refusal of
 // such a step advises. The report counts such runs separately. Any other finding that lasts for 75 s fails the seed.

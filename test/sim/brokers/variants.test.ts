@@ -20,7 +20,7 @@ test('with kvStore, no job is lost through actions, live changes and a failover'
   ]));
 
 test('a slave acts as master, and its messages arrive from the second master', () =>
-  expectCounts(4, 'pair', [
+  expectCounts(9, 'pair', [
     'times that a slave has acted as master',
     'from the second master: delayed',
     'from the second master: timer',
