@@ -18,8 +18,7 @@ async function withPurges(t: TestContext, options?: StartBrokerOptions) {
   t.after(() => client.release());
   const requests = new AdminRequests((...request) => client.invokeBroker(...request));
   const masters = [{ address: mq.address, brokerName: 'a', cluster: '' }];
-  const plan = (beforeMs?: number) =>
-    planPurge({ requests, masters }, topic, beforeMs);
+  const plan = (beforeMs?: number) => planPurge({ requests, masters }, topic, beforeMs);
   return {
     ...rig,
     requests,

@@ -15,7 +15,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   'broker container: bytes of a file': 'server/container/broker-container MAX_FILE_BYTES',
   'bucket: bytes of a file of credentials': 'bucket/target/credential-formats MAX_FILE_BYTES',
   'bucket: length of a prefix': 'bucket/target/s3-address MAX_PREFIX_LENGTH',
-  'client: bytes of a decompressed body': 'client/message/compression MAX_INFLATED_BYTES',
+  'client: bytes of a decompressed body': 'message/compression MAX_INFLATED_BYTES',
   'client: ms of a retry delay': 'client/message/handler-errors MAX_RETRY_DELAY_MS',
   'commands: bytes of a password file': 'server/terminal/password MAX_FILE_BYTES',
   'commands: bytes of a produced line': 'cli/produce-input MAX_LINE_BYTES',

@@ -107,7 +107,10 @@ test('a list of tags gets one warning, and a time in seconds is refused', async 
     await producer.send({ topic: 'T', body: 'x', tags: 'paid,shipped' });
     await assert.rejects(producer.send({ topic: 'T', body: 'x', deliverAt: 1_800_000_000 + round }), /not seconds/);
     await producer.send({ topic: 'T', body: 'x', tags: 'paid', deliverAt: 0 });
-    await assert.rejects(producer.send({ topic: 'T', body: 'x', deliverAt: 1_800_000_000_000.5 }), /deliverAt takes ms/);
+    await assert.rejects(
+      producer.send({ topic: 'T', body: 'x', deliverAt: 1_800_000_000_000.5 }),
+      /deliverAt takes ms/,
+    );
     await consumer.subscribe('T', 'paid, shipped');
     await consumer.subscribe('U', 'paid || shipped');
   }
