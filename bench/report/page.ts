@@ -70,7 +70,8 @@ export function pageTable({ machine, rows }: RunRecord): string {
   for (const [name, what, shown] of LINES) {
     for (const row of rows) {
       const result = row.results.find((one) => one.name === name);
-      if (result !== undefined) lines.push(`| \`${row.name}\` | ${[what, ...cellsOf(result, shown)].join(' | ')} |`);
+      const label = `\`${row.name}\`${row.isOutdated ? ' †' : ''}`;
+      if (result !== undefined) lines.push(`| ${label} | ${[what, ...cellsOf(result, shown)].join(' | ')} |`);
     }
   }
   const failed = rows.filter(({ error }) => error !== undefined).map(({ name }) => `\`${name}\``);
