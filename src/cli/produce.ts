@@ -61,7 +61,8 @@ interface Outcome {
 export async function produce(topic: string, body: string | undefined, options: ProduceOptions): Promise<number> {
   const { deduplicationId, file, fromLine, messages } = options;
   const given = body === '-' ? undefined : body;
-  if (given !== undefined && (file !== undefined || messages)) usage('give only one of BODY, --file and --messages');
+  if (given !== undefined && (file !== undefined || messages))
+    usage('give only one of BODY, --file and --messages, which reads standard input');
   if (deduplicationId !== undefined && (given ?? file) === undefined) usage('--deduplication-id needs BODY or --file');
   if (fromLine !== undefined && !messages) usage('--from-line needs --messages');
   const single = file === undefined ? given : await fileBody(file);

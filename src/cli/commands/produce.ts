@@ -6,7 +6,8 @@ export function addProduce(program: Command, ends: Ends): void {
   clientCommand(program, 'produce', 'Send messages: BODY, a file, or every line of standard input.', {
     notes: `Prints a line for every message: its id, then broker, queue and offset.
 After a failure no further line is sent. The error names the lines that failed, and all that were stored are printed.
---messages checks all lines before it sends one. It keeps keys, tag, properties, sharding key and order, and gives new ids.`,
+--messages checks all lines before it sends one. It keeps keys, tag, properties and sharding key, and gives new ids.
+The messages of a queue or of a sharding key keep their order. An id for de-duplication needs "gantry topics set TOPIC --deduplication true".`,
     failsIf: 'a message was not stored',
     examples: [
       'gantry produce greetings "hello"',
@@ -30,7 +31,7 @@ After a failure no further line is sent. The error names the lines that failed, 
     .addOption(
       new Option(
         '--messages',
-        'send the lines of "gantry topics cat --json" as the messages that they describe',
+        'read lines of "gantry topics cat --json" from standard input, and send the messages that they describe',
       ).conflicts(['tags', 'keys', 'property', 'shardingKey', 'deduplicationId']),
     )
     .option('--from-line <n>', 'with --messages, go on at this line', wholeNumber)

@@ -14,7 +14,7 @@ export const REPLICATION = {
     unit: 'port',
     min: 0,
     max: 65_535,
-    text: 'Port that replicas connect to. 0 means listenPort + 1.',
+    text: 'Port that replicas connect to. If it is not set, or is 0, Gantry takes listenPort + 1.',
   },
   haMasterAddress: {
     type: 'text',

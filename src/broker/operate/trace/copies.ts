@@ -178,7 +178,7 @@ export class Search {
       const more = this.#context.history.all().some(isUnread)
         ? ' Some of them had not been consumed; see "gantry events".'
         : '';
-      this.notes.add(`The message may have expired: this broker has removed old messages.${more}`);
+      this.notes.add(`The message may have expired: this broker has removed or purged old messages.${more}`);
     }
     return [...found.values()].sort((a, b) => a.physicalOffset - b.physicalOffset);
   }
