@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { AdminClient, type ClientOptions, Producer } from '../../src/client/index.ts';
-import { silentLogger } from '../../src/common/index.ts';
+import { overlapping, silentLogger } from '../../src/common/index.ts';
 import { outputOf, Subprocess } from '../../src/common/subprocess.test.support.ts';
 import { ROOT } from '../../test/interop/toolchain.ts';
 
@@ -37,12 +37,8 @@ export async function until(isDone: () => boolean | Promise<boolean>): Promise<v
 }
 
 /** Calls `work` with each number below `count`, and keeps `width` calls running. */
-export async function inFlight(count: number, width: number, work: (index: number) => Promise<unknown>): Promise<void> {
-  let next = 0;
-  const lane = async (): Promise<void> => {
-    while (next < count) await work(next++);
-  };
-  await Promise.all(Array.from({ length: width }, lane));
+export function inFlight(count: number, width: number, work: (index: number) => Promise<unknown>): Promise<void> {
+  return overlapping([...Array(count).keys()], width, work);
 }
 
 export class Site {

@@ -216,6 +216,11 @@ export function answering({ copies }: BrokerGroup): Copy[] {
     .sort((a, b) => rank(a) - rank(b) || (b.logEnd ?? 0) - (a.logEnd ?? 0));
 }
 
+/** Returns the address of the best copy that answers in each group. */
+export function servingAddresses({ groups }: Topology): string[] {
+  return groups.flatMap((group) => answering(group)[0]?.address ?? []);
+}
+
 /** Returns the addresses of the masters that answer, and the groups without one. */
 export function mastersOf(topology: Topology): { masters: string[]; missing: Missing[] } {
   const masters: string[] = [];

@@ -4,7 +4,7 @@ import { scanTopic } from '../../../client/index.ts';
 import { bodyContaining } from '../../../message/index.ts';
 import { messageToJson } from '../../../offline/index.ts';
 import type { Match, TextSearch } from '../api.ts';
-import { answering, named, silentGroups } from './brokers.ts';
+import { named, servingAddresses, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { labelled } from './cluster-messages.ts';
 import { refuse } from './failures.ts';
@@ -27,7 +27,7 @@ export async function searchText(call: SiteCall): Promise<TextSearch> {
     ...(since !== undefined && { since }),
   };
   const requests = brokers.requestsOf(user);
-  const addresses = topology.groups.flatMap((group) => answering(group)[0]?.address ?? []);
+  const addresses = servingAddresses(topology);
   const queues = (await Promise.all(addresses.map((one) => requests.queuesAt(one, topic))).catch(refuse)).flat();
   const missing = named(silentGroups(topology));
   if (queues.length === 0 && missing === undefined) throw new Refusal(404, 'There is no such topic.');

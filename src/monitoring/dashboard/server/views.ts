@@ -6,7 +6,7 @@ import { errorText, GROUP_STATES, oldestMs, sumBy, totalLag } from '../../../com
 import { retryTopic } from '../../../protocol/index.ts';
 import { type BrokerGroups, byKey, clusterLag, mergeGroups } from '../../survey/index.ts';
 import type { GroupDetail, GroupQueue, GroupRow, Listing, Missing, Problem, TopicDetail, TopicRow } from '../api.ts';
-import { answering, named, silentGroups } from './brokers.ts';
+import { answering, named, servingAddresses, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import type { ClusterState } from './cluster-view.ts';
 import { type Input, Refusal } from './input.ts';
@@ -24,7 +24,7 @@ export async function topics(call: SiteCall): Promise<Listing<TopicRow>> {
 
 /** A topic's size stays unknown if a broker that has the topic does not tell its part, as a Java broker does not. */
 async function withBytes({ deployment, signal, topology }: SiteCall, rows: TopicRow[]): Promise<TopicRow[]> {
-  const addresses = topology.groups.flatMap((group) => answering(group)[0]?.address ?? []);
+  const addresses = servingAddresses(topology);
   const sized: TopicRow[] = [];
   for (const row of rows) {
     if (signal.aborted) break;
