@@ -58,6 +58,8 @@ for (const isReal of [false, true]) {
     const half = await send({ name: 'paid' }, 'half', { messageType: TRANSACTION });
     for (let i = 0; i < 2; i++) await call('EndTransaction', { ...half, resolution: COMMIT });
     await admin.start();
+    // A commit is answered once it is written, and is indexed once it is synced, for which the list waits.
+    assert.deepEqual(await texts('paid'), ['half']);
     assert.equal((await admin.queryMessage('paid', 'red', { indexType: 'T' })).length, 1);
     await broker.restart();
     await broker.advance('30m');

@@ -2,7 +2,8 @@
 
 import { type Broker, messagesOf, selectLater } from '../broker/index.ts';
 import { ReceivedMessage } from '../client/index.ts';
-import { checkArgument, is, nextTurn, sumBy, systemClock, type Warn } from '../common/index.ts';
+import { checkArgument, is, nextTurn, pause, sumBy, systemClock, type Warn } from '../common/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
 import { PropertyName, popRetryTopics } from '../message/index.ts';
 import { isRetryTopic, retryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../protocol/index.ts';
 
@@ -24,13 +25,21 @@ export interface Rest {
 }
 
 /** Resolves when all messages stored so far are dispatched to their queues. */
-export async function dispatched({ internals: context }: Broker): Promise<void> {
-  const { store } = context;
+export async function dispatched(broker: Broker): Promise<void> {
+  const { store } = broker.internals;
   const { wrote } = store.watermarks;
   await new Promise<void>((resolve) => store.whenDurable(wrote, false, () => resolve()));
+  while (awaitsSync(broker, wrote)) await pause(systemClock, 1);
   for (let turn = 0; turn < MAX_TURNS && store.watermarks.dispatched < wrote; turn++) {
     await nextTurn(systemClock);
   }
+}
+
+/** Tells whether records below `offset` wait for a real disk's sync, which takes any number of turns. */
+export function awaitsSync({ internals: { fs, store } }: Broker, offset: number): boolean {
+  const isSyncing = fs === nodeFileSystem && store.config.flushDiskType === 'SYNC_FLUSH' && store.failure === undefined;
+  const { committed, flushed } = store.watermarks;
+  return isSyncing && flushed < Math.min(offset, committed);
 }
 
 /** Returns the messages of a queue from an offset on. */

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { Worker } from '../client/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { type FileHandle, nodeFileSystem, withFile } from '../io/index.ts';
+import { NodeSyncLane } from '../io/node-sync-lane.ts';
 import { startBroker } from './index.ts';
 import { TestClock } from './test-clock.ts';
 import { withClients } from './with-clients.test.support.ts';
@@ -40,6 +41,26 @@ test('an advance waits for a due message that a slow disk has yet to read', asyn
   });
   await broker.advance('1m');
   assert.equal((await broker.messages('T')).length, 1);
+});
+
+test('an advance, and a list of messages, wait for the syncs of a slow disk', async (t) => {
+  const dir = mkdtempSync(`${tmpdir()}/gantry-travel-`);
+  const broker = await startBroker({ dir, topics: { T: { readQueueNums: 1, writeQueueNums: 1 } } });
+  t.after(() => broker.stop().finally(() => rmSync(dir, { recursive: true })));
+  await broker.publish('T', { body: 'due', delaySeconds: 600 });
+  const lanes = NodeSyncLane.prototype;
+  const { sync } = lanes;
+  t.mock.method(lanes, 'sync', function (this: NodeSyncLane, ...values: Parameters<NodeSyncLane['sync']>) {
+    setTimeout(() => sync.apply(this, values), 300);
+  });
+  await broker.advance('11m');
+  const { store } = broker.broker.internals;
+  assert.equal(store.maxOffsetInQueue('T', 0), 1);
+  const { wrote } = store.watermarks;
+  const sent = broker.publish('T', 'unsynced');
+  await until(() => store.watermarks.wrote > wrote);
+  assert.deepEqual((await broker.messages('T')).map((one) => one.text()).sort(), ['due', 'unsynced']);
+  await sent;
 });
 
 test('the clock does not leap while a pulling consumer has a message, which may yet fail', async (t) => {

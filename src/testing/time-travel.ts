@@ -4,6 +4,7 @@ import type { Broker } from '../broker/index.ts';
 import { nextTurn, pause, systemClock } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import { idleMsOf } from './next-due.ts';
+import { awaitsSync } from './progress.ts';
 import { RunningHandlers } from './running-handlers.ts';
 import type { MovableClock } from './test-clock.ts';
 
@@ -78,8 +79,10 @@ async function quiet(brokers: readonly Broker[], patience: { leftMs: number }): 
   }
 }
 
-/** A real read takes any number of turns. A simulated one may need the clock to move, so it is not awaited. */
-function awaitsDisk({ internals: { fs, store, timer, transactions } }: Broker): boolean {
+/** A real read or sync takes any number of turns. A simulated one may need the clock to move, so it is not awaited. */
+function awaitsDisk(broker: Broker): boolean {
+  const { fs, store, timer, transactions } = broker.internals;
+  if (awaitsSync(broker, store.watermarks.wrote)) return true;
   return (fs === nodeFileSystem && store.isReading) || timer.readsRows || transactions.rows?.isChecking === true;
 }
 
