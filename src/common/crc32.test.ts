@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { crc32 as nativeCrc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { LongCrc32, loadVectorCrc32 } from './crc32.ts';
-import { copyWithCrc32, crc32, viewOf } from './index.ts';
+import { copyWithCrc32, crc32, crc32In, viewOf } from './index.ts';
 
 test('a sum is zlib’s, and a copy on the way is the bytes and nothing beside them', async () => {
   await fc.assert(
@@ -13,6 +13,7 @@ test('a sum is zlib’s, and a copy on the way is the bytes and nothing beside t
       const end = before + bytes.length;
       const expected = nativeCrc32(bytes) & 0x7fffffff;
       assert.equal(crc32(source, before, end), expected);
+      assert.equal(crc32In(source, viewOf(source), before, end), expected);
       const target = new Uint8Array(at + bytes.length + 5).fill(7);
       assert.equal(copyWithCrc32(viewOf(source), before, end, viewOf(target), at), expected);
       const untouched = new Uint8Array(target.length).fill(7);

@@ -88,34 +88,30 @@ export function crc32On(running: number, bytes: Uint8Array): number {
 
 /** Returns the CRC-32 of `bytes[start, end)`, masked with 0x7fffffff. */
 export function crc32(bytes: Uint8Array, start = 0, end: number = bytes.length): number {
-  if (end - start >= NATIVE_FROM) {
-    return longCrc32.of(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end)) & 0x7fffffff;
-  }
-  const T = TABLES;
+  return longCrc32.of(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end)) & 0x7fffffff;
+}
+
+/** Works like `crc32`, and is faster for a short range. `view` must cover exactly `bytes`. */
+export function crc32In(bytes: Uint8Array, view: DataView, start: number, end: number): number {
+  if (end - start >= NATIVE_FROM) return crc32(bytes, start, end);
   let crc = -1;
   let i = start;
   for (const last = end - 16; i <= last; i += 16) {
-    const a = crc ^ (bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24));
-    crc =
-      T[0xf00 + (a & 0xff)]! ^
-      T[0xe00 + ((a >>> 8) & 0xff)]! ^
-      T[0xd00 + ((a >>> 16) & 0xff)]! ^
-      T[0xc00 + (a >>> 24)]! ^
-      T[0xb00 + bytes[i + 4]!]! ^
-      T[0xa00 + bytes[i + 5]!]! ^
-      T[0x900 + bytes[i + 6]!]! ^
-      T[0x800 + bytes[i + 7]!]! ^
-      T[0x700 + bytes[i + 8]!]! ^
-      T[0x600 + bytes[i + 9]!]! ^
-      T[0x500 + bytes[i + 10]!]! ^
-      T[0x400 + bytes[i + 11]!]! ^
-      T[0x300 + bytes[i + 12]!]! ^
-      T[0x200 + bytes[i + 13]!]! ^
-      T[0x100 + bytes[i + 14]!]! ^
-      T[bytes[i + 15]!]!;
+    const rest = fold(view.getInt32(i + 4, true), 0x800) ^ fold(view.getInt32(i + 8, true), 0x400);
+    crc = rest ^ fold(view.getInt32(i + 12, true), 0) ^ fold(crc ^ view.getInt32(i, true), 0xc00);
   }
-  for (; i < end; i++) crc = T[(crc ^ bytes[i]!) & 0xff]! ^ (crc >>> 8);
+  for (; i + 4 <= end; i += 4) crc = fold(crc ^ view.getInt32(i, true), 0);
+  for (; i < end; i++) crc = TABLES[(crc ^ bytes[i]!) & 0xff]! ^ (crc >>> 8);
   return (crc ^ -1) & 0x7fffffff;
+}
+
+/**
+ * Returns the share of four bytes in a CRC, from the four tables at `table`. Callers fold the word that depends on the
+ * running CRC last, so that the processor can work on the others ahead.
+ */
+function fold(word: number, table: number): number {
+  const low = TABLES[table + 0x300 + (word & 0xff)]! ^ TABLES[table + 0x200 + ((word >>> 8) & 0xff)]!;
+  return low ^ (TABLES[table + 0x100 + ((word >>> 16) & 0xff)]! ^ TABLES[table + (word >>> 24)]!);
 }
 
 /** The longest range for `copyWithCrc32`. Above it, two native calls are faster. */
@@ -123,7 +119,6 @@ export const COPY_WITH_CRC_LIMIT: number = NATIVE_FROM - 1;
 
 /** Copies `source[start, end)` to `target[at...]` and returns its `crc32`, in one pass. */
 export function copyWithCrc32(source: DataView, start: number, end: number, target: DataView, at: number): number {
-  const T = TABLES;
   let crc = -1;
   let i = start;
   let to = at;
@@ -136,29 +131,12 @@ export function copyWithCrc32(source: DataView, start: number, end: number, targ
     target.setInt32(to + 4, b, true);
     target.setInt32(to + 8, c, true);
     target.setInt32(to + 12, d, true);
-    const e = crc ^ a;
-    crc =
-      T[0xf00 + (e & 0xff)]! ^
-      T[0xe00 + ((e >>> 8) & 0xff)]! ^
-      T[0xd00 + ((e >>> 16) & 0xff)]! ^
-      T[0xc00 + (e >>> 24)]! ^
-      T[0xb00 + (b & 0xff)]! ^
-      T[0xa00 + ((b >>> 8) & 0xff)]! ^
-      T[0x900 + ((b >>> 16) & 0xff)]! ^
-      T[0x800 + (b >>> 24)]! ^
-      T[0x700 + (c & 0xff)]! ^
-      T[0x600 + ((c >>> 8) & 0xff)]! ^
-      T[0x500 + ((c >>> 16) & 0xff)]! ^
-      T[0x400 + (c >>> 24)]! ^
-      T[0x300 + (d & 0xff)]! ^
-      T[0x200 + ((d >>> 8) & 0xff)]! ^
-      T[0x100 + ((d >>> 16) & 0xff)]! ^
-      T[d >>> 24]!;
+    crc = fold(b, 0x800) ^ fold(c, 0x400) ^ fold(d, 0) ^ fold(crc ^ a, 0xc00);
   }
   for (; i < end; i++, to++) {
     const byte = source.getUint8(i);
     target.setUint8(to, byte);
-    crc = T[(crc ^ byte) & 0xff]! ^ (crc >>> 8);
+    crc = TABLES[(crc ^ byte) & 0xff]! ^ (crc >>> 8);
   }
   return (crc ^ -1) & 0x7fffffff;
 }

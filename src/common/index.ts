@@ -42,7 +42,7 @@ export {
   shorten,
   sumBy,
 } from './collections.ts';
-export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
+export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32In, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
 export { parseDuration } from './duration.ts';
 export { attempt, ErrorCode, type ErrorDetail, errorText, GantryError, unlessFailing, withDetail } from './errors.ts';

@@ -2,7 +2,7 @@
 // caller reuses. Dispatch, recovery, reads and the offline tools all use this function, so they agree on what a valid
 // record is. RocketMQ calls this CommitLog#checkMessageAndReturnSize.
 
-import { crc32, peekI64 } from '../common/index.ts';
+import { crc32In, peekI64 } from '../common/index.ts';
 import {
   BORN_HOST_AT,
   BORN_TIMESTAMP_AT,
@@ -168,16 +168,16 @@ export function readRecord(
 
   const block = limit - CRC_PROPERTY_BYTES;
   if (verify === Verify.ANY_CRC && block >= propertiesStart && mayBeCrcProperty(bytes, block)) {
-    const crc = crc32(bytes, start, block);
+    const crc = crc32In(bytes, view, start, block);
     if (crcPropertyMatches(bytes, block, crc)) return RecordOutcome.RECORD;
     if (resemblesCrcProperty(bytes, block, crc)) return bad(out, 'its property CRC is wrong');
   }
   if (verify === Verify.BODY_CRC || verify === Verify.ANY_CRC) {
-    if (bodyEnd > bodyStart && crc32(bytes, bodyStart, bodyEnd) !== out.bodyCrc) {
+    if (bodyEnd > bodyStart && crc32In(bytes, view, bodyStart, bodyEnd) !== out.bodyCrc) {
       return bad(out, 'the body CRC is wrong');
     }
   } else if (verify === Verify.PROPERTY_CRC) {
-    if (block < propertiesStart || !crcPropertyMatches(bytes, block, crc32(bytes, start, block))) {
+    if (block < propertiesStart || !crcPropertyMatches(bytes, block, crc32In(bytes, view, start, block))) {
       return bad(out, 'the property CRC is missing or wrong');
     }
   }

@@ -6,7 +6,7 @@
 // Unlike Gantry, RocketMQ answers every pull and pop with the whole record, and a pop notes only its first offset.
 
 import { decompressBody } from '../../client/index.ts';
-import { attempt, crc32, queueOffset, readI64, viewOf, writeI64 } from '../../common/index.ts';
+import { attempt, crc32In, queueOffset, readI64, viewOf, writeI64 } from '../../common/index.ts';
 import {
   BatchMember,
   BODY_CRC_AT,
@@ -280,7 +280,7 @@ function writeRecord(
   if (isUnchanged) copy(body, member.propertiesStart, member.propertiesEnd, target, propertiesAt);
   else properties.write(target, propertiesAt);
   view.setInt32(at, size);
-  view.setInt32(at + BODY_CRC_AT, crc32(body, member.bodyStart, member.bodyEnd));
+  view.setInt32(at + BODY_CRC_AT, crc32In(target, view, bodyAt, bodyAt + bodyBytes));
   view.setInt32(at + FLAG_AT, member.flag);
   writeI64(view, at + QUEUE_OFFSET_AT, offset);
   view.setInt32(at + SYS_FLAG_AT, sysFlag);

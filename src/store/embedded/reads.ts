@@ -3,7 +3,14 @@
 import { bufferOf, type Clock, errorText, GantryError, mark, TimeSlice, type Warn } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
 import { MATCH_ALL } from '../../protocol/filter/index.ts';
-import { GetMessageStatus, GetResult, getStatusName, type MessageStore, queryHash } from '../index.ts';
+import {
+  GetMessageStatus,
+  GetResult,
+  getStatusName,
+  type MessageStore,
+  type MessageStoreConfig,
+  queryHash,
+} from '../index.ts';
 import type { Pages } from './paged-iterator.ts';
 import { PageDecoder, type StoreMessage } from './store-message.ts';
 
@@ -38,6 +45,13 @@ export interface Follower {
 
 const PAGE_MESSAGES = 256;
 const PAGE_BYTES = 1 << 20;
+/** A broker's limits of a pull would end a page after 32 messages, or after 8 old ones. */
+export const PAGE_LIMITS: Partial<MessageStoreConfig> = {
+  maxTransferCountOnMessageInMemory: PAGE_MESSAGES,
+  maxTransferCountOnMessageInDisk: PAGE_MESSAGES,
+  maxTransferBytesOnMessageInMemory: PAGE_BYTES,
+  maxTransferBytesOnMessageInDisk: PAGE_BYTES,
+};
 
 export class QueueRead {
   readonly #source: ReadSource;

@@ -24,7 +24,15 @@ import { type CommitOptions, Commits } from './commits.ts';
 import { KeyHeads, positionOf } from './key-heads.ts';
 import { MAX_QUEUE_ID, type NewMessage } from './new-message.ts';
 import { PagedIterator, type Pages } from './paged-iterator.ts';
-import { decodeOrWarn, KeyRead, type KeyReadOptions, QueueRead, type ReadOptions, type ReadSource } from './reads.ts';
+import {
+  decodeOrWarn,
+  KeyRead,
+  type KeyReadOptions,
+  PAGE_LIMITS,
+  QueueRead,
+  type ReadOptions,
+  type ReadSource,
+} from './reads.ts';
 import { PageDecoder, type StoreMessage } from './store-message.ts';
 
 /** The offsets that a queue has. It is empty if they are equal. */
@@ -56,6 +64,7 @@ const DEFAULTS: Partial<MessageStoreConfig> = {
   deleteWhen: Array.from({ length: 24 }, (_, hour) => hour).join(';'),
   cleanFileForciblyEnable: false,
   enabledAppendPropCRC: true,
+  ...PAGE_LIMITS,
 };
 const QUEUE_ID = is.whole(0, MAX_QUEUE_ID);
 const READ_RULES: Rules<ReadOptions> = {

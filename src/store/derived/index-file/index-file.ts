@@ -174,7 +174,7 @@ export class ChainWalk {
 
   *#read(position: number, length: number): Steps {
     // The writer's handle saves opening the file, but may be closed during a wait.
-    const handle = this.#opened === undefined ? this.file.writer?.handle : undefined;
+    const handle = this.#opened === undefined ? this.file.writer?.handle : this.#opened.openHandle;
     if (length === UNIT_BYTES && this.#deps.ranges.readOneCached(handle, position, length, this.#bytes)) return;
     this.#opened ??= new OpenIndexFile(this.#deps.fs, this.file);
     yield* this.#deps.ranges.readOne(this.#opened, position, length, this.#bytes);
