@@ -170,7 +170,7 @@ test('a write of which the copy lane has made only a part is repeated', async ()
   assert.equal(bytes.at(-1), 1);
 });
 
-test('the steps in which blocks are taken ahead grow to a MiB, also if many senders share each sync', async () => {
+test('the steps in which blocks are taken ahead grow to 256 KiB, also if many senders share each sync', async () => {
   const fs = new MemoryFileSystem({ directories: ['/store', '/store/commitlog'], schedule: (task) => task() });
   const log = await openLog(fs, fs.openSyncLane());
   let writes = 0;
@@ -181,5 +181,5 @@ test('the steps in which blocks are taken ahead grow to a MiB, also if many send
     append(log, 80_000);
     log.flush();
   }
-  assert.ok(writes > 40 && writes <= 52, `${writes} writes`);
+  assert.ok(writes >= 50 && writes <= 52, `${writes} writes`);
 });

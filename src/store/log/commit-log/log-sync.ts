@@ -9,10 +9,11 @@ import type { CommitLogDependencies } from './dependencies.ts';
 
 /**
  * While syncs cover at most SMALL_SYNC_BYTES, disk blocks are allocated ahead of the log. Each step is twice the one
- * before, so that a store with few messages stays small.
+ * before, so that a store with few messages stays small. Senders wait for the sync of a step's zeros, so longer steps
+ * raise the p99 without raising the rate.
  */
 const MIN_AHEAD_BYTES = 64 * 1024;
-const MAX_AHEAD_BYTES = 1024 * 1024;
+const MAX_AHEAD_BYTES = 256 * 1024;
 const SMALL_SYNC_BYTES = 256 * 1024;
 
 /** The part of the CommitLog that syncs use. */
