@@ -23,6 +23,7 @@ export interface FileUserTable {
   persistIfChanged(): void;
 }
 
+/** A user's entry. `passwordHash` is the SHA-256 of name, line feed and password. */
 type Said = { readonly passwordHash: string; readonly userType: string; readonly lines: string[] };
 
 interface Dependencies {

@@ -1,4 +1,4 @@
-// Adds a login to haListenPort, whose own protocol has no notion of users (docs/formats/replica-requests.md).
+// Adds a login to haListenPort, whose own protocol has no notion of users (docs/formats/replication.md).
 //
 //   master ─► slave   MARK (12 bytes), random bytes (20)
 //   slave ─► master   MARK (12 bytes), HMAC-SHA256 (32)

@@ -343,6 +343,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
   store.watchLog({ truncated: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
   const beginnings = new Beginnings({ ...shared, mappings, consumers });
+  // The limits of cold reads that an operator has set, as {"table":{"GROUP":{"bytes":N}}}.
   const coldLimits = new EntryTable(deps, 'gantryColdLimits.json');
   const limits = new OffsetLimits({ ...shared, beginnings, consumers, orders, subscriptions });
   const quotas = new Quotas(deps, { peerClock, rights, access: options.access, systemTopics: topics.systemTopics });

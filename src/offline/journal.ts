@@ -1,5 +1,5 @@
 // Every change that a tool makes to a store goes through a journal, so that it can be undone
-// (docs/formats/repair-journal.md). A step is durable in the journal before it is made. Undoing a step that was never
+// (docs/formats/store-files.md). A step is durable in the journal before it is made. Undoing a step that was never
 // made, or undoing it twice, does no harm.
 
 import { createHash } from 'node:crypto';

@@ -7,7 +7,7 @@ import { type FileSystem, readWhole } from '../io/index.ts';
 export const RESTORE_STATE = 'gantry/restore.json';
 
 /**
- * A store command that was killed may have left files in its journal (docs/formats/repair-journal.md). A broker would
+ * A store command that was killed may have left files in its journal (docs/formats/store-files.md). A broker would
  * start without them, and after its first message the change could not be undone. A restore that was killed has left
  * only a part of the log.
  * @throws GantryError STORE_DAMAGED

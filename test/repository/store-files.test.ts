@@ -110,7 +110,8 @@ for (const [layout, { config, store }] of Object.entries(LAYOUTS)) {
 }
 
 test('every file of the folder gantry that the manual lists is declared', () => {
-  const [table] = readFileSync('docs/formats/gantry-folder.md', 'utf8').split('\n## ');
+  const [, section] = readFileSync('docs/formats/store-files.md', 'utf8').split('\n## The folder `gantry`\n');
+  const [table] = section!.split('\n#');
   const names = [...table!.matchAll(/^\| `([^`]+)` \|/gm)].map(([, name]) => `gantry/${name}`);
   assert.ok(names.length > 20);
   assert.deepEqual(

@@ -1,5 +1,5 @@
 // The catalog says which sections the cold tier has, and where each queue begins and ends in them
-// (docs/formats/cold-tier.md). A section is the index of a stretch of the log. A topic that is kept longer than the log
+// (docs/formats/bucket.md). A section is the index of a stretch of the log. A topic that is kept longer than the log
 // is repacked into sections of its own (`packs`), which hold its records too. The catalog's size grows with the number
 // of queues, not with the number of messages.
 //
@@ -69,11 +69,20 @@ export interface Deletion {
   readonly packed?: { chain: Chain; queues: ColdQueue[]; logFrom: number; untilMs: number } | undefined;
 }
 
+/** The catalog's JSON. `Catalog` and `ColdQueue` explain the fields that have no comment here. */
 interface Saved {
+  /** The backup that it describes. A catalog of another one is ignored. */
   storeId: string;
+  /**
+   * The writer's epoch. A fork of a later epoch below `log.to` voids the sections from that file on, also those of
+   * repacked topics, which keep their records before the fork if the log no longer has that file. No section has
+   * records of two files.
+   */
   epoch: number;
+  /** The next queue's `id`. */
   nextId: number;
   nextPack?: number;
+  /** The chain of the log's sections. It begins and ends with a file of the log. */
   log: Chain;
   packs: Array<[topic: string, chain: Chain]>;
   queues: Array<
@@ -89,7 +98,9 @@ interface Saved {
     ]
   >;
   sweeps: Sweep[];
+  /** A writer whose store lacks such a deletion indexes the log again. */
   deleted?: Array<[topic: string, deletion: Deletion]>;
+  /** The retention in force in ms for a topic, or with the name "" for the log. */
   kept?: Array<[name: string, time: Limit]>;
 }
 

@@ -1,4 +1,4 @@
-// The bytes of a section, which is the index of a stretch of the log (docs/formats/cold-tier.md). A section of a
+// The bytes of a section, which is the index of a stretch of the log (docs/formats/bucket.md). A section of a
 // repacked topic also holds the records. The whole is stored in blocks with checksums, as a log object is.
 //
 //   [ length ][ head, JSON ][ slots ][ directory ][ keys ][ units ][ records ]

@@ -38,6 +38,7 @@ export interface LogObject extends Stretch {
 /** One object that lists entries of lower levels. */
 export interface Page extends Stretch {
   readonly level: number;
+  /** The CRC of the page's object. */
   readonly crc: number;
 }
 
@@ -81,6 +82,7 @@ export interface CompactedCopy {
   readonly topics: readonly string[];
 }
 
+/** A manifest's JSON. `writer`, `sequence`, `timeMs` and `isFull` are as in its name. */
 export interface Manifest extends ManifestName {
   /** A random id of the backup. It is chosen for the first manifest of a prefix, and never changes. */
   readonly storeId: string;
@@ -99,7 +101,10 @@ export interface Manifest extends ManifestName {
   readonly restored?: { readonly epoch: number; readonly end: number; readonly atMs?: number } | undefined;
   /** This is mappedFileSizeCommitLog. */
   readonly fileSize: number;
-  /** From this physical offset on the log consists of DLedger entries. */
+  /**
+   * From this physical offset on the log consists of DLedger entries. It is 0 if the writer had nothing of a plain log
+   * before them, so a restore then looks at the files.
+   */
   readonly entriesFrom?: number | undefined;
   /**
    * The settings that decide how the store's files are read, as they would be written in a broker's configuration file.
@@ -108,7 +113,10 @@ export interface Manifest extends ManifestName {
   /** The bucket has the log from `start`, where a file begins, to `end`, where a record ends, except for `gaps`. */
   readonly start: number;
   readonly end: number;
-  /** These ranges had left the broker's disk before they could be uploaded. Each ends where a file begins. */
+  /**
+   * These ranges had left the broker's disk before they could be uploaded. Each ends where a file begins. An empty one
+   * lies between two logs that could not be shown to belong together. A restored log begins behind the last.
+   */
   readonly gaps: ReadonlyArray<readonly [from: number, to: number]>;
   readonly forks: readonly Fork[];
   /** The entries are in the order of the log. The first may begin before `start`. */
@@ -127,7 +135,10 @@ export interface Manifest extends ManifestName {
    * (bucket/backup/epoch-markers.ts).
    */
   readonly maxLagMs?: number | undefined;
-  /** The latest store time of the messages that have expired, if any have. Older manifests are removed. */
+  /**
+   * The latest store time of the messages that have expired, if any have. Older manifests are removed. The last full
+   * one of them stays.
+   */
   readonly expiredMs?: number | undefined;
   readonly compacted?: CompactedCopy | undefined;
 }

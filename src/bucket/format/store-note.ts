@@ -4,6 +4,7 @@
 import { isRecord, type Logger } from '../../common/index.ts';
 import { type FileSystem, StateFile } from '../../io/index.ts';
 
+/** The file has these fields and `"version":1`. */
 export interface StoreNote {
   readonly storeId: string;
   /** The id under which this store last wrote the backup. If it never has, this is the writer of a manifest it read. */

@@ -1,5 +1,5 @@
 // Reads `config/tieredStoreMetadata.json`, the only list of the segments in a Java broker's tier
-// (docs/formats/java-tier.md). Gantry changes neither that file nor the tier.
+// (docs/formats/bucket.md). Gantry changes neither that file nor the tier.
 
 import { createHash } from 'node:crypto';
 import { countOf, FieldError, isRecord, type JsonObject, listText, silentLogger } from '../../common/index.ts';

@@ -1,5 +1,5 @@
 // Decides what has expired in the bucket, and takes it out of a pending copy of the cold tier's catalog. sweep.ts
-// removes the objects only after that catalog is saved. docs/formats/cold-tier.md explains catalogs, sections and
+// removes the objects only after that catalog is saved. docs/formats/bucket.md explains catalogs, sections and
 // chains.
 //
 //   log     ··· expired ···│··· shared log objects, for gantryBucketReservedHours ···│··· also on disk ···│

@@ -1,4 +1,4 @@
-// Manages the store's directory during a restore (docs/formats/gantry-folder.md). Two files keep brokers out until the
+// Manages the store's directory during a restore (docs/formats/store-files.md). Two files keep brokers out until the
 // end. Gantry refuses a store that has the state file `gantry/restore.json`. Java refuses a log folder that has a file
 // of the wrong length, here `restore-is-not-finished`. The file for Java is made first, and removed first:
 //

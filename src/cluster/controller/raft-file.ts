@@ -1,4 +1,4 @@
-// Keeps the controller's Raft state on disk, as one line with a checksum for each write (docs/formats/controller.md).
+// Keeps the controller's Raft state on disk, as one line with a checksum for each write (docs/formats/replication.md).
 
 import { crc32, GantryError, type Logger } from '../../common/index.ts';
 import {

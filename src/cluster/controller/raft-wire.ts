@@ -1,4 +1,4 @@
-// Gantry's controllers send Raft messages as one-way requests with a JSON body (docs/formats/controller.md).
+// Gantry's controllers send Raft messages as one-way requests with a JSON body (docs/formats/replication.md).
 //
 // Controllers that require signatures accept Raft messages only if they are signed with
 // `innerClientAuthenticationCredentials`, or by any super user except their `initAuthenticationUser`. Unless

@@ -1,4 +1,4 @@
-// Builds timer log, wheel and timer checkpoint from the CommitLog into a new folder (docs/formats/timer.md).
+// Builds timer log, wheel and timer checkpoint from the CommitLog into a new folder (docs/formats/waiting-messages.md).
 // Removing the old files would be enough for Gantry, but a Java broker would then never deliver the messages that wait.
 
 import { DAY_MS, javaStringHash } from '../../common/index.ts';

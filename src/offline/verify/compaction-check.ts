@@ -1,5 +1,5 @@
-// Compares a queue's compaction log with the CommitLog (docs/formats/compaction.md). Shared records must be equal, and
-// no keyed message may be missing after the compacted part. `verifyCompaction` checks the files themselves.
+// Compares a queue's compaction log with the CommitLog (docs/formats/consume-queue.md). Shared records must be equal,
+// and no keyed message may be missing after the compacted part. `verifyCompaction` checks the files themselves.
 
 import type { FileSystem } from '../../io/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, type RecordView } from '../../message/index.ts';

@@ -1,4 +1,5 @@
-// Checks the records of the revive topic: they are the only state of popped messages (docs/formats/pop.md).
+// Checks the records of the revive topic: they are the only state of popped messages
+// (docs/formats/waiting-messages.md).
 
 import {
   ACK_TAG,

@@ -1,7 +1,7 @@
-// Compares the timer's files with its topic's messages in the CommitLog (docs/formats/timer.md). Each unit must point
-// to such a message and be in its slot's chain. Wheel and checkpoint must match the timer log. Units mostly follow
-// the order of their messages, but a postponed message gets a new unit later. So each unit's record is read by its
-// offset, not in one pass over the CommitLog.
+// Compares the timer's files with its topic's messages in the CommitLog (docs/formats/waiting-messages.md). Each unit
+// must point to such a message and be in its slot's chain. Wheel and checkpoint must match the timer log. Units mostly
+// follow the order of their messages, but a postponed message gets a new unit later. So each unit's record is read by
+// its offset, not in one pass over the CommitLog.
 
 import { bufferOf, javaHashUtf8, peekI64, viewOf } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';

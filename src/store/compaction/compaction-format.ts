@@ -1,4 +1,5 @@
-// These are the file formats of compaction topics: sizes, units, and how a file ends. See docs/formats/compaction.md.
+// These are the file formats of compaction topics: sizes, units, and how a file ends. See
+// docs/formats/consume-queue.md.
 //
 //   compaction/compactionLog/<topic>/<queueId>/<20 digits>   records of the CommitLog, each with its position here
 //   compaction/compactionCq/<topic>/<queueId>/<same name>    one unit for each record of the log file of the same name

@@ -11,7 +11,10 @@ const FINDING = { id: 'retention-shortened', subject: 'disk' };
 /** Stands for gantryLocalReservedBytes=0, so that a lower number always keeps less. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
 
-/** A limit that is in force, and a lower one that waits for the end of its grace period. */
+/**
+ * A limit that is in force, and a lower one that waits for the end of its grace period. `gantry/retention.json` has one
+ * as `bytes`, and its other fields are ignored.
+ */
 export interface Limit {
   readonly value: number;
   readonly lowered?: { readonly value: number; readonly sinceMs: number };

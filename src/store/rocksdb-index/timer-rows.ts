@@ -1,5 +1,6 @@
-// Keeps timed messages in the family `timer` (docs/formats/timer.md). Changes wait in memory until the log has synced
-// their records: otherwise a recall or a newer copy could remove a row, and then be lost itself in a power failure.
+// Keeps timed messages in the family `timer` (docs/formats/waiting-messages.md). Changes wait in memory until the log
+// has synced their records: otherwise a recall or a newer copy could remove a row, and then be lost itself in a power
+// failure.
 
 import { viewOf, WorkQueue, writeI64 } from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../io/rocksdb/index.ts';

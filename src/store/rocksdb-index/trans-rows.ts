@@ -1,4 +1,4 @@
-// Keeps open transactions in the family `trans` (docs/formats/transactions.md). A half message adds a row, and the
+// Keeps open transactions in the family `trans` (docs/formats/waiting-messages.md). A half message adds a row, and the
 // record of its end removes it. The rows are in memory too. RocketMQ calls this TransMessageRocksDBStore.
 
 import { sameBytes } from '../../common/index.ts';

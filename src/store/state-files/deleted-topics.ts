@@ -17,7 +17,10 @@ import { type FileSystem, StateFile } from '../../io/index.ts';
 
 interface Saved {
   version: 1;
-  /** For each topic, the physical offset at which it was deleted. Earlier records belong to the deleted topic. */
+  /**
+   * For each topic, the physical offset at which it was deleted. Earlier records belong to the deleted topic. They can
+   * be found by key and by id until the log drops them. A slave has its master's offsets.
+   */
   ends: Record<string, number>;
 }
 

@@ -39,6 +39,11 @@ import type { StoreCheckpoint } from '../log/checkpoint/index.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import type { SavedChecksum } from './queue-checksums.ts';
 
+/**
+ * A file of another version is ignored. The last field is `crc32`: the CRC-32, with its top bit cleared, of the bytes
+ * of the JSON without that field. A file in which it is not right counts as none, with a warning, and the whole log is
+ * looked at.
+ */
 interface Saved {
   version: 2;
   /** The logicsPhysicalOffset of the checkpoint that was written right after. */
@@ -54,9 +59,15 @@ interface Saved {
   index?: IndexProgress;
   /** Where the log began. */
   logMinimum?: number;
-  /** The checksums of the newest units of each queue. Only a graceful shutdown saves them. */
+  /**
+   * The checksums of the newest units of each queue. Only a graceful shutdown saves them. They are absent with more
+   * queues than `gantryQueuesLookedAt`.
+   */
   sums?: Record<string, Record<string, SavedChecksum>>;
-  /** For each topic that was deleted and created again, the physical offset of the deletion (DeletedTopics). */
+  /**
+   * For each topic that was deleted and created again, the physical offset of the deletion (DeletedTopics). If
+   * `deleted-topics.json` has a later one, the topic's bounds don't count.
+   */
   lives?: Record<string, number>;
 }
 

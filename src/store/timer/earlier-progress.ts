@@ -1,8 +1,14 @@
-// gantry/timer-progress.json: how far the timer had come before its position was moved back (docs/formats/timer.md).
-// That happens when the clock is set back, or when `timerPrecisionMs` is raised. The checkpoint has only one position,
-// and by that position some delivered messages are not due yet. This file keeps them from being delivered again.
+// gantry/timer-progress.json: how far the timer had come before its position was moved back
+// (docs/formats/waiting-messages.md). That happens when the clock is set back, or when `timerPrecisionMs` is raised.
+// The checkpoint has only one position, and by that position some delivered messages are not due yet. This file keeps
+// them from being delivered again.
 //
 // Losing an entry can only repeat messages, whereas a wrong entry could skip some. So an entry in doubt is dropped.
+//
+//   {"version":1,"delivered":[{"queueOffset":1200,"readMs":1700028800000,"logEnd":5242880}]}
+//
+// A start drops an entry once lastReadTimeMs has passed `readMs`, or if the CommitLog ends before `logEnd`. RocketMQ
+// ignores the file, and may deliver those messages again.
 
 import { errorText, GantryError, type Logger } from '../../common/index.ts';
 import { type FileSystem, StateFile } from '../../io/index.ts';

@@ -1,5 +1,5 @@
-// config/timercheck: the timer's saved progress (docs/formats/timer.md). All fields are in one sector, so a power
-// failure leaves the old or the new values. Set a field only after syncing what it describes. RocketMQ calls this
+// config/timercheck: the timer's saved progress (docs/formats/waiting-messages.md). All fields are in one sector, so a
+// power failure leaves the old or the new values. Set a field only after syncing what it describes. RocketMQ calls this
 // TimerCheckpoint.
 //
 //   0 lastReadTimeMs | 8 lastTimerLogFlushPos | 16 lastTimerQueueOffset | 24 masterTimerQueueOffset

@@ -1,5 +1,5 @@
-// This is the layout of the timer's files (docs/formats/timer.md): constants and the codec of a timer log unit. All
-// big-endian.
+// This is the layout of the timer's files (docs/formats/waiting-messages.md): constants and the codec of a timer log
+// unit. All big-endian.
 //
 //   unit    0 size i32 = 52 | 4 prevPos i64 | 12 magic i32 | 16 writeTime i64 | 24 delay i32 | 28 offsetPy i64
 //           36 sizePy i32 | 40 topicHash i32 | 44 reserved i64 = 0

@@ -1,5 +1,5 @@
 // The timer log has one unit for each waiting message, in arrival order. Each slot's units are chained backwards
-// (docs/formats/timer.md). Files have equal length, and end with a filler where no unit fits.
+// (docs/formats/waiting-messages.md). Files have equal length, and end with a filler where no unit fits.
 //
 // New units stay in memory until `flush`. After a crash they are rebuilt from the timer's queue. RocketMQ calls this
 // TimerLog.

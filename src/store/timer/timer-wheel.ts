@@ -1,7 +1,8 @@
 // The timer wheel is a ring of slots, one for each tick of `precisionMs`. With ticks of a second it spans 14 days. A
-// slot points to the first and the newest unit of the timer log that are due in its tick (docs/formats/timer.md). The
-// slot for a time t has the index (t / precision) mod SLOTS. Slots are never cleared, so each also stores its tick. If
-// that is not t / precision, the slot is left over from an earlier revolution and counts as empty.
+// slot points to the first and the newest unit of the timer log that are due in its tick
+// (docs/formats/waiting-messages.md). The slot for a time t has the index (t / precision) mod SLOTS. Slots are never
+// cleared, so each also stores its tick. If that is not t / precision, the slot is left over from an earlier revolution
+// and counts as empty.
 //
 //   slot    0 time / precision i64 | 8 firstPos i64 | 16 lastPos i64 | 24 num i32 | 28 magic i32
 //

@@ -25,6 +25,12 @@ const FIELDS = Object.keys(Field).length;
 /** The saved states of all queues are encoded with this one writer, so that its buffer is reused. */
 const writer = new PackedRows(FIELDS, Buffer.alloc(0));
 
+/**
+ * Returns a queue's entry in config/gantryKeyOrders.json, whose key is TOPIC@GROUP@QUEUE_ID. `scanned` is the next
+ * offset to look at. `markOffset` and `markStoreMs` identify the last scanned message. `keys` has the open keys, `open`
+ * their number, and `errors` their different last errors. An entry is dropped if its mark differs from the log, or the
+ * group's offset is before all its keys.
+ */
 export function entryOf({ namesMembers, newNamesFrom, markOffset, markStoreMs, open, scanned }: KeyQueue): PrettyBean {
   const errors = new Map<string | undefined, number>();
   let errorChars = 0;

@@ -1,4 +1,4 @@
-// Answers the requests of `gantry cluster drain` (docs/formats/replica-requests.md).
+// Answers the requests of `gantry cluster drain` (docs/formats/replication.md).
 
 import { GantryError } from '../../../common/index.ts';
 import { type DrainState, isRetryOrDeadLetterTopic } from '../../../protocol/index.ts';

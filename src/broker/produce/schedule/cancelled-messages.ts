@@ -1,5 +1,7 @@
 // Keeps the messages of delay levels that an operator has cancelled (config/gantryCancelled.json). RocketMQ can't cancel
 // them, so neither it nor an earlier version of Gantry heeds this table.
+//
+// The file maps "LEVEL QUEUE_OFFSET UNIQ_KEY" to `atMs`, the time of the cancellation, and `dueMs`.
 
 import { GantryError } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';

@@ -14,7 +14,9 @@ import { OwnLog } from '../../base/own-log.ts';
 
 const KEY = 'copied';
 
-/** The records before `below` are not needed by a log that reaches `logEnd`. */
+/**
+ * The records before `below` are not needed by a log that reaches `logEnd`. The file is `{"table":{"copied":MARK}}`.
+ */
 type Mark = { readonly below: number; readonly logEnd: number };
 
 export class CopyMark {

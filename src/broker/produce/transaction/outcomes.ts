@@ -8,6 +8,8 @@
 //
 // To apply these rules, the broker remembers the last 20,000 transactions that were checked or rolled back since its
 // start. An operator's rollback is saved in a table, because the log doesn't say who ended a transaction.
+//
+// That table, config/gantryRollbacks.json, maps "UNIQ_KEY bornTimestamp bornHost bodyCRC" to `atMs`.
 
 import { type Clock, countOf, type Findings, type Logger } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';

@@ -2,6 +2,12 @@
 // broker after a restart or one of its replicas. Otherwise the member that is back first would be the whole group for a
 // moment. It would get the locks of queues in which others still work, and skip the messages that wait for them.
 // RocketMQ saves neither.
+//
+// config/gantryQueueLocks.json maps a group to its `locks`, each with `queue` (`topic@broker@id`), `clientId` and
+// `renewedMs`.
+//
+// While members differ, config/gantrySubscriptions.json maps `topic@group` to `group`, `topic`, `sinceMs`, `isOver` and
+// `members`, each with `clientId` and, if it reads the topic, `subscription` (`subString`, `expressionType`).
 
 import { type Clock, errorText, InTurns, type JsonObject, type Logger, type Timer } from '../../../common/index.ts';
 import { readSubscription } from '../../../protocol/heartbeat/index.ts';

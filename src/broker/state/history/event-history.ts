@@ -3,6 +3,9 @@
 // Events lie in five categories, each with its own limit, so that a finding that comes and goes can't push out a loss or a
 // change. The copies of a broker group merge their histories: a slave adds its master's events to its own, and each
 // copy drops old ones by itself. So a former master keeps what it could not hand on.
+//
+// The file maps an id to the event, with the fields that `gantry events --json` prints, and a `version` that rises with
+// each update.
 
 import {
   crc32,

@@ -11,6 +11,9 @@
 // offsets have moved back to the first file before this table is loaded (store/tables/move.ts).
 //
 // RocketMQ has this in ConsumerOffsetManager and LmqConsumerOffsetManager.
+//
+// config/gantryResets.json is `{"table":{"TOPIC@GROUP":{"QUEUE_ID":OFFSET}}}`. A reset whose queue has another
+// committed offset is ignored.
 
 import {
   type GantryError,

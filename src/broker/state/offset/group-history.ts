@@ -3,6 +3,8 @@
 //
 // The history of events tells operators of the same changes, but can't replace this table. It drops its oldest events
 // whatever group they are of, while an entry here is needed for as long as the group's messages are kept.
+//
+// The file maps TOPIC@GROUP to a `TopicHistory`.
 
 import {
   countOf,
@@ -16,7 +18,7 @@ import { normalTopicOf, retryFlagOf } from '../../../message/index.ts';
 import { groupAt } from '../../../store/tables/index.ts';
 import { EntryTable } from '../../base/entry-table.ts';
 
-/** The keys are made by `placeOf`. */
+/** The keys are made by `placeOf`. A key is a queue id, or `retry1.ID` or `retry2.ID` for the retry topics of pops. */
 export type QueueOffsets = Record<string, number>;
 
 export interface Subscription {

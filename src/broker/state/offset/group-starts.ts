@@ -5,6 +5,11 @@
 // In a queue where a group has no offset, the group begins with the first message that was stored after the recorded
 // time. RocketMQ has no such table and ignores the file: it treats a group as new in every queue where the group has no
 // offset.
+//
+//   {"groupTable":{"billing":{"deletedMs":1766700000000,"topics":{"orders":{"sinceMs":1766720000000}}}}}
+//
+// The members of a broadcasting group, and their limits, stand under GROUP@broadcast. An older file may have
+// `staleQueues` and `uncheckedQueues`. Each queue in them is read as a limit with the offset 0.
 
 import {
   getOrCreate,
@@ -28,17 +33,23 @@ const MAX_MEMBERS = 1024;
 
 /** All times are ms since 1970. */
 interface TopicStart {
-  /** This is 0 for a group that had offsets before its start was noted. */
+  /**
+   * When the group began to read the topic. 0 stands for "before all its messages", and is the value for a group that
+   * had offsets before its start was noted.
+   */
   sinceMs: number;
+  /** Each loss adds to this list. */
   limits?: OffsetLimit[] | undefined;
-  /** When each member of a broadcasting group was last seen, by its client id. */
+  /** When each member of a broadcasting group was last seen, to a day, by its client id. */
   members?: Map<string, number> | undefined;
+  /** When the topic was deleted. If no deletion was noted for the group, the time is that of `firstPop`. */
   topicDeletedMs?: number;
   /** The earliest time of the group's pops since the topic was deleted at the position `deletedBelow` of the log. */
   firstPop?: { deletedBelow: number; ms: number } | undefined;
 }
 
 interface GroupStart {
+  /** When a group of this name was last deleted. Its earlier pops and retries are dropped. */
   deletedMs: number | undefined;
   readonly topics: Map<string, TopicStart>;
 }

@@ -1,5 +1,9 @@
 // Remembers where the log ended after each loss (config/gantryLosses.json). The tables may lack a group that had only
 // just begun to read a queue, and that group gets its limits from here when it first pulls or commits.
+//
+// The file has up to eight losses of the last 30 days, each under its time:
+//
+//   {"table":{"1766720000000":{"position":73400320}}}
 
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { EntryTable } from '../../base/entry-table.ts';

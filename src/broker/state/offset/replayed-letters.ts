@@ -3,6 +3,9 @@
 //
 // An entry maps "FIRST-LAST", or the queue offset of a single letter, to the physical offset of the last letter. Versions
 // up to 0.10.0 know only single letters and ignore a longer range, so they replay those letters again and lose none.
+//
+// The file has the entries of each queue under GROUP@QUEUE_ID. A range counts only while its last letter is at that
+// physical offset.
 
 import type { JsonObject } from '../../../common/index.ts';
 import { type LetterPlace, SettledLetters } from '../../../message/index.ts';

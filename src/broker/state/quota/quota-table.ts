@@ -1,4 +1,6 @@
 // The quotas that administrators have set (config/gantryQuotas.json), keyed by their resources.
+//
+// The file is `{"table":{"Topic:NAME":{"sendMessages":N}}}`. A limit is a number or `"unlimited"`.
 
 import type { JsonObject } from '../../../common/index.ts';
 import type { Quota, QuotaKind, QuotaLimit } from '../../../protocol/index.ts';

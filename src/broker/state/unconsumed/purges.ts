@@ -16,7 +16,7 @@ import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts
 
 /**
  * A waiting record is purged if it lies before the physical offset `below`, and was stored before `storedMs` or born
- * before `bornMs`. The born time finds the later copies of an old message.
+ * before `bornMs`. The born time finds the later copies of an old message. The file maps a topic to its `bounds`.
  */
 export type Bound = { readonly below: number; readonly storedMs: number; readonly bornMs: number };
 

@@ -35,7 +35,7 @@ export interface Stretch {
   slack: number;
 }
 
-/** The form in `gantry/queue-bounds.json`. */
+/** The form in `gantry/queue-bounds.json`. It covers the records that begin from the physical offset `from` to `to`. */
 export interface SavedTimeOrder {
   from: number;
   to: number;

@@ -1,4 +1,4 @@
-// The store's checkpoint: how far log, queues and index were durable when it was written (docs/formats/checkpoint.md).
+// The store's checkpoint: how far log, queues and index were durable when it was written (docs/formats/store-files.md).
 // It is one page of 4096 bytes, rewritten in place by a single write. All fields are in its first sector, which a disk
 // writes completely or not at all, so a power failure leaves either the old values or the new ones. Whoever sets a
 // field must first have synced what it describes (I5).

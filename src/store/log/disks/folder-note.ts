@@ -1,6 +1,10 @@
 // The file gantry/log-folders.json names one file of the log for each folder that has any. A disk that is not mounted
-// looks like an empty folder, and only this note tells the two apart (docs/formats/gantry-folder.md). Nothing is marked
+// looks like an empty folder, and only this note tells the two apart (docs/formats/store-files.md). Nothing is marked
 // in the folders themselves, because RocketMQ refuses to start if they hold other files.
+//
+// The file is a `FolderNote` with `"version":1`, and its three lists are the folders of the last run. A start is
+// refused if a named file lies in no folder, and its folder has no log files or is not in the settings. `files` is
+// ignored if another broker has run since.
 
 import { type FileSystem, StateFile } from '../../../io/index.ts';
 import type { FolderList } from './folder-list.ts';

@@ -1,4 +1,4 @@
-// Keeps a checksum for each block of the log, in `<root>/gantry/sums` (docs/formats/log-sums.md). A record's own CRC
+// Keeps a checksum for each block of the log, in `<root>/gantry/sums` (docs/formats/store-files.md). A record's own CRC
 // covers only its body; these cover every byte.
 //
 //   commitlog/00000000001073741824      | block, 64 KiB | block | block, half full |  zeros ...

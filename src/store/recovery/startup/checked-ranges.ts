@@ -2,6 +2,8 @@
 // before every other change on disk, and can take minutes. Without this note, a start that is killed meanwhile would
 // begin it again each time. Only a slow check writes the file, and the end of the recovery removes it.
 // A restore writes it too, for the records that it has checked before the first start (check-ahead.ts).
+//
+//   {"key":"<physicMsgTimestamp> <how thoroughly records are checked>","ranges":[[from,to]]}
 
 import { unlessFailing } from '../../../common/index.ts';
 import { type FileSystem, readWhole, removeDurably, writeWhole } from '../../../io/index.ts';

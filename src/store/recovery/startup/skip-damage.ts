@@ -26,7 +26,7 @@ interface Saved {
   version: 1;
   /**
    * The checkpoint's values before and after step 3. If the store's checkpoint matches neither, another broker has run
-   * since, and the saved records are ignored.
+   * since, and the saved records are ignored. The index time is not compared.
    */
   checkpoints: [number[], number[]];
   records: Placeholder[];

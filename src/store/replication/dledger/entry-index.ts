@@ -1,5 +1,5 @@
-// DLedger's index says where each entry is stored in the log. Unit N is at byte 32 N (docs/formats/dledger.md). It is
-// derived from the log. The newest units wait in memory and are written in large pieces.
+// DLedger's index says where each entry is stored in the log. Unit N is at byte 32 N (docs/formats/replication.md). It
+// is derived from the log. The newest units wait in memory and are written in large pieces.
 
 import { GantryError, peekI64, viewOf, writeI64 } from '../../../common/index.ts';
 import { type FileHandle, type FileSystem, syncFile, withFile } from '../../../io/index.ts';

@@ -1,6 +1,6 @@
 // Lets the brokers of a group fetch bytes of the log from each other, to repair their own. Any of them may ask and any
 // may answer, whatever its role. The request goes to the clients' port, so it is signed and guarded like all others:
-// under ACL it needs Update on the cluster. docs/formats/replica-requests.md describes it.
+// under ACL it needs Update on the cluster. docs/formats/replication.md describes it.
 
 import { GantryError } from '../../../../common/index.ts';
 import { type Invoke, RequestCode, ResponseCode } from '../../../../remoting/index.ts';

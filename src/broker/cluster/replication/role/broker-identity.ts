@@ -1,4 +1,4 @@
-// Keeps the id that a controller has given this store, in the file brokerIdentity (docs/formats/broker-identity.md).
+// Keeps the id that a controller has given this store, in the file brokerIdentity (docs/formats/store-files.md).
 // The request for an id is saved before it is sent, so that a crash in between neither loses an id nor takes a second
 // one.
 

@@ -9,6 +9,8 @@
 //
 // When members first compare their users, a dispute is ended only by a deletion, or by a change on a master that waits
 // for replicas. The latter does not overwrite an unrelated user of the same name that a new member brings.
+//
+// The file is `{"table":{"NAME":{"version":N,"base":N}}}`. `base` is 0 if the user had no version before.
 
 import type { AccountStore } from '../../../../auth/index.ts';
 import type { TableSource } from '../../../../bucket/backup/index.ts';

@@ -1,5 +1,5 @@
 // Tells another Gantry broker what has changed in this broker's primary state since it last asked
-// (docs/formats/replica-requests.md). RocketMQ sends whole tables; here the cost depends only on how much has changed.
+// (docs/formats/replication.md). RocketMQ sends whole tables; here the cost depends only on how much has changed.
 // So a slave can ask five times a second, however large the tables are.
 //
 // The request has these header fields:

@@ -1,4 +1,4 @@
-// Says how complete this store's primary state is (gantry/state.json in docs/formats/gantry-folder.md).
+// Says how complete this store's primary state is (gantry/state.json in docs/formats/store-files.md).
 //
 // A copy that lacks its snapshot acknowledges nothing to a master.
 //
@@ -11,8 +11,14 @@ import { type JsonObject, type PrettyDocument, toJsonBytes } from '../../../../c
 import { type ConfigDependencies, ConfigManager } from '../../../base/config-manager.ts';
 import { readBoolean, readInteger, readList, readText } from '../../../base/json-fields.ts';
 
+/**
+ * The file has these fields and `"version":1`. Only a member of a group has it, and a store that was restored from one.
+ */
 export interface Noted {
-  /** The saved tables have the changes of all records of the journal below this queue offset. */
+  /**
+   * The saved tables have the changes of all records of the journal below this queue offset. It is raised after the
+   * tables are saved, and lowered when the log is truncated.
+   */
   readonly journal: number;
   /** Whether the log has begun again, and the state that belongs to it has not been copied yet. */
   readonly lacksSnapshot: boolean;
@@ -23,10 +29,15 @@ export interface Noted {
    * set while such a master copies its log back from a slave.
    */
   readonly awaitsSlaves?: true | undefined;
-  /** On a slave, the saved table has every topic with a record below this physical offset, unless it was deleted. */
+  /**
+   * On a slave, the saved table has every topic with a record below this physical offset, unless it was deleted. It is
+   * saved when the topics change, and otherwise at most every 5 s. If the slave leads, it creates the unknown topics
+   * that have later records.
+   */
   readonly topicsKnownTo?: number | undefined;
   /** Members have the same id once they have compared their users. */
   readonly usersId: string | undefined;
+  /** The users that differ from the master's, and are not overwritten. */
   readonly disputedUsers: readonly string[];
 }
 

@@ -1,5 +1,5 @@
 // Writes the entries that administrative requests have changed into the log, and replays them before a copy leads
-// (docs/design/replication.md). docs/formats/replica-requests.md describes the records.
+// (docs/design/replication.md). docs/formats/replication.md describes the records.
 //
 // A slave saves its position in the journal after the tables. That position goes back with a truncation, and to that of
 // any master that it copies from. The records after it are replayed before a copy leads, be it by an election, a

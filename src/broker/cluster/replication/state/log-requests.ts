@@ -1,4 +1,4 @@
-// Serves records that another member needs beside the change feed (docs/formats/replica-requests.md).
+// Serves records that another member needs beside the change feed (docs/formats/replication.md).
 
 import { GantryError } from '../../../../common/index.ts';
 import { QUEUE_OFFSET_AT } from '../../../../message/index.ts';

@@ -11,6 +11,9 @@
 // An entry with `isOfLibrary` is the retention of a `Store` (store/embedded/broker-tables.ts). A program's value wins over it.
 //
 // A setting that was unset has `isUnset`, and its default as `value`. Gantry 0.11.0 takes that for a change to the default.
+//
+// The file is `{"table":{"KEY":{"value":"...","atMs":T,"original":"...","isKept":true,"atStart":"...","wasGiven":false,
+// "savedFor":"..."}}}`.
 
 import { isDeepStrictEqual } from 'node:util';
 import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/index.ts';

@@ -1,5 +1,5 @@
-// One popped message that is not acknowledged yet, as a row of kvStore (RocksDB) (docs/formats/pop.md). RocketMQ calls
-// this PopConsumerRecord.
+// One popped message that is not acknowledged yet, as a row of kvStore (RocksDB) (docs/formats/waiting-messages.md).
+// RocketMQ calls this PopConsumerRecord.
 
 import { attempt, viewOf, writeI64 } from '../../../../common/index.ts';
 import type { PopCheckPoint } from '../../../../message/index.ts';
