@@ -196,7 +196,7 @@ export const RequestCode = {
   TRIGGER_LITE_DISPATCH: 200079,
   BATCH_ACK_MESSAGE: 200151,
 
-  // RocketMQ does not have these. docs/formats/replica-requests.md describes them.
+  // RocketMQ does not have these. docs/formats/replication.md describes them.
   GANTRY_GET_STATE_CHANGES: 32200,
   GANTRY_GET_LOG_TAIL: 32201,
   GANTRY_GET_LOG_RANGE: 32202,

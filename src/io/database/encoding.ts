@@ -1,4 +1,4 @@
-// Reads and writes numbers, checksums and log records as RocksDB does (docs/formats/access-control.md).
+// Reads and writes numbers, checksums and log records as RocksDB does (docs/formats/config-files.md).
 
 /** Reads values one after another. @throws RangeError at the end of the bytes. */
 export class Cursor {

@@ -1,5 +1,5 @@
-// The records of the revive topic (docs/formats/pop.md): check points, which list what a pop handed out, and
-// acknowledgements. Both are JSON with sorted names and no nulls. RocketMQ calls this PopCheckPoint, AckMsg and
+// The records of the revive topic (docs/formats/waiting-messages.md): check points, which list what a pop handed out,
+// and acknowledgements. Both are JSON with sorted names and no nulls. RocketMQ calls this PopCheckPoint, AckMsg and
 // BatchAckMsg.
 
 import { attempt, isJsonObject, longText } from '../../common/index.ts';
