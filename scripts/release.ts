@@ -3,6 +3,10 @@
 // The release is built in a temporary worktree, from the lock file, because the bundles contain libraries. This
 // repository gets the commit, the tag and the tarball only after the installed tarball has delivered a message, and
 // .ci/release has passed. Nothing is pushed or published.
+//
+// The script refuses a tree with changes and a changelog that is not ready. In the worktree it sets the version
+// (package, lock file, `src/common/version.ts`, chart, changelog), runs `npm ci` and the linter, packs, installs the
+// tarball in an empty project, sends a message, and runs `.ci/release`, which needs Linux.
 
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,3 +1,6 @@
+// Users, permissions and signatures, for both protocols. security-policy.ts derives from the settings whom each port
+// serves.
+
 export { isAddressRange } from '../remoting/index.ts';
 export { AccessControl } from './access-control.ts';
 export { innerUserFault } from './account-admin.ts';

@@ -1,4 +1,7 @@
 // Reads and writes the files in `gantry/`, in which a running store saves facts for its next start.
+//
+// Those facts are the bounds and checksums of queues, which topics were deleted, and whether the log may have lost its
+// last messages.
 
 export { isCopiedStore, isSameBoot, markBoot } from './boot.ts';
 export { DeletedTopics } from './deleted-topics.ts';

@@ -1,4 +1,7 @@
 // Stores the broker's tables of topics, groups and offsets, as JSON files or in RocksDB.
+//
+// This folder also classifies each file of the store as primary (it cannot be rebuilt), derived (it can be rebuilt) or
+// local (it describes only this replica).
 
 export { readCopy, writeTable } from './copies.ts';
 export {

@@ -1,4 +1,6 @@
 // Reads and writes the files of the timer wheel, which the broker uses for timed messages.
+//
+// The engine does not use them.
 
 export { EarlierProgress } from './earlier-progress.ts';
 export { TimerMagic, TimerUnit } from './timer-format.ts';
