@@ -28,6 +28,9 @@
 // become available without any arrival, so the constructor connects three more events to `waiting`: the block of an
 // ordered queue ends, a queue no longer has too many unacknowledged messages, or the invisible time of a popped message
 // without a check point is up.
+//
+// The broker saves which messages of ordered pops are in flight every 10 s, so after a kill it can deliver from a queue
+// before the invisible time is over.
 
 import type { Clock, FailStop, Findings, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';

@@ -1,5 +1,8 @@
 // Replays or drops the selected dead letters of one request, or previews that. A letter is marked as settled only when its
 // copy is durable, so a crash can replay a letter twice, but can't lose it.
+//
+// `gantry dead-letters replay` uses the same action, with all letters selected. Only for a Java broker, or for a topic
+// that the letters' broker lacks, does the command send the copies itself.
 
 import { countOf, countText, innerList } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';

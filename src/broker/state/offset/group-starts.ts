@@ -10,6 +10,9 @@
 //
 // The members of a broadcasting group, and their limits, stand under GROUP@broadcast. An older file may have
 // `staleQueues` and `uncheckedQueues`. Each queue in them is read as a limit with the offset 0.
+//
+// The time of a group's deletion is remembered for 30 days, to tell the old group's pops from those of a new group with
+// the same name.
 
 import {
   getOrCreate,

@@ -1,5 +1,15 @@
 // Checks pulls and commits against the limits of their groups, and keeps those limits up to date. offset-limits.ts says
 // why limits exist, and sets them.
+//
+// Some clients cannot be rewound. `doctor` reports them as `consumers-may-skip`, for up to three days:
+//
+// - A client that ignores the rewind. It is served after five minutes.
+// - A broadcasting member that returns after the five minutes, and is not among the 1,024 members that the broker
+//   remembers. Rewinding such a member could repeat weeks of messages.
+// - A session of an MQTT gateway, which commits but never pulls.
+// - Java's broadcasting push consumer before 5.2, whose file keeps the old offset for its next restart.
+// - The groups of a master that runs RocketMQ, which rewinds nobody. A replica on Gantry reports them when it truncates
+//   its log.
 
 import { type Clock, InTurns } from '../../../common/index.ts';
 import { broadcastGroup, groupOfOwner, isBroadcast, isLightQueue } from '../../../protocol/index.ts';

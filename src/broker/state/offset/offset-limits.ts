@@ -38,6 +38,9 @@
 // group a limit for each queue. The limit is the queue's end after the loss, and a consumer that is beyond the limit
 // must go back. The broker also remembers the loss for groups that it does not know yet. Before it accepts its first
 // message, it writes the loss to the journal, so that a later master can derive the same limits.
+//
+// Only the groups that pull their retry topic get their saved offsets as limits, because others, such as Flink's, hand
+// nothing back and may keep their offsets elsewhere.
 
 import {
   type BaseDependencies,

@@ -14,6 +14,8 @@
 //
 // RocketMQ's PopReviveService has one thread for each queue. Its position moves only with check points, and it reads
 // all later records again every second. In RocketMQ, a record that can't be parsed or read stops all that follow.
+//
+// The timer delivers into the present revive topic, so that a check point still meets its acknowledgements.
 
 import { errorText, type Timer } from '../../../../common/index.ts';
 import type { PopCheckPoint } from '../../../../message/index.ts';
