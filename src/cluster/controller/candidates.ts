@@ -5,6 +5,10 @@
 // restarted broker says so in its heartbeats until it has caught up with a master. During that time it can be elected
 // only after its log has been compared with the others'. This is unlike RocketMQ, which elects the first member that
 // returns.
+//
+// With `gantryElectionWaitMillis=-1`, one case needs `gantry replicas elect`: all members have restarted, and the
+// longest log is on a new replica that has not yet copied the rest of its master's state. `gantry doctor -b HOST:PORT`
+// reports that case.
 
 import { isFarSlower } from '../../common/index.ts';
 import { electable, yieldAfterMs } from './eligible.ts';

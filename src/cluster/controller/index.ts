@@ -17,6 +17,9 @@
 //
 // A controller that has known no leader for 6 s may have been isolated itself, and waits 3 s more before it replaces a
 // master.
+//
+// If the master restarts before the controller notices, the controller ends the master's epoch, since the restart may
+// have lost messages. RocketMQ lets such a master continue.
 
 export { Controller } from './controller.ts';
 export { ControllerCore } from './controller-core.ts';

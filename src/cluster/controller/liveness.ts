@@ -1,4 +1,8 @@
 // Knows which brokers are alive, by their heartbeats. Every controller keeps this for itself, in memory.
+//
+// The silence that the servers observe is longer than the drop-out that causes it. The silence begins with the last
+// heartbeat before the drop-out, and lasts until TCP next retransmits, which it does only after 0.2, 0.6, 1.4, 3, 6.2
+// and 12.6 s.
 
 import { type Clock, innerMap } from '../../common/index.ts';
 import { losesTo } from './id-ownership.ts';

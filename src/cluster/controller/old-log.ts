@@ -9,6 +9,8 @@
 // - Each member uses its own `fileReservedTime` to decide whether the missing messages would have expired. Unless that
 //   is set, a member that has restarted and not heard from a master since assumes that they were unread.
 // - The last master, the candidate and the controller must run Gantry.
+//
+// A master with a bad disk does not hand its role to a replica that lacks old messages.
 
 import { type LogStart, losesOldLog } from '../../protocol/index.ts';
 import type { Liveness } from './liveness.ts';

@@ -1,4 +1,6 @@
 // Puts a member of a DLedger group on the network, with its port and one connection to each peer.
+//
+// DLedger's own `append` and `get` requests are not served.
 
 import type { ReplicaAccess } from '../../../auth/index.ts';
 import { parsePeers } from '../../../common/config/index.ts';

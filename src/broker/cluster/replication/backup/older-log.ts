@@ -11,6 +11,8 @@
 //   `haHousekeepingInterval` (20 s).
 // - Bytes that were corrupt before their upload reach the slave, which checks only each record's structure and physical
 //   offset.
+//
+// A slave with an empty store does not need the bucket, because it begins with a file that is on the master's disk.
 
 import type { Uploader } from '../../../../bucket/backup/index.ts';
 import type { BucketLog, Manifest } from '../../../../bucket/index.ts';

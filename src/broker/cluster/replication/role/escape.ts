@@ -10,6 +10,13 @@
 //
 // The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken,
 // it is dropped with all that follows it, as in a truncation of the log.
+//
+// A popped message can be delivered again although it was acknowledged. This happens if its invisible time would have
+// ended just when the slave began or stopped acting as master. The record of the pop and the record of the
+// acknowledgement then go to different broker groups, and never meet.
+//
+// A retry under `enableRetryTopicV2` always waits for its own master, because a send to another master cannot name such
+// a retry topic.
 
 import { type BaseDependencies, errorText, type Findings, RETRY_MS, Rounds, sumBy } from '../../../../common/index.ts';
 import { parsePropertyBytes } from '../../../../message/index.ts';

@@ -13,6 +13,8 @@
 // the master can do. If that step falls due while the slave acts, the master takes it when it returns. The master then
 // repeats the timed messages that the slave has delivered since the step was due, but only if the slave has restarted
 // meanwhile, or if one of the two runs RocketMQ.
+//
+// A new slave acts as master only after it has copied the master's topics, offsets and other state once.
 
 import { type AutoSwitchHAService, DefaultHAService } from '../../../../cluster/replication/ha/index.ts';
 import { GantryError, Rounds, type Timer, waitFor } from '../../../../common/index.ts';

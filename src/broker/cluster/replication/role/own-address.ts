@@ -6,6 +6,8 @@
 //
 // Such an address may belong to another broker here, as the containers of two Docker hosts have the same addresses. So
 // the peer also names a random id of its process, and an address counts only if a request to it gets the same id.
+//
+// A slave checks that again whenever it reconnects.
 
 import { GantryError, type Random } from '../../../../common/index.ts';
 import { addressText, type ExtFields, type Invoke, type Request, splitAddress } from '../../../../remoting/index.ts';

@@ -1,6 +1,9 @@
 // A master with a fixed role saves its progress only every few seconds, but its slaves' copies are at most a second
 // old. So after a crash the master takes their progress before it serves anyone. RocketMQ does that only with
 // enableSlaveActingMaster, a case that MemberGroup handles in Gantry.
+//
+// A crash can lose a master's latest consumer offsets. So after a crash, a master with a fixed role copies the offsets
+// back from its Gantry slaves, unless `skipPreOnline=true`.
 
 import { errorText, GantryError } from '../../../../common/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
