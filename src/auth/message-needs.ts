@@ -1,4 +1,8 @@
 // Says which permissions protect a stored message, wherever a request has found it.
+//
+// A user who is denied a topic does not see its keys. `doctor` still finds a sharding key that is sent to several
+// brokers, if those brokers have the same `innerClientAuthenticationCredentials`. It then shows a pseudonym instead of
+// the key.
 
 import { PropertyName, type StoredMessage } from '../message/index.ts';
 import {

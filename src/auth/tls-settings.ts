@@ -1,4 +1,7 @@
 // Turns the tls.* settings of a server, and its tls.properties, into a Tls.
+//
+// If a trust file has several authorities, the finding `certificate-expires` concerns the authority that issued the
+// server's own certificate, or else the authority that expires last.
 
 import type { SecureVersion } from 'node:tls';
 import { decodeProperties, Settings, TLS_SETTINGS } from '../common/config/index.ts';

@@ -1,4 +1,7 @@
 // Starts the proxy, beside one broker, for several brokers in child processes, or alone.
+//
+// A separate proxy with inner credentials takes each switch of access control that its file leaves out from the brokers
+// of its cluster. While a check is off, it asks again every 5 s, and ends all connections when it turns the check on.
 
 import {
   type AuthConfig,

@@ -1,5 +1,9 @@
 // Only the owner and the group may read the messages of a new store. The modes of its folders see to that, so the
 // files keep the modes that the umask gives them. An existing store is never changed.
+//
+// Gantry removes other users' access from the store's directory and the log's folders, and never widens a mode. If the
+// directory holds other files or belongs to someone else, as a Kubernetes volume does, the directory keeps its mode.
+// Gantry then protects the log and the folders `compaction`, `config` and `gantry` inside it instead.
 
 import type { StandingFinding } from '../../../common/index.ts';
 import { type FileSystem, isOpenToOthers, makeDirectoryDurably, makePrivateDirectory } from '../../../io/index.ts';
