@@ -4,6 +4,10 @@
 //
 // Records are assigned to queues by the same rules as in the store's dispatch
 // (src/store/derived/dispatch/dispatcher.ts).
+//
+// If the indexing falls far behind, the master spends up to half of its time on it.
+//
+// The bucket's whole log is also indexed again if an election undoes a deletion that no replica had confirmed.
 
 import { ByteTable, copyBytes, GantryError, type Logger } from '../../common/index.ts';
 import { isCounted, MIN_RECORD_BYTES, parsePropertyBytes, RecordView, Verify } from '../../message/index.ts';

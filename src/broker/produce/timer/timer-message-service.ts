@@ -19,6 +19,11 @@
 // timer just waits until the clock has caught up. The broker does not repeat timed messages that it has delivered. But
 // a slave may not yet have seen them delivered, for example because its own clock was right. If that slave becomes
 // master before those messages are due by its clock, it delivers them again.
+//
+// An outage of the bucket delays the timed messages whose files have left the disk. While a timed message is overdue
+// for that reason, the retries of popped messages wait too. Timed messages whose files are on disk are still delivered,
+// unless they may have been recalled, but a failover delivers them again. If a new replica becomes master before it has
+// ever reached the bucket, all timed messages wait.
 
 import {
   errorText,

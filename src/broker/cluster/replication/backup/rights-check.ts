@@ -1,5 +1,7 @@
 // Checks that the bucket lets a master read and remove objects. The upload needs neither right, so it would look healthy
 // although nothing could be restored with these credentials, and nothing could expire.
+//
+// In a versioned bucket, each check can leave a delete marker at `no-such-object`.
 
 import type { Uploader } from '../../../../bucket/backup/index.ts';
 import { type Bucket, EPOCHS, faultOf } from '../../../../bucket/index.ts';
