@@ -5,6 +5,9 @@
 //   2. the address that the port listens on, if that is a single address
 //   3. the machine's only address, or the one towards the default route; bridges and containers are skipped
 //   4. the loopback address, with a warning
+//
+// A server that listens on `0.0.0.0` also accepts IPv6 connections in two cases: if its advertised address is an IPv6
+// address of the machine, or if no address is set and the machine has only IPv6 addresses.
 
 import { lookup } from 'node:dns/promises';
 import { existsSync, readFileSync } from 'node:fs';

@@ -1,5 +1,8 @@
 // The life of a server process: it opens its servers, prints the banner, waits for a signal, and stops cleanly. If a
 // step of the start fails, all that was opened is closed again, and one line says why.
+//
+// An unanswered DNS query does not keep a stopped server from exiting, provided that the optional package koffi is
+// installed.
 
 import { writeSync } from 'node:fs';
 import { otherLimits, type Settings } from '../common/config/index.ts';

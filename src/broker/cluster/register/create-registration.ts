@@ -1,5 +1,11 @@
 // Connects the registration to the broker's settings, tables and list of name servers. Settings that may change while
 // the broker runs are passed as getters, so each request reads them again.
+//
+// When `namesrvAddr` is changed, the broker registers with the new name servers at once. It then closes its connections
+// to the removed name servers, which makes them forget the broker.
+//
+// Under `gantry start`, the broker looks for other brokers at the configured name servers, and asks its own name server
+// only if none of those answers.
 
 import type { NameServerList } from '../../../remoting/discovery/index.ts';
 import { addressText, type RemotingClient } from '../../../remoting/index.ts';

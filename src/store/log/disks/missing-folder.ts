@@ -6,6 +6,9 @@
 // A folder is suspect if it has no file of the log. That alone proves nothing, since it may be new, or retention may
 // have emptied it. Gantry's note (folder-note.ts) decides. If RocketMQ ran last, the note may be outdated, and the
 // remaining files are searched for signs of a missing one.
+//
+// A broker refuses to start if a folder that held part of the log is empty. There is one exception: if RocketMQ ran
+// last and the empty folder held only the oldest files, those files may simply have expired, so the broker only warns.
 
 import { systemClock, viewOf } from '../../../common/index.ts';
 import { type FileSystem, withFile } from '../../../io/index.ts';
