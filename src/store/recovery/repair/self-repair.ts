@@ -7,6 +7,19 @@
 //
 // The checksums are made from memory, so they describe what was meant to be written, whatever the disk has actually
 // stored.
+//
+// Who checks what, and what happens while it is repaired:
+//
+// - the background pass: the whole log against its checksums, each record's CRC, and queues and index against the
+//   records. Nothing waits.
+// - a consumer's read from the disk or the page cache: the checksums, if whole blocks are read; otherwise the record's
+//   CRC. The consumer waits.
+// - a read from the disk for a replica or for the bucket: the checksums; where there are none yet, the records' CRCs.
+//   The replica or the upload waits.
+// - a start: the part of the log that it scans, which is at least the newest file. It compares checksums only if the
+//   broker has replicas or a bucket. The start waits.
+//
+// Bytes that the disk cannot read count as corrupt, and are written again.
 
 import {
   errorText,

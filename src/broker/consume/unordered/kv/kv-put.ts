@@ -4,6 +4,9 @@
 // A receipt handle doesn't say where its pop was stored. So after the setting has changed, an acknowledgement goes to
 // every place that may hold its pop. This is unlike RocketMQ, which follows only the current setting, and so delivers
 // the messages of earlier pops again.
+//
+// If `kvStore` is turned off while it holds pops, the broker still opens it at startup, so that those messages come
+// back. New pops go to the log.
 
 import type { Clock, Logger } from '../../../../common/index.ts';
 import { errorText, within } from '../../../../common/index.ts';
