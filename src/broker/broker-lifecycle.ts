@@ -3,6 +3,8 @@
 // The order of a stop matters. The broker first leaves the name servers, so that clients go to other brokers. It then
 // answers the requests in progress, stops its services and closes the store. Consumer offsets are saved last, after the
 // messages that they refer to.
+//
+// If a broker cannot save one of its tables at shutdown, it logs the table's name and exits with 1.
 
 import type { Timer } from '../common/index.ts';
 import { requireSaved } from '../common/index.ts';

@@ -1,4 +1,7 @@
 // GANTRY_DATA_DIR names the folder that outlives a container. The image sets it to its volume.
+//
+// So that no data is lost with the container, a broker warns if a volume is mounted at `/home/rocketmq/store`,
+// `/root/store` or `/opt/store` while the broker's store is elsewhere.
 
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';

@@ -1,5 +1,7 @@
 // Processors register their handlers here. The server implements this interface, and so can a test or an in-process
 // proxy.
+//
+// If a request is refused because of a setting, the refusal has RocketMQ's text, followed by the name of that setting.
 
 import { errorText, GantryError, reportBroken, toJsonBytes } from '../../../common/index.ts';
 import { type Request, type RequestHandler, type Responder, ResponseCode } from '../../../remoting/index.ts';

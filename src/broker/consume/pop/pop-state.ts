@@ -31,6 +31,9 @@
 //
 // The broker saves which messages of ordered pops are in flight every 10 s, so after a kill it can deliver from a queue
 // before the invisible time is over.
+//
+// In a `BatchCQ` topic, a record that is no valid batch, or is compressed and inflates to more than 4 MiB, is delivered
+// and retried as one ordinary message.
 
 import type { Clock, FailStop, Findings, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';

@@ -5,6 +5,8 @@
 // After a restart or a failover, the owner gets its lock back at once, and other clients wait until the lock has
 // expired. The answer to a lock request doesn't wait for the save, so a crash can lose a lock that was granted just
 // before.
+//
+// Unlike in RocketMQ, only a master or an acting master grants queue locks to clients.
 
 import { type Clock, innerMap, type Logger } from '../../../common/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';

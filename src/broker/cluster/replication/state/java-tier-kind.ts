@@ -1,4 +1,8 @@
 // The list of the files in a Java broker's tier, as primary state. Without it, consumers skip the tier's messages.
+//
+// If the Java members of one broker group wrote separate tiers, those tiers can contain different topics. If an
+// operator deletes a topic that only one of the tiers contains, the deletion may not be applied to that tier. The same
+// can happen when a failover undoes a deletion.
 
 import type { TableSource } from '../../../../bucket/backup/index.ts';
 import type { JavaTier } from '../../../../bucket/index.ts';
