@@ -15,9 +15,6 @@
 //
 // Unlike Gantry, RocketMQ accepts any file that starts with valid JSON, and starts with empty tables if both files are
 // empty. For a moment during each of its saves only `.bak` exists.
-//
-// Unlike in RocketMQ, the JSON files in `config/` are replaced whole, so a power failure leaves either the old or the
-// new version.
 
 import {
   assert,

@@ -1,8 +1,6 @@
 // Chooses where the credentials for S3 come from, and keeps them fresh (docs/operate/backup.md, "Credentials"). A
 // file is read again once a minute, and whenever the credentials expire or are refused. A service is asked again before
 // they expire. If that fails, the previous credentials stay in use until the server refuses them.
-//
-// If a renewal fails, the old credentials stay in use.
 
 import { BackOffs, backOffMs, durationText, errorText, SharedRun, timeText } from '../../common/index.ts';
 import { awsContainerRole, awsProfile } from './aws-roles.ts';

@@ -1,5 +1,7 @@
 // A rolling restart and a drain, while RocketMQ's Java client and its gRPC client for Node send and consume. The clients
 // keep their routes for the default 30 s, and a send that fails once counts as failed.
+//
+// So that a busy machine passes, clients wait 15 s for an answer, and handovers have `--hold 10s`.
 
 import assert from 'node:assert/strict';
 import { Gantry } from '../../monitoring/gantry.ts';

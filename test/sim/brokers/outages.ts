@@ -1,5 +1,5 @@
 // Faults that last until sends work again, and leave a majority of the machines connected. So the cluster has to heal
-// by itself, and within the times that docs/internals/testing.md lists.
+// by itself, and within the times below.
 
 import assert from 'node:assert/strict';
 import type { Machine } from './machine.ts';

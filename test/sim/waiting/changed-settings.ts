@@ -1,5 +1,8 @@
 // The settings that every-change.test.ts changes, and their new values. They come from the tables of the store, the
 // timer, transactions and pops, so a new setting is tried as soon as it has a row.
+//
+// The settings for replicas and paths are left alone. Messages may wait while `timerWheelEnable`, `timerStopEnqueue` or
+// `timerStopDequeue` pauses the timer.
 
 import assert from 'node:assert/strict';
 import { POP } from '../../../src/common/config/broker-pop-settings.ts';

@@ -15,9 +15,7 @@
 // That wait can run out while the network is down. So until there has been a leader, it also lasts for 2 s after the
 // first contact with another member, or for 10 s if all have answered. The newest log then wins.
 //
-// A starting member acknowledges nothing until it has heard from enough other members, and it votes only for a
-// candidate whose log is as new as theirs. In a group of three, it must hear from both others, and in a group of five
-// from three others. A member with an empty store must hear from all others.
+// In a group of five, a member must hear from three others. A member with an empty store must hear from all others.
 
 import type { ElectionEligibility, Ledger } from '../../../store/index.ts';
 import { type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';

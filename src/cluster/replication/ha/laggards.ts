@@ -5,9 +5,6 @@
 // A stall is a lag of over half of haMaxTimeSlaveNotCatchup. After three stalls in a row, a slave stays out until it
 // has had none for five times that setting. A slow slave returns when it has kept up for as long, or at once if it is
 // needed. That time doubles with each relapse, up to 16-fold.
-//
-// A slave that has left the sync state set for being slow rejoins the set when it has kept up for a while, or at once
-// if the group needs it.
 
 import { durationText, getOrCreate, type Logger } from '../../../common/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';

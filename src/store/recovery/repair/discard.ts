@@ -7,8 +7,7 @@
 // The queues were built before the damage, so they witness what each record was. A record in a corrupt block stays if
 // its body passes its CRC and its head agrees with its queue.
 //
-// To confirm a discard, the operator enters a number that `doctor` prints. The number identifies exactly the corruption
-// that `doctor` has reported, which may be in up to 20 places, so it cannot discard anything else.
+// One number stands for corruption in up to 20 places.
 
 import {
   countOf,

@@ -3,8 +3,6 @@
 //
 // The units of all keys are compared. Its slots and links are tried with one key for each MiB of the log, along at most
 // 1,000 units of a chain.
-//
-// The pass checks only a sample of the hash chains in the index.
 
 import { countOf, type Findings } from '../../../common/index.ts';
 import { type RecordView, SysFlag } from '../../../message/index.ts';

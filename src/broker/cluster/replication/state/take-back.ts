@@ -2,8 +2,7 @@
 // old. So after a crash the master takes their progress before it serves anyone. RocketMQ does that only with
 // enableSlaveActingMaster, a case that MemberGroup handles in Gantry.
 //
-// A crash can lose a master's latest consumer offsets. So after a crash, a master with a fixed role copies the offsets
-// back from its Gantry slaves, unless `skipPreOnline=true`.
+// Only Gantry slaves are asked, and `skipPreOnline=true` turns this off.
 
 import { errorText, GantryError } from '../../../../common/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
