@@ -12,6 +12,16 @@
 //
 // By contrast, RocketMQ's TimerMessageStore#recover trusts the saved offset when the log is empty, and goes back seven
 // days at most.
+//
+// The start notices the two cases like this:
+//
+// - `timerPrecisionMs` has changed: A slot's time, multiplied by the precision, lies decades away from lastReadTimeMs.
+//   The whole queue is read again.
+// - The clock has been set back: lastReadTimeMs is more than 5 s ahead of the clock. A running timer notices that too,
+//   and loads its files again. The queue is read from the oldest message that is due after the new time.
+//
+// The timer delivers nothing until it has read to the end of the queue. In both cases lastReadTimeMs can move back, and
+// earlier-progress.ts keeps the earlier positions.
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

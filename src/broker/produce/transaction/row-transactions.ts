@@ -1,6 +1,13 @@
 // Transactions whose half messages are stored in RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC. The store's rows say which are open.
 // Each end is a record of its own. A check raises the count in the row, and stores no copy of the message. RocketMQ
 // calls this TransactionalMessageRocksDBService.
+//
+// These rules follow from the rows:
+//
+// - On a new master and in a rebuilt database the count goes back to that of the half message's record, and `gantry
+//   transactions list` shows `?`.
+// - A rebuilt database opens the transactions again that a Java broker has dropped.
+// - A slave that acts as master leaves these transactions to the master.
 
 import { errorText, GantryError, RateLimitedWarning, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, UniqueIds } from '../../../message/index.ts';
