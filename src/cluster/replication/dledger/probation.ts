@@ -14,6 +14,8 @@
 //
 // That wait can run out while the network is down. So until there has been a leader, it also lasts for 2 s after the
 // first contact with another member, or for 10 s if all have answered. The newest log then wins.
+//
+// In a group of five, a member must hear from three others. A member with an empty store must hear from all others.
 
 import type { ElectionEligibility, Ledger } from '../../../store/index.ts';
 import { type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';

@@ -6,6 +6,8 @@
 //
 // The queues were built before the damage, so they witness what each record was. A record in a corrupt block stays if
 // its body passes its CRC and its head agrees with its queue.
+//
+// One number stands for corruption in up to 20 places.
 
 import {
   countOf,

@@ -1,6 +1,8 @@
 // A master with a fixed role saves its progress only every few seconds, but its slaves' copies are at most a second
 // old. So after a crash the master takes their progress before it serves anyone. RocketMQ does that only with
 // enableSlaveActingMaster, a case that MemberGroup handles in Gantry.
+//
+// Only Gantry slaves are asked, and `skipPreOnline=true` turns this off.
 
 import { errorText, GantryError } from '../../../../common/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
