@@ -152,10 +152,14 @@ export class QueueScan {
     const verdicts = this.#verdicts;
     const largest = this.#config.maxMessageSize + MAX_SLACK;
     const filters = !all || record !== undefined;
+    // Most filters name one tag, and a comparison costs a fraction of a look-up.
+    const only = codes.size === 1 ? codes.values().next().value : undefined;
     let isSettled = true;
     for (let i = 0, at = 0; i < count; i++, at += CQ_UNIT_BYTES) {
       const hasExt = filters && isExtAddress(view, at);
-      verdicts[i] = all || hasExt || codes.has(unitTag(view, at)) ? Verdict.MATCHES : Verdict.REJECTED;
+      const tag = unitTag(view, at);
+      const isWanted = all || hasExt || (only === undefined ? codes.has(tag) : tag === only);
+      verdicts[i] = isWanted ? Verdict.MATCHES : Verdict.REJECTED;
       if (hasExt || unitSize(view, at) > largest) isSettled = false;
     }
     return isSettled;
