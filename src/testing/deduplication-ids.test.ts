@@ -97,6 +97,19 @@ test('a send whose id cannot be honoured throws, and stores nothing', async (t) 
   assert.equal(await count(), 1);
 });
 
+test('a send that is refused for its id creates no topic', async (t) => {
+  const { mq, once, producer } = await withProducer(t, { topics: [] });
+  // The name server of a test broker that is alone would create the topic when its route is asked for.
+  const other = await startBroker({ namesrvAddress: mq.namesrvAddress, config: { brokerName: 'b' } });
+  t.after(() => other.stop());
+  const exists = (): boolean => [mq, other].some(({ broker }) => broker.internals.topics.has(topic));
+  await assert.rejects(once('a'), /the topic mails does not exist.*topics create mails --deduplication true/);
+  await assert.rejects(once('a', { shardingKey: 'k' }), /the topic mails does not exist/);
+  assert.equal(exists(), false);
+  await producer.send({ topic, body: 'without an id' });
+  assert.equal(exists(), true);
+});
+
 test('a gRPC client gives the id as a property', async (t) => {
   const { count, mq } = await withProducer(t);
   const grpc = new RawClient(mq.grpcAddress);

@@ -27,7 +27,13 @@ export function idRefusal(
   table: PropertyTable,
 ): (Refusal & { fields?: ExtFields }) | undefined {
   if (isTransactional(table)) return illegal('a transactional message cannot have a deduplication id');
-  const brokers = config!.idBrokers;
+  if (config === undefined) {
+    const command = `gantry topics create ${shellWord(name)} --deduplication true`;
+    return illegal(
+      `the topic ${name} does not exist, and a send with a deduplication id creates none; run "${command}"`,
+    );
+  }
+  const brokers = config.idBrokers;
   if (brokers === undefined) {
     const command = `gantry topics set ${shellWord(name)} --deduplication true`;
     return illegal(`the topic ${name} does not accept deduplication ids; run "${command}"`);

@@ -193,16 +193,9 @@ export class SendDeduplication {
     this.#pending = undefined;
     this.#batch = undefined;
     const hasId = table.find(DEDUPLICATION_ID) >= 0;
-    if (header.batch && (hasId || hasMemberWithId(request.buffer, request.bodyStart, request.bodyEnd))) {
-      return this.#refuse(request, ID_IN_BATCH);
-    }
+    if ((hasId || header.batch) && this.refusesId(request, header, topic, table)) return true;
     if (!(this.coversAll || hasId || (isCancellation(table) && this.#isUsed)) || isLeftOut(topic.name)) return false;
-    if (hasId && !isCancellation(table)) {
-      // A slave that acts as master hands on a delayed message whose id it has checked already.
-      if (table.get(PropertyBytes.REAL_TOPIC) === topic.name) return false;
-      const refusal = idRefusal(this.#context.config.brokerName, topic, table);
-      if (refusal !== undefined) return this.#refuse(request, refusal, refusal.fields);
-    }
+    if (hasId && !isCancellation(table) && isHandedOn(table, topic)) return false;
     if (header.batch && !(topic.config!.isBatchQueue && table.find(PropertyBytes.UNIQ_KEY) >= 0)) {
       return this.#beginBatch(request, topic, table);
     }
@@ -224,6 +217,17 @@ export class SendDeduplication {
       this.#answerFromRecord(request.defer(), topic.mapping, first, uniqKey);
     } else this.#answer(request, topic, table, [first], header.batch ? { batchUniqId: uniqKey } : {});
     return true;
+  }
+
+  /** Refuses a send with an id that cannot be honoured, and returns whether it has. The topic need not exist. */
+  refusesId(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
+    const hasId = table.find(DEDUPLICATION_ID) >= 0;
+    if (header.batch && (hasId || hasMemberWithId(request.buffer, request.bodyStart, request.bodyEnd))) {
+      return this.#refuse(request, ID_IN_BATCH);
+    }
+    if (!hasId || isLeftOut(topic.name) || isCancellation(table) || isHandedOn(table, topic)) return false;
+    const refusal = idRefusal(this.#context.config.brokerName, topic, table);
+    return refusal !== undefined && this.#refuse(request, refusal, refusal.fields);
   }
 
   #refuse(request: Request, { code, remark }: Refusal, fields?: ExtFields): true {
@@ -536,6 +540,11 @@ export class SendDeduplication {
 /** A producer may send a cancellation as a message. It may carry the keys of the message that it cancels. */
 function isCancellation(table: PropertyTable): boolean {
   return table.find(PropertyBytes.TIMER_DEL_UNIQKEY) >= 0;
+}
+
+/** A slave that acts as master hands on a delayed message whose id it has checked already. */
+function isHandedOn(table: PropertyTable, topic: SendTopic): boolean {
+  return table.get(PropertyBytes.REAL_TOPIC) === topic.name;
 }
 
 function isLeftOut(topic: string): boolean {

@@ -426,6 +426,7 @@ export class SendMessageProcessor {
     ) {
       return false;
     }
+    if (topic.config === undefined && !topics.has(topic.name) && !this.#mayCreate(request, header, topic)) return false;
     if (topic.config === undefined && this.#topics.create(request, header, topic) !== undefined) {
       this.#unsaved.hold(topic.name, request);
       return false;
@@ -449,6 +450,12 @@ export class SendMessageProcessor {
       );
     }
     return !this.#limiter.isOn || this.#limiter.admits(request, topic.name, header.batch);
+  }
+
+  /** A topic that a send creates accepts no deduplication ids. Returns false if it has refused the send. */
+  #mayCreate(request: Request, header: SendHeader, topic: SendTopic): boolean {
+    const table = this.#readProperties(request, header);
+    return table !== undefined && this.#once?.refusesId(request, header, topic, table) !== true;
   }
 
   #sendBatch(request: Request, header: SendHeader, topic: SendTopic, chosenQueueId: number, sysFlag: number): void {
