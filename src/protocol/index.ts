@@ -7,7 +7,7 @@ export * from './expected.ts';
 export * from './group-offsets.ts';
 export * from './group-order.ts';
 export * from './jobs.ts';
-export type * from './message-trace.ts';
+export * from './message-trace.ts';
 export { type KeptLog, type LogExtent, type LogStart, lacksOldLog, logExtentOf, losesOldLog } from './missing-log.ts';
 export * from './names.ts';
 export * as topicNames from './names.ts';

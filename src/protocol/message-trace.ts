@@ -4,8 +4,11 @@
 export interface MessageTrace {
   /** The messages that were found, the oldest first. */
   messages: MessageFate[];
-  /** What a broker could not find out. If there are notes, `messages` may be incomplete. */
-  notes: Array<{ brokerName: string; text: string }>;
+  /**
+   * What a broker could not find out. If there are notes, `messages` may be incomplete. A note has `isUnsearched` if its
+   * broker was not searched at all.
+   */
+  notes: Array<{ brokerName: string; text: string; isUnsearched?: true }>;
 }
 
 /** What has happened to one message. */
@@ -111,4 +114,20 @@ export interface BrokerTrace {
   brokerName: string;
   messages: MessageFinding[];
   notes: string[];
+  isUnsearched?: true;
+}
+
+/** A trace reads at most this many records of one key or id from each topic of a broker. */
+export const MAX_TRACED_RECORDS = 256;
+
+export function cutTraceNote(records: number): string {
+  return (
+    `The broker has more than ${records} records with this key or id, and only the newest were searched. ` +
+    'To trace an older message, give its id; "gantry find" with a larger --count lists the ids.'
+  );
+}
+
+/** Returns the answer for a broker that was not searched at all. */
+export function unsearched(brokerName: string, note: string): BrokerTrace {
+  return { brokerName, messages: [], notes: [note], isUnsearched: true };
 }

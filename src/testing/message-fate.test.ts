@@ -288,12 +288,9 @@ test('a reset and a late start are told from consumption, and a reset back undoe
   assert.equal(server.broker.internals.offsets.history.entry('T@G'), undefined);
 });
 
-test('it says what it does not know: broadcasting, expired messages, too many of one key', async (t) => {
+test('it says what it does not know: broadcasting and expired messages', async (t) => {
   const topics = { T: { ...TOPICS.T, attributes: { 'gantry.keep': '1h' } } };
-  const { admin, fate, member, reaches, send, server } = await start(t, {
-    topics,
-    storeConfig: { maxMsgsNumBatch: 4 },
-  });
+  const { admin, fate, member, reaches, send, server } = await start(t, { topics });
   await send('k');
   await send('timed', { delaySeconds: 60 });
   await member('all', '*', { messageModel: 'BROADCASTING', localOffsetStoreDir: '/own' });
@@ -302,8 +299,6 @@ test('it says what it does not know: broadcasting, expired messages, too many of
   await until(async () => (await fate('k')) === undefined);
   assert.match((await admin.traceMessage('k', 'T')).notes[0]!.text, /may have expired/);
   assert.equal((await fate('timed')).state, 'expired');
-  for (let n = 0; n < 5; n++) await send('many');
-  assert.match((await admin.traceMessage('many', 'T')).notes[0]!.text, /More messages may have this key/);
 });
 
 test('a broker that lacks the request tells only of offsets, and a failed read is no success', async (t) => {

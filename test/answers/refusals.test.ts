@@ -12,7 +12,9 @@ import {
   TransactionProducer,
 } from '../../src/client/index.ts';
 import { silentLogger } from '../../src/common/index.ts';
-import { startBroker } from '../../src/testing/index.ts';
+import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import { startBroker, type TestBroker } from '../../src/testing/index.ts';
+import { brokerOf } from '../../src/testing/whole.test.support.ts';
 
 async function world(t: TestContext) {
   const mq = await startBroker({ topics: ['orders', 'traces'], groups: ['billing'], logger: silentLogger });
@@ -25,6 +27,14 @@ async function world(t: TestContext) {
   });
   await Promise.all([producer.start(), admin.start()]);
   return { admin, mq, producer };
+}
+
+function lackTraces(mq: TestBroker): void {
+  brokerOf(mq).server.setGate((request, handle) =>
+    request.code === RequestCode.GANTRY_TRACE_MESSAGE
+      ? request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+      : handle(request),
+  );
 }
 
 /** These clients are never started. */
@@ -96,4 +106,35 @@ test('trace prints all the events that clients have recorded', async (t) => {
   const where = ['--topic', 'orders', '--trace-topic', 'traces', '-n', mq.namesrvAddress];
   const { stdout, stderr } = await complete(['trace', msgId, ...where]);
   assert.equal(stdout.match(/delivered +auditors/g)?.length, 70, stderr);
+});
+
+for (const kind of ['Gantry', 'RocketMQ']) {
+  test(`a trace on ${kind} pages through the messages with a key, and says when it leaves some out`, async (t) => {
+    const { admin, mq, producer } = await world(t);
+    if (kind === 'RocketMQ') lackTraces(mq);
+    const send = (count: number) =>
+      Promise.all(Array.from({ length: count }, () => producer.send({ topic: 'orders', keys: 'many', body: 'x' })));
+    const traced = async () => {
+      await mq.messages('orders');
+      const { messages, notes } = await admin.traceMessage('many', 'orders');
+      return [messages.length, notes.some(({ text }) => /more than 256 records/.test(text))];
+    };
+    await send(256);
+    assert.deepEqual(await traced(), [256, false]);
+    await send(1);
+    assert.deepEqual(await traced(), [256, true]);
+  });
+}
+
+test('trace fails if a broker was not searched, and not if a search finds nothing', async (t) => {
+  const { mq } = await world(t);
+  const trace = (...more: string[]) => complete(['trace', 'absent', ...more, '-n', mq.namesrvAddress]);
+  assert.equal((await trace()).code, 0);
+  lackTraces(mq);
+  assert.equal((await trace('--topic', 'orders')).code, 0);
+  const text = await trace();
+  assert.deepEqual([text.code, text.stdout], [1, '']);
+  assert.match(text.stderr, /Name the topic.*broker-a was not searched/s);
+  const json = await trace('--json');
+  assert.deepEqual([json.code, JSON.parse(json.stdout)[0].isUnsearched], [1, true]);
 });

@@ -1,8 +1,9 @@
 // Short forms of the store's reads, for rare requests.
 
+import { sumBy } from '../../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
 import { MATCH_ALL } from '../../protocol/filter/index.ts';
-import { GetMessageStatus, GetResult, type MessageStore, type TagFilter } from '../../store/index.ts';
+import { GetMessageStatus, GetResult, MAX_QUERY_BYTES, type MessageStore, type TagFilter } from '../../store/index.ts';
 import { splitBatches, type Wanted } from './batch-members.ts';
 
 /** Returns the message at a physical offset, or undefined if no record starts there. */
@@ -70,4 +71,12 @@ export async function recordsWithId(
   max: number,
 ): Promise<Uint8Array[]> {
   return (await store.queryMessage(topic, id, max, 0, Number.MAX_SAFE_INTEGER, 'U')).records;
+}
+
+/** Tells whether a look-up by key for `maxMessages` has ended at a limit, so that the index may have older records. */
+export function isFullPage({ config }: MessageStore, records: readonly Uint8Array[], maxMessages: number): boolean {
+  return (
+    records.length >= Math.min(maxMessages, config.maxMsgsNumBatch) ||
+    sumBy(records, ({ length }) => length) > MAX_QUERY_BYTES
+  );
 }

@@ -1,7 +1,15 @@
 import type { Command } from 'commander';
 import { timeText } from '../../common/index.ts';
-import { TRACE_TOPIC } from '../../protocol/index.ts';
-import { type Column, facts, failureLine, print, printJson, table } from '../../server/terminal/index.ts';
+import { type MessageFate, TRACE_TOPIC } from '../../protocol/index.ts';
+import {
+  type Column,
+  CommandFailure,
+  facts,
+  failureLine,
+  print,
+  printJson,
+  table,
+} from '../../server/terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
 import { fateFacts } from '../messages.ts';
 import { type Cluster, numberColumn, onCluster } from './cluster-command.ts';
@@ -59,8 +67,8 @@ export function addTrace(program: Command): void {
           'You can give a message key instead of the id. Tracing need not be enabled in the clients.\n' +
           'If clients have enableMsgTrace set, the events that they recorded are printed as well.\n' +
           'Notes on standard error say what a broker could not find out. ' +
-          'The exit code is 0 even if no message is found.',
-        failsIf: 'no name server answers',
+          'Finding no message is no failure.',
+        failsIf: 'no name server answers, or a broker was not searched',
         examples: ['gantry trace 7F00000100002A9F0000000000000000', 'gantry trace order-1017 --topic orders'],
       }),
     )
@@ -72,10 +80,22 @@ async function trace(cluster: Cluster, key: string, options: { topic?: string; t
   const rows = await clientEvents(cluster, messages.length === 1 ? messages[0]!.msgId : key, options.traceTopic);
   for (const { brokerName, text } of notes) warn(`${brokerName}: ${text}`);
   if (messages.length === 0) await warnOfMistakes(cluster, key, options.topic);
+  const left = notes.filter(({ isUnsearched }) => isUnsearched).map(({ brokerName }) => brokerName);
   if (cluster.options.json) {
     const fates = messages.map((one) => ({ event: 'fate', ...one }));
-    return printJson([...rows, ...fates, ...notes.map((note) => ({ event: 'note', ...note }))]);
+    printJson([...rows, ...fates, ...notes.map((note) => ({ event: 'note', ...note }))]);
+  } else if (messages.length > 0 || rows.length > 0) {
+    print(traceText(messages, rows));
+  } else if (left.length === 0) {
+    print(`No trace of this message.${notes.length > 0 ? ' The search may be incomplete: see the notes above.' : ''}`);
   }
+  if (left.length > 0) {
+    const verb = left.length === 1 ? 'was' : 'were';
+    throw new CommandFailure(`the trace is incomplete, because ${left.join(', ')} ${verb} not searched`);
+  }
+}
+
+function traceText(messages: readonly MessageFate[], rows: readonly ClientEvent[]): string {
   const blocks = messages.map((fate) =>
     facts([
       ['message', `${fate.msgId} of topic ${fate.topic}`],
@@ -87,8 +107,7 @@ async function trace(cluster: Cluster, key: string, options: { topic?: string; t
     ]),
   );
   if (rows.length > 0) blocks.push(table(rows, COLUMNS));
-  const doubt = notes.length > 0 ? ' The search may be incomplete: see the notes above.' : '';
-  print(blocks.join('\n\n') || `No trace of this message.${doubt}`);
+  return blocks.join('\n\n');
 }
 
 /** Names what may be wrong with a question that has found nothing. */

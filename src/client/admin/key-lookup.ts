@@ -32,6 +32,28 @@ export async function messagesWithKey(
   address: string,
   lookup: KeyLookup,
 ): Promise<StoredMessage[]> {
+  const { fault, messages } = await fetchPages(requests, address, lookup);
+  if (fault !== undefined) throw new GantryError('RESPONSE', fault);
+  return messages;
+}
+
+/** Returns as many of the newest `maxNum` messages as can be fetched, oldest first, and whether older ones are left out. */
+export async function newestWithKey(
+  requests: AdminRequests,
+  address: string,
+  lookup: KeyLookup & { readonly maxNum: number },
+): Promise<{ messages: StoredMessage[]; isCut: boolean }> {
+  const { maxNum } = lookup;
+  const { fault, messages } = await fetchPages(requests, address, { ...lookup, maxNum: maxNum + 1 });
+  return { messages: messages.slice(-maxNum), isCut: fault !== undefined || messages.length > maxNum };
+}
+
+/** `fault` says why older messages could not be fetched. */
+async function fetchPages(
+  requests: AdminRequests,
+  address: string,
+  lookup: KeyLookup,
+): Promise<{ messages: StoredMessage[]; fault: string | undefined }> {
   const { begin = 0, end = Number.MAX_SAFE_INTEGER, isId = false, key, maxNum = Infinity, topic } = lookup;
   const what = `messages of ${topic} by key`;
   const indexType = isId ? 'U' : (lookup.indexType ?? 'K');
@@ -39,6 +61,10 @@ export async function messagesWithKey(
   const how = { what, allowed: [ResponseCode.QUERY_NOT_FOUND] };
   const seen = new Set<number>();
   const found: StoredMessage[] = [];
+  const result = (fault?: string) => ({
+    messages: found.sort((a, b) => a.physicalOffset - b.physicalOffset).slice(Math.max(0, found.length - maxNum)),
+    fault,
+  });
   let bytes = 0;
   for (let next = { gantryBelow: Number.MAX_SAFE_INTEGER, endTimestamp: end }; found.length < maxNum;) {
     const { body, ext } = await requests.ask(address, 'QUERY_MESSAGE', { ...fields, ...next, maxNum: PAGE }, how);
@@ -47,7 +73,7 @@ export async function messagesWithKey(
     for (const { physicalOffset } of fresh) seen.add(physicalOffset);
     found.push(...fresh.filter((message) => isWanted(message, lookup)));
     bytes += body.length;
-    if (bytes > MAX_BYTES) throw new GantryError('RESPONSE', `the ${what} exceed 256 MiB; ask for fewer`);
+    if (bytes > MAX_BYTES) return result(`the ${what} exceed 256 MiB; ask for fewer`);
     if (ext['gantryBelow'] !== undefined) {
       next = { ...next, gantryBelow: Number(ext['gantryBelow']) };
       if (next.gantryBelow <= 0) break;
@@ -60,9 +86,9 @@ export async function messagesWithKey(
     }
     if (page.length < PAGE) break;
     const cause = `${address} returns only ${page.length} of the ${what} that were stored around ${timeText(next.endTimestamp)}`;
-    throw new GantryError('RESPONSE', `${cause}; ask for at most ${found.length}, or for an earlier time`);
+    return result(`${cause}; ask for at most ${found.length}, or for an earlier time`);
   }
-  return found.sort((a, b) => a.physicalOffset - b.physicalOffset).slice(Math.max(0, found.length - maxNum));
+  return result();
 }
 
 /** A Java broker compares only hashes, and times only to the second. */

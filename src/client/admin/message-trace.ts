@@ -2,25 +2,27 @@
 // message can be on several brokers, because a client may send a retry or a dead letter to any of them.
 
 import { countOf, errorText, timeText } from '../../common/index.ts';
-import { decodeMessages, PropertyName } from '../../message/index.ts';
 import {
   type BrokerTrace,
   BUILT_IN_GROUP,
+  cutTraceNote,
   type GroupFinding,
+  MAX_TRACED_RECORDS,
   type MessageFate,
   type MessageFinding,
   type MessageTrace,
+  unsearched,
 } from '../../protocol/index.ts';
 import { isVersionRefusal, type RemotingResponse, ResponseCode, servingAddress } from '../../remoting/index.ts';
 import type { AdminRequests } from '../operations/admin-requests.ts';
 import { clusterInfoOf, downGroups, type Routes } from '../operations/masters.ts';
+import { newestWithKey } from './key-lookup.ts';
 
 /** One broker, and the way to ask it. */
 type Asked = { readonly requests: AdminRequests; readonly name: string; readonly address: string };
 
 /** If brokers report different states for a message, the one that comes first here holds. */
 const STATES = ['visible', 'recalled', 'scheduled', 'transaction-open', 'transaction-parked', 'rolled-back', 'unknown'];
-const MAX_MESSAGES = 64;
 const OFFSETS_ONLY =
   'This broker is RocketMQ. It reports only the messages ' + "that consumers can already see, and the groups' offsets.";
 const ONLY_PAST =
@@ -37,7 +39,7 @@ export function traceInCluster(
   const names = [...Object.keys(brokers), ...downGroups(routes)].sort();
   const ask = async (brokerName: string, wanted: string): Promise<BrokerTrace> => {
     const address = servingAddress(brokers[brokerName]);
-    if (address === undefined) return { brokerName, messages: [], notes: ['This broker is not running.'] };
+    if (address === undefined) return unsearched(brokerName, 'This broker is not running.');
     return askForTrace({ requests, name: brokerName, address }, wanted, topic);
   };
   return traceWith(key, (wanted) => Promise.all(names.map((name) => ask(name, wanted))));
@@ -58,7 +60,9 @@ export async function traceWith(key: string, ask: (key: string) => Promise<Broke
   const byId = Map.groupBy(findings, ({ topic, msgId }) => `${topic} ${msgId}`);
   return {
     messages: Array.from(byId.values(), joined).sort((a, b) => (a.events[0]?.atMs ?? 0) - (b.events[0]?.atMs ?? 0)),
-    notes: answers.flatMap(({ brokerName, notes }) => notes.map((text) => ({ brokerName, text }))),
+    notes: answers.flatMap(({ brokerName, isUnsearched, notes }) =>
+      notes.map((text) => ({ brokerName, text, ...(isUnsearched && { isUnsearched }) })),
+    ),
   };
 }
 
@@ -121,12 +125,11 @@ export async function askForTrace(broker: Asked, key: string, topic?: string): P
     const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED];
     const first = await requests.ask(address, 'GANTRY_TRACE_MESSAGE', { key, topic }, { allowed });
     if (first.code === ResponseCode.SUCCESS) return jsonOf(first);
-    if (topic === undefined)
-      return { brokerName, messages: [], notes: [`${OFFSETS_ONLY} Name the topic to search this broker.`] };
-    return { brokerName, messages: await fromOffsets(broker, key, topic), notes: [OFFSETS_ONLY] };
+    if (topic === undefined) return unsearched(brokerName, `${OFFSETS_ONLY} Name the topic to search this broker.`);
+    return await fromOffsets(broker, key, topic);
   } catch (error) {
     const what = isVersionRefusal(error) ? 'This broker is not searched' : 'There is no answer from this broker';
-    return { brokerName, messages: [], notes: [`${what}: ${errorText(error)}`] };
+    return unsearched(brokerName, `${what}: ${errorText(error)}`);
   }
 }
 
@@ -135,18 +138,13 @@ async function fromOffsets(
   { address, name: brokerName, requests }: Asked,
   key: string,
   topic: string,
-): Promise<MessageFinding[]> {
+): Promise<BrokerTrace> {
   const unlessMissing = { allowed: [ResponseCode.QUERY_NOT_FOUND] };
-  const query = { topic, key, maxNum: MAX_MESSAGES, beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
-  const { body } = await requests.ask(address, 'QUERY_MESSAGE', query, unlessMissing);
+  const { isCut, messages } = await newestWithKey(requests, address, { topic, key, maxNum: MAX_TRACED_RECORDS });
   const findings: MessageFinding[] = [];
   let names: string[] | undefined;
-  for (const one of decodeMessages(body)) {
-    const { messageId: msgId, offsetMessageId: offsetMsgId, properties, queueId, storeTimestamp: atMs } = one;
-    // Java's index compares only hashes.
-    if (one.topic !== topic || !(msgId === key || properties.get(PropertyName.KEYS)?.split(' ').includes(key))) {
-      continue;
-    }
+  for (const one of messages) {
+    const { messageId: msgId, offsetMessageId: offsetMsgId, queueId, storeTimestamp: atMs } = one;
     names ??= jsonOf<{ groupList?: string[] }>(
       await requests.ask(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic }),
     ).groupList;
@@ -162,7 +160,7 @@ async function fromOffsets(
     const events = [{ atMs, kind: 'visible', brokerName } as const];
     findings.push({ topic, msgId, state: 'visible', atMs, brokerName, offsetMsgId, events, groups });
   }
-  return findings;
+  return { brokerName, messages: findings, notes: [OFFSETS_ONLY, ...(isCut ? [cutTraceNote(messages.length)] : [])] };
 }
 
 const jsonOf = <T>({ body }: RemotingResponse): T => JSON.parse(Buffer.from(body).toString());

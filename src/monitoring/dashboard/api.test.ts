@@ -76,6 +76,19 @@ test('messages are found by key, id, time and offset, and pages neither skip nor
   assert.deepEqual(await find({ by: 'id', topic: '', id: ` ${sent[6]!.offsetId.toLowerCase()} ` }), ['body 6']);
 });
 
+test('a search by key says that its list is cut exactly if there are more messages', async (t) => {
+  const { mq, api } = await world(t, { storeConfig: { maxMsgsNumBatch: 10 } });
+  await api.logIn();
+  const listed = async () => {
+    const { cut, rows } = await api.get('messages', { topic, by: 'key', key: 'many' });
+    return [rows.length, rows[0]?.preview, cut];
+  };
+  for (let n = 1; n <= 64; n++) await mq.publish(topic, { body: `body ${n}`, keys: 'many' });
+  assert.deepEqual(await listed(), [64, 'body 64', false]);
+  await mq.publish(topic, { body: 'body 65', keys: 'many' });
+  assert.deepEqual(await listed(), [64, 'body 65', true]);
+});
+
 test('long, compressed and binary bodies are shown in part and downloaded whole', async (t) => {
   const { mq, api } = await world(t);
   const long = '汉'.repeat(50_000);

@@ -1,12 +1,11 @@
 // Finds messages by key, by unique id, by tag, and by physical offset. RocketMQ calls this QueryMessageProcessor.
 
-import { DAY_MS, RateLimitedWarning, sumBy } from '../../../common/index.ts';
+import { DAY_MS, RateLimitedWarning } from '../../../common/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { holdsOtherTopics, isRetryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { MAX_QUERY_BYTES } from '../../../store/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
-import { messageAt } from '../../base/store-reads.ts';
+import { isFullPage, messageAt } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'logger' | 'purges' | 'rights' | 'store'>;
@@ -57,9 +56,7 @@ function queryMessage(context: Context, request: Request, warnings: RateLimitedW
     const readable = mayMix ? kept.filter(isReadable) : kept;
     const records = newestThatFit(readable);
     const isTruncated = records.length < readable.length;
-    const isFull =
-      found.records.length >= Math.min(maxMessages, config.maxMsgsNumBatch) ||
-      sumBy(found.records, ({ length }) => length) > MAX_QUERY_BYTES;
+    const isFull = isFullPage(context.store, found.records, maxMessages);
     const oldest = isTruncated ? records[0] : isFull ? found.records[0] : undefined;
     const next = below === undefined ? {} : { gantryBelow: oldest ? decodeMessages(oldest)[0]!.physicalOffset : -1 };
     if (readable.length === 0) {

@@ -9,7 +9,7 @@
 // several retries or dead letters in a group, the newest record decides its state, unless an earlier record will be
 // delivered again.
 
-import { errorText, isSlaveRole, type RecordedEvent, TimeSlice, within } from '../../../common/index.ts';
+import { errorText, isSlaveRole, type RecordedEvent, sumBy, TimeSlice, within } from '../../../common/index.ts';
 import {
   decodeMessages,
   decodeOffsetMessageId,
@@ -19,11 +19,13 @@ import {
   withRealId,
 } from '../../../message/index.ts';
 import {
+  cutTraceNote,
   DLQ_GROUP_TOPIC_PREFIX,
   isDeadLetterTopic,
   isInternalTopic,
   isRetryOrDeadLetterTopic,
   isWaitingTopic,
+  MAX_TRACED_RECORDS,
   ROCKSDB_TRANS_HALF_TOPIC,
   SCHEDULE_TOPIC,
   TIMER_TOPIC,
@@ -33,7 +35,7 @@ import {
   withoutRetryPrefix,
 } from '../../../protocol/index.ts';
 import { membersIn } from '../../base/batch-members.ts';
-import { selectLater } from '../../base/store-reads.ts';
+import { isFullPage, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
 export type SearchContext = Pick<
@@ -49,6 +51,8 @@ const OFFSET_ID = /^([\dA-F]{16}|[\dA-F]{40})000[\dA-F]{13}$/i;
 /** A search ends after this time, so that the answer comes within the 5 s for which clients wait. */
 const SEARCH_MS = 4000;
 const MAX_DISPATCH_MS = 1500;
+/** A look-up asks for no further page once it holds this many bytes. */
+const MAX_LOOK_UP_BYTES = 32 * 1024 * 1024;
 
 /** If the record's own topic is `asked`, it counts as an ordinary message of that topic. */
 export function copyIn(stored: StoredMessage, asked?: string): Copy {
@@ -90,6 +94,8 @@ export class Search {
   readonly notes: Set<string> = new Set();
   /** False if a read has failed, or was left out for lack of time. */
   isComplete = true;
+  /** True if older records with the key were left out because there are too many. */
+  isCut = false;
   readonly #context: SearchContext;
   readonly #endMs: number;
 
@@ -152,13 +158,12 @@ export class Search {
     // look-up returns, the copies of a message may be among the rest. So these topics are searched by id too.
     const byId = new Set([TIMER_TOPIC]);
     for (const name of new Set([topic ?? [], WAITING, further].flat())) {
-      const records = await this.lookUp(name, key);
+      const { isCut, records } = await this.#newest(name, key);
       take(records);
-      if (records.length < store.config.maxMsgsNumBatch) continue;
+      if (!isCut) continue;
       byId.add(name);
-      if (records.some(({ messageId }) => messageId !== records[0]!.messageId)) {
-        this.notes.add('More messages may have this key than one search returns (maxMsgsNumBatch).');
-      }
+      this.isCut = true;
+      this.notes.add(cutTraceNote(records.length));
     }
     for (const id of new Set(Array.from(found.values(), ({ messageId }) => messageId))) {
       for (const name of id === key ? [] : byId) take(await this.lookUp(name, id));
@@ -236,15 +241,34 @@ export class Search {
   }
 
   async lookUp(topic: string, key: string): Promise<StoredMessage[]> {
-    const { store } = this.#context;
-    const found: StoredMessage[] = [];
+    return (await this.#newest(topic, key)).records;
+  }
+
+  /** Reads the index page by page, from the newest record on. One record beyond the limits shows that there are more. */
+  async #newest(topic: string, key: string): Promise<{ isCut: boolean; records: StoredMessage[] }> {
+    const { purges, store } = this.#context;
+    const limit = Math.max(MAX_TRACED_RECORDS, store.config.maxMsgsNumBatch);
+    const records: StoredMessage[] = [];
+    let isCut = false;
     // Only the index in RocksDB keeps ids apart from keys.
     for (const type of store.rows?.answersQueries ? 'KU' : 'K') {
-      const query = () =>
-        store.queryMessage(topic, key, store.config.maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, type);
-      found.push(...((await this.attempt(query))?.records.flatMap((record) => decodeMessages(record)) ?? []));
+      const own: StoredMessage[] = [];
+      for (let left = limit, bytes = 0, below = Number.MAX_SAFE_INTEGER; ;) {
+        const isProbe = left === 0 || bytes > MAX_LOOK_UP_BYTES;
+        const count = isProbe ? 1 : left;
+        const query = () => store.queryMessage(topic, key, count, 0, Number.MAX_SAFE_INTEGER, type, undefined, below);
+        const page = (await this.attempt(query))?.records ?? [];
+        const decoded = page.flatMap((record) => decodeMessages(record));
+        if (isProbe) isCut ||= decoded.some((record) => !purges.covers(record));
+        else own.unshift(...decoded);
+        if (isProbe || page.length === 0 || !isFullPage(store, page, count)) break;
+        left -= page.length;
+        bytes += sumBy(page, ({ length }) => length);
+        below = decoded[0]!.physicalOffset;
+      }
+      records.push(...own);
     }
-    return found;
+    return { isCut, records };
   }
 }
 

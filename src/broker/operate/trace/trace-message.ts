@@ -19,6 +19,7 @@ import {
   TIMER_TOPIC,
   TRANS_CHECK_MAX_TIME_TOPIC,
   TRANS_HALF_TOPIC,
+  unsearched,
 } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode, splitAddress } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
@@ -83,7 +84,7 @@ export async function traceOnBroker(
 ): Promise<BrokerTrace> {
   const { brokerName } = context.config;
   if (topic !== undefined && !allows(topicNeed(topic, READ))) {
-    return { brokerName, messages: [], notes: [`The user needs the permission Sub or Get on Topic:${topic}.`] };
+    return unsearched(brokerName, `The user needs the permission Sub or Get on Topic:${topic}.`);
   }
   await context.pop.pending.queries.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const search = new Search(context);

@@ -2,7 +2,13 @@
 
 import { traceWith } from '../../../client/index.ts';
 import { PropertyName } from '../../../message/index.ts';
-import { isInternalTopic, isNotAllowedSendTopic, isSystemTopic, isWaitingTopic } from '../../../protocol/index.ts';
+import {
+  isInternalTopic,
+  isNotAllowedSendTopic,
+  isSystemTopic,
+  isWaitingTopic,
+  unsearched,
+} from '../../../protocol/index.ts';
 import type { MessageDetail, MessageList, MessageRow, MessageTrace, Place, Sent } from '../api.ts';
 import { type Answer, named } from './brokers.ts';
 import type { SiteCall } from './call.ts';
@@ -117,7 +123,7 @@ function traceOf(call: SiteCall, topic: string, key: string): Promise<MessageTra
       const broker = call.input.text('broker') ?? call.brokers.homeOf(call.topology) ?? '';
       return { answers: [], missing: [{ broker, reason: error.message }] };
     });
-    const silent = missing.map(({ broker, reason }) => ({ brokerName: broker, messages: [], notes: [reason] }));
+    const silent = missing.map(({ broker, reason }) => unsearched(broker, reason));
     return [...answers.map((one) => ({ ...one.value, brokerName: one.name })), ...silent];
   });
 }

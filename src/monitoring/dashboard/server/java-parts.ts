@@ -3,9 +3,8 @@
 // and no group's offset moves.
 
 import type { AdminRequests, QueueRange } from '../../../client/index.ts';
-import { askForTrace } from '../../../client/index.ts';
+import { askForTrace, newestWithKey } from '../../../client/index.ts';
 import { getOrCreate } from '../../../common/index.ts';
-import { decodeMessages } from '../../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { type Input, Refusal } from './input.ts';
@@ -81,12 +80,8 @@ function messageSourceAt({ address, copies, requests }: JavaBroker): MessageSour
       return Number(ext['offset']);
     },
     async indexed(topic, by, key, maxNum) {
-      const times = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
-      const kind = { indexType: by === 'id' ? 'U' : 'K', _UNIQUE_KEY_QUERY: by === 'id' };
-      const found = await requests.find(address, 'QUERY_MESSAGE', { topic, key, maxNum, ...times, ...kind });
-      return decodeMessages(found ?? new Uint8Array())
-        .filter((one) => one.topic === topic && isNamed(one, by, key))
-        .sort((a, b) => a.physicalOffset - b.physicalOffset);
+      const { isCut, messages } = await newestWithKey(requests, address, { topic, key, isId: by === 'id', maxNum });
+      return { messages: messages.filter((one) => isNamed(one, by, key)), isCut };
     },
     async recordAt({ address: named, offset }) {
       if (!copies.includes(named)) return undefined;

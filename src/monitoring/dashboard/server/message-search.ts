@@ -85,9 +85,9 @@ async function byIndex(
   topic: string,
   by: 'id' | 'key',
 ): Promise<MessagePart> {
-  const found = await messageSource.indexed(topic, by, input.required(by), MAX_MATCHES);
+  const { isCut, messages: found } = await messageSource.indexed(topic, by, input.required(by), MAX_MATCHES);
   const rows = found.filter((message) => user.reads(message)).map(messageRow);
-  return { rows: rows.reverse(), hasMore: found.length >= MAX_MATCHES };
+  return { rows: rows.reverse(), hasMore: isCut };
 }
 
 /** Returns the offset at which reading starts in each queue. A cursor is these offsets, with dots between them. */

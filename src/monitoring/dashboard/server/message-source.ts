@@ -15,8 +15,13 @@ export interface MessageSource {
   /** Reads the first message at or after a place. */
   readFrom(place: Place): Promise<Found | undefined>;
   offsetAt(topic: string, queue: number, time: number): Promise<number>;
-  /** Returns at most `count` messages from the index, the oldest first. */
-  indexed(topic: string, by: 'id' | 'key', key: string, count: number): Promise<StoredMessage[]>;
+  /** Returns the newest `count` messages from the index, the oldest first, and whether there may be more. */
+  indexed(
+    topic: string,
+    by: 'id' | 'key',
+    key: string,
+    count: number,
+  ): Promise<{ messages: StoredMessage[]; isCut: boolean }>;
   /** Returns what looks like a record at the place that an offset id names. */
   recordAt(id: { address: string; offset: number }): Promise<Uint8Array | undefined>;
 }
@@ -51,10 +56,12 @@ export function messageSourceOf(context: BrokerContext): MessageSource {
       const search = new Search(context);
       const found = await search.copies(key, topic);
       const copies = found.filter((copy) => copy.group === undefined && !isRecall(copy) && isNamed(copy, by, key));
-      if (!search.isComplete && copies.length === 0) throw new Refusal(503, [...search.notes].join(' '));
+      const isPartial = search.isCut || !search.isComplete;
+      if (isPartial && copies.length === 0) throw new Refusal(503, [...search.notes].join(' '));
       // A message that is not in its topic yet is listed with its newest copy.
       const newest = new Map(copies.map((copy) => [copy.messageId, copy]));
-      return copies.filter((copy) => copy.topic === topic || newest.get(copy.messageId) === copy).slice(-count);
+      const listed = copies.filter((copy) => copy.topic === topic || newest.get(copy.messageId) === copy);
+      return { messages: listed.slice(-count), isCut: isPartial || listed.length > count };
     },
     recordAt: ({ offset }) => store.recordAt(offset),
   };

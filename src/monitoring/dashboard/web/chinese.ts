@@ -383,7 +383,7 @@ export const CHINESE = {
   'from an offset': '按位点',
   Follow: '自动刷新',
   Results: '结果',
-  'Only the newest {0} are shown.': '仅显示最新的 {0} 条。',
+  'There may be more messages than these {0}.': '除这 {0} 条外，可能还有更多消息。',
   'No message found.': '未找到消息。',
   Stored: '存储时间',
   Size: '大小',

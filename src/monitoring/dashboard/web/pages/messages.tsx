@@ -117,7 +117,7 @@ function Results({ query }: { query: Query }) {
   return (
     <Card
       title={t(isOfAll ? 'The newest messages' : 'Results')}
-      note={data?.cut ? t('Only the newest {0} are shown.', data.rows.length) : note}
+      note={data?.cut ? t('There may be more messages than these {0}.', data.rows.length) : note}
     >
       <Progress of={loaded} />
       {data?.someTopics && <p class="muted">{t('These are from the busiest topics. Choose a topic to see others.')}</p>}
