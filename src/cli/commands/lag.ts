@@ -16,6 +16,8 @@ export interface LagRow {
   readonly isUnknown?: boolean;
   /** The group's filter was applied only to a sample of the messages. */
   readonly isEstimate?: boolean;
+  /** A broker is down or did not answer, so its queues are missing from the rows and from their totals. */
+  readonly isIncomplete?: boolean;
   readonly broker?: string;
   readonly queueId?: number;
   readonly lag: number;
@@ -28,6 +30,7 @@ export interface LagRow {
 }
 
 const LATE_MS = 60_000;
+const IF_RETIRED = 'If it was retired, the name servers forget it after a day, or at their restart';
 
 export function addLag(program: Command): void {
   clusterCommand(program, 'lag', 'Print how far consumer groups are behind.', {
@@ -44,20 +47,25 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   const { movedTopics } = await import('../../client/index.ts');
   const { clusterLag, PROMPT_MS, promptReport } = await import('../../monitoring/survey/index.ts');
   const byQueue = group !== undefined;
-  const chosenBrokers = await brokersToCount(cluster);
+  const { down, serving: chosenBrokers } = await brokersToCount(cluster);
   const asked = await Promise.allSettled(
     chosenBrokers.map(async (broker) => ({ ...broker, ...(await promptReport(cluster, broker.address, group)) })),
   );
   const answered = asked.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
   const [failure] = asked.filter((one) => one.status === 'rejected');
   if (answered.length === 0) throw failure!.reason;
+  const silent = chosenBrokers.filter((_, i) => asked[i]!.status === 'rejected').map(({ brokerName }) => brokerName);
+  const gaps = down.map((name) => `the lag on ${name} is unknown: it is down. ${IF_RETIRED}`);
+  if (failure !== undefined) gaps.push(`the lag on ${silent.join(', ')} is unknown: ${failureLine(failure.reason)}`);
+  const incomplete = gaps.length === 0 ? undefined : new CommandFailure(gaps.join(' | '));
   const brokers = await clusterLag(cluster, answered, Date.now(), group);
   if (byQueue && brokers.every(({ groups }) => groups.length === 0)) {
-    throw new CommandFailure(`there is no group ${group}; see "gantry groups"`);
+    throw incomplete ?? new CommandFailure(`there is no group ${group}; see "gantry groups"`);
   }
   if (topic !== undefined) {
     const queues = await Promise.all(brokers.map(({ address }) => cluster.queuesAt(address, topic)));
-    if (queues.flat().length === 0) throw new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
+    if (queues.flat().length === 0)
+      throw incomplete ?? new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
   }
   for (const { brokerName, groups } of brokers) {
     if (groups.some((one) => one.hasUncountedJobs)) {
@@ -83,12 +91,13 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
     const text = `a queue of the static topic ${name} has moved, so its lag may be too high: messages on the former broker can count although the group has passed them; "gantry lag GROUP" shows each broker`;
     warn(text);
   }
-  const rows = byQueue ? chosen : totalsByTopic(chosen);
-  printRows(cluster, rows.sort(inPrintedOrder), 'Nothing has been consumed yet.', lagColumns(byQueue, rows));
-  const unknown = chosenBrokers.filter((_, i) => asked[i]!.status === 'rejected').map(({ brokerName }) => brokerName);
-  if (failure !== undefined) {
-    throw new CommandFailure(`the lag on ${unknown.join(', ')} is unknown: ${failureLine(failure.reason)}`);
-  }
+  const rows = (byQueue ? chosen : totalsByTopic(chosen)).map((row) => ({
+    ...row,
+    ...(incomplete && { isIncomplete: true }),
+  }));
+  const ifNone = `Nothing has been consumed yet${incomplete ? ' on the brokers that have answered' : ''}.`;
+  printRows(cluster, rows.sort(inPrintedOrder), ifNone, lagColumns(byQueue, rows));
+  if (incomplete !== undefined) throw incomplete;
 }
 
 /** Retry queues come last, so that a script which looks for a topic and a queue id finds the topic's own queue first. */
@@ -96,25 +105,27 @@ function inPrintedOrder(a: LagRow, b: LagRow): number {
   return Number(a.retryTopic !== undefined) - Number(b.retryTopic !== undefined) || b.lag - a.lag;
 }
 
-/** Chooses one broker of each name, and says on stderr for which names the statistics are out of date or missing. */
-async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: string; address: string }>> {
+/** Chooses one broker of each name, and warns if that is a slave. `down` has the names of which no broker runs. */
+async function brokersToCount(
+  cluster: Cluster,
+): Promise<{ down: string[]; serving: Array<{ brokerName: string; address: string }> }> {
   const { servingBrokers, withoutMaster } = await import('../../client/index.ts');
   const { PROMPT_MS } = await import('../../monitoring/survey/index.ts');
   const address = cluster.onlyAddress;
   if (address !== undefined) {
-    return [{ brokerName: (await cluster.within(PROMPT_MS).settings(address)).get('brokerName') ?? address, address }];
+    const brokerName = (await cluster.within(PROMPT_MS).settings(address)).get('brokerName') ?? address;
+    return { down: [], serving: [{ brokerName, address }] };
   }
   const routes = await cluster.routes(PROMPT_MS);
   const serving = servingBrokers(routes.brokers);
   if (serving.length === 0) throw cluster.noneKnown('master');
+  const down: string[] = [];
   for (const name of withoutMaster(routes)) {
-    const hasSlave = serving.some(({ brokerName }) => brokerName === name);
-    const effect = hasSlave
-      ? "has no master, so its figures are a slave's"
-      : 'is down, so its messages are not counted';
-    warn(`${name} ${effect}`);
+    if (serving.some(({ brokerName }) => brokerName === name))
+      warn(`${name} has no master, so its figures are a slave's`);
+    else down.push(name);
   }
-  return serving;
+  return { down, serving };
 }
 
 export function lagRows(
@@ -176,11 +187,13 @@ export function lagColumns(byQueue: boolean, rows: readonly LagRow[] = []): Colu
     { ...queue, text: (row) => (row.retryTopic === undefined ? '' : 'retry-') + queue.text(row) },
   ];
   const lag = numberColumn<LagRow>('LAG', (row) => row.lag);
+  const lagText = (row: LagRow): string =>
+    `${row.isEstimate ? '~' : ''}${lag.text(row)}${row.isIncomplete && !byQueue ? '+' : ''}`;
   return [
     { title: 'GROUP', text: (row) => row.group },
     { title: 'TOPIC', text: (row) => row.topic },
     ...(byQueue ? place : []),
-    { ...lag, text: (row) => (row.isUnknown ? 'unknown' : `${row.isEstimate ? '~' : ''}${lag.text(row)}`) },
+    { ...lag, text: (row) => (row.isUnknown ? 'unknown' : lagText(row)) },
     numberColumn('IN FLIGHT', (row) => row.inFlight),
     numberColumn('RETRYING', (row) => row.retrying),
     {

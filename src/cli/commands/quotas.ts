@@ -26,6 +26,9 @@ const TITLES: Readonly<Record<QuotaLimit, string>> = {
   burstMs: 'BURST',
 };
 
+/** `isIncomplete` is set if a broker is missing, so that `brokers` and `total` describe only the others. */
+type QuotaRow = ClusterQuota & { readonly isIncomplete?: true };
+
 export function addQuotas(program: Command): void {
   const quotas = command(program, 'quotas', 'Limit the rates of topics, groups and users.');
   clusterCommand(quotas, 'list', 'List quotas with their sum over the cluster, and who is being limited.', {
@@ -84,16 +87,21 @@ function limitText(name: QuotaLimit, value: QuotaLimits[QuotaLimit]): string {
 }
 
 /** A limit is followed by its sum over the brokers, if that differs. Limits that no quota has get no column. */
-function columnsOf(rows: readonly ClusterQuota[], asked: number): Column<ClusterQuota>[] {
+function columnsOf(rows: readonly QuotaRow[], answered: number): Column<QuotaRow>[] {
   const limits = QUOTA_LIMITS.filter((name) => rows.some((row) => row[name] !== undefined));
-  const cell = (row: ClusterQuota, name: QuotaLimit): string => {
-    const sum = row.total[name] === row[name] ? '' : ` (cluster: ${limitText(name, row.total[name])})`;
+  const cell = (row: QuotaRow, name: QuotaLimit): string => {
+    const isUnknown = row.isIncomplete && name !== 'burstMs' && row.total[name] !== 'unlimited';
+    const total = isUnknown ? 'unknown' : limitText(name, row.total[name]);
+    const sum = !isUnknown && row.total[name] === row[name] ? '' : ` (cluster: ${total})`;
     return limitText(name, row[name]) + (row[name] === undefined ? '' : sum);
   };
   return [
     { title: 'RESOURCE', text: (row) => row.resource },
-    ...limits.map((name) => ({ title: TITLES[name], right: true, text: (row: ClusterQuota) => cell(row, name) })),
-    { title: 'ON', text: ({ brokers }) => (brokers.length === asked ? 'all' : brokers.join(' ')) },
+    ...limits.map((name) => ({ title: TITLES[name], right: true, text: (row: QuotaRow) => cell(row, name) })),
+    {
+      title: 'ON',
+      text: ({ brokers, isIncomplete }) => (!isIncomplete && brokers.length === answered ? 'all' : brokers.join(' ')),
+    },
     { title: 'LIMITING NOW', text: ({ limited }) => limited.join(' ') || '-', style: () => 'yellow' },
   ];
 }
@@ -106,9 +114,24 @@ function quotasOn(cluster: Cluster, addresses: readonly string[]): Promise<Answe
   );
 }
 
+/** Returns the addresses of the chosen masters, and the number of chosen groups, including those without a master. */
+async function chosenGroups(cluster: Cluster): Promise<{ addresses: string[]; count: number }> {
+  if (cluster.onlyAddress !== undefined) return { addresses: [cluster.onlyAddress], count: 1 };
+  const { leftOut, masters } = await cluster.scope();
+  return { addresses: masters.map(({ address }) => address), count: masters.length + leftOut.length };
+}
+
+function rowsOf(answers: readonly BrokerQuotas[], expected: number): QuotaRow[] {
+  return mergeQuotas(answers).map((row) => (answers.length < expected ? { ...row, isIncomplete: true } : row));
+}
+
 async function list(cluster: Cluster): Promise<void> {
-  const found = await quotasOn(cluster, await cluster.addresses());
-  const rows = mergeQuotas(found.answers.map(({ value }) => value));
+  const { addresses, count } = await chosenGroups(cluster);
+  const found = await quotasOn(cluster, addresses);
+  const rows = rowsOf(
+    found.answers.map(({ value }) => value),
+    count,
+  );
   const ifNone = 'No quotas yet. "gantry quotas set" makes one.';
   if (found.answers.length > 0) printRows(cluster, rows, ifNone, columnsOf(rows, found.answers.length));
   expectAll(found);
@@ -131,12 +154,11 @@ async function set(cluster: Cluster, text: string, flags: Record<string, unknown
     );
   }
   const { reviewQuota, saveQuota } = await loadOperations();
-  const result = await askAll(cluster, await cluster.addresses(), (address) =>
-    saveQuota(cluster, address, resource, change),
-  );
+  const { addresses, count } = await chosenGroups(cluster);
+  const result = await askAll(cluster, addresses, (address) => saveQuota(cluster, address, resource, change));
   const changed = result.answers.map(({ address }) => address);
   const { found, risks } = await reviewQuota(cluster, changed, resource);
-  const rows = mergeQuotas(found).filter((row) => row.resource === resource);
+  const rows = rowsOf(found, count).filter((row) => row.resource === resource);
   if (cluster.options.json) printJson({ changed, failed: result.failed, quotas: rows });
   else if (changed.length > 0) {
     print(
