@@ -10,8 +10,10 @@ import {
   PushConsumer,
   SimpleConsumer,
   TransactionProducer,
+  Worker,
 } from '../../src/client/index.ts';
-import { silentLogger } from '../../src/common/index.ts';
+import { DAY_MS, silentLogger } from '../../src/common/index.ts';
+import { RetryLaterError } from '../../src/entry/client.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { startBroker, type TestBroker } from '../../src/testing/index.ts';
 import { brokerOf } from '../../src/testing/whole.test.support.ts';
@@ -137,4 +139,12 @@ test('trace fails if a broker was not searched, and not if a search finds nothin
   assert.match(text.stderr, /Name the topic.*broker-a was not searched/s);
   const json = await trace('--json');
   assert.deepEqual([json.code, JSON.parse(json.stdout)[0].isUnsearched], [1, true]);
+});
+
+test('a retry delay of more than a year is refused with the limit', () => {
+  const tooLong = 365 * DAY_MS + 1;
+  const refusal = { code: 'CONFIG_VALUE', message: /31536000000/ };
+  assert.throws(() => new RetryLaterError(tooLong), refusal);
+  assert.throws(() => new Worker({ ...OPTIONS, handler: () => {}, retryDelayMs: tooLong }), refusal);
+  assert.equal(new RetryLaterError(tooLong - 1).delayMs, tooLong - 1);
 });

@@ -7,6 +7,7 @@ import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '..
 import type { ConsumeFromWhere, MessageModel } from '../connection/heartbeat.ts';
 import type { ReadinessNeeds } from '../connection/readiness.ts';
 import { PULL_RULES, type PullLimits } from '../fetch/pull-loop.ts';
+import { RETRY_DELAY } from '../message/handler-errors.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { MessageSelector } from '../message/subscription.ts';
@@ -116,7 +117,7 @@ export const HANDLER_RULES: Rules<
   ...TRACE_RULES,
   concurrency: is.whole(1),
   maxReconsumeTimes: is.orUnset(is.number()),
-  retryDelayMs: is.orUnset({ ...is.number(0), ...is.either(is.number(0), is.function) }),
+  retryDelayMs: is.orUnset({ ...RETRY_DELAY, ...is.either(RETRY_DELAY, is.function) }),
   stalledAfterMs: is.harmless(is.number(1)),
   closeTimeoutMs: is.harmless(is.number()),
   popInvisibleTime: is.whole(5000, 300_000),

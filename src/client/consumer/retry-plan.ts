@@ -5,10 +5,10 @@
 import { errorText, shown, type Warn } from '../../common/index.ts';
 import { lastErrorText } from '../../message/index.ts';
 import type { Events } from '../connection/events.ts';
-import { decisionIn, MAX_RETRY_DELAY_MS } from '../message/handler-errors.ts';
+import { decisionIn, RETRY_DELAY } from '../message/handler-errors.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 
-/** The delay of a retry in ms, or a function that chooses it. With undefined, the default delay applies. */
+/** The delay of a retry in ms, at most 365 days, or a function that chooses it. With undefined, the default delay applies. */
 export type RetryDelay = number | ((message: ReceivedMessage, error: unknown) => number | undefined);
 
 /** How a call has failed. `error` is undefined if the listener returned a failure. */
@@ -64,10 +64,7 @@ export class RetryPlanner {
       outcome === 'retry'
         ? (decision?.delayMs ?? (delayLevel === 0 ? this.#delayOf(message, error) : undefined))
         : undefined;
-    const delayMs = chosen === undefined ? undefined : Math.min(Math.ceil(chosen), MAX_RETRY_DELAY_MS);
-    if (chosen !== undefined && chosen > MAX_RETRY_DELAY_MS) {
-      this.#options.warn(`a retry waits at most ${MAX_RETRY_DELAY_MS} ms, which is less than was asked for`);
-    }
+    const delayMs = chosen === undefined ? undefined : Math.ceil(chosen);
     events.emit('handlerFailed', { message, error, outcome, delayMs });
     return { givesUp, delayMs, lastError: error === undefined ? undefined : describeError(error) };
   }
@@ -77,10 +74,10 @@ export class RetryPlanner {
     if (typeof retryDelayMs !== 'function') return retryDelayMs;
     try {
       const delayMs = retryDelayMs(message, error);
-      if (delayMs === undefined || (typeof delayMs === 'number' && delayMs >= 0)) return delayMs;
+      if (delayMs === undefined || RETRY_DELAY.passes(delayMs)) return delayMs;
       // An async function may also reject, which would end the process.
       Promise.resolve(delayMs).catch(() => {});
-      warn(`retryDelayMs returned ${shown(delayMs)} instead of a number of ms, so the default delay applies`);
+      warn(`retryDelayMs returned ${shown(delayMs)} instead of ${RETRY_DELAY.allowed}, so the default delay applies`);
     } catch (thrown) {
       warn(`retryDelayMs failed, so the default delay applies: ${errorText(thrown)}`);
     }

@@ -1,12 +1,18 @@
 // The errors by which a handler decides what becomes of its message.
 
-import { checkArgument, GantryError, is } from '../../common/index.ts';
+import { checkArgument, GantryError, is, type Rule } from '../../common/index.ts';
 
 /** A program may load this package twice, as ESM and as CommonJS, so `instanceof` would miss some of these errors. */
 const DECISION = Symbol.for('gantry.retryDecision');
 
-/** A retry waits at most this long, which is the longest time that a timer of Node takes: almost 25 days. */
-export const MAX_RETRY_DELAY_MS = 0x7fff_ffff;
+/** A broker's timer keeps a retry for at most a day longer than this. */
+const MAX_RETRY_DELAY_MS = 365 * 86_400_000;
+
+export const RETRY_DELAY: Rule = {
+  ...is.number(0),
+  allowed: `a number of ms from 0 to ${MAX_RETRY_DELAY_MS} (365 days)`,
+  passes: (value) => typeof value === 'number' && value >= 0 && value <= MAX_RETRY_DELAY_MS,
+};
 
 export interface RetryDecision {
   readonly givesUp?: boolean;
@@ -45,11 +51,11 @@ export class RetryLaterError extends Error {
   /** The time until the next try, in ms. */
   readonly delayMs: number;
 
-  /** @throws GantryError CONFIG_VALUE */
+  /** @throws GantryError CONFIG_VALUE if the delay is negative, or longer than 365 days */
   constructor(delayMs: number, message = 'the message is to be tried again later', options?: { cause?: unknown }) {
     super(message, options);
     this.name = 'RetryLaterError';
-    this.delayMs = checkArgument('delayMs', delayMs, is.number(0));
+    this.delayMs = checkArgument('delayMs', delayMs, RETRY_DELAY);
     decide(this, { delayMs });
   }
 }

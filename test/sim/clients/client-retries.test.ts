@@ -1,7 +1,7 @@
 // What a handler can decide about a failed message, and what the message then tells of its error.
 
 import assert from 'node:assert/strict';
-import { FakeClock, systemClock } from '../../../src/common/index.ts';
+import { DAY_MS, FakeClock, systemClock } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import {
   type HandlerFailedEvent,
@@ -130,6 +130,22 @@ test('the last error names what an AggregateError holds, and an async retryDelay
     'TypeError: fetch failed; caused by AggregateError; caused by Error: connect ECONNREFUSED ::1:5432',
   );
   assert.match(warnings().join('\n'), /retryDelayMs returned a Promise/);
+});
+
+test('the retry of a consumer that pulls is due after more days than a timer of Node can count', async (t) => {
+  const { broker, consumer, started } = await withClients(t);
+  await started(consumer({ retryDelayMs: 365 * DAY_MS, handler: () => assert.fail() }));
+  await broker.publish('T', { body: 'x', keys: 'k' });
+  const { atMs } = await fateIn(broker, 'retrying', 1);
+  assert.equal(Math.round((atMs! - broker.now()) / DAY_MS), 365);
+});
+
+test('a retryDelayMs that returns more than a year is told the limit', async (t) => {
+  const { broker, consumer, started, warnings } = await withClients(t);
+  await started(consumer({ retryDelayMs: () => 366 * DAY_MS, handler: () => assert.fail() }));
+  await broker.publish('T', { body: 'x', keys: 'k' });
+  await fateIn(broker, 'retrying', 1);
+  assert.match(warnings().join('\n'), /retryDelayMs returned 31622400000 instead of .* to 31536000000 \(365 days\)/);
 });
 
 test('an ordered handler pauses as it chooses, and frees its queue by giving up', async (t) => {
