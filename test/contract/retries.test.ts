@@ -44,6 +44,20 @@ for (const attributes of ['', '+gantry.keep=30h']) {
   });
 }
 
+scenario('a retry waits for more days than a timer of Node can count', { mode: 'single' }, async (s) => {
+  const shop = await Shop.open(s);
+  const handle = ({ reconsumeTimes }: ReceivedMessage): void => {
+    if (reconsumeTimes === 0) throw new RetryLaterError(27 * 24 * HOUR_MS);
+  };
+  await shop.add(['a']);
+  const all = await Promise.all(ORDERS.map((order) => shop.work(`by-${order}`, { order }, handle)));
+  await s.time.sleep(3000);
+  for (let day = 0; day < 26; day++) await shop.passHours(24);
+  assert.deepEqual(all, [['a'], ['a'], ['a']]);
+  await shop.passHours(24);
+  await s.until(() => all.every((runs) => runs.join() === 'a,a#1'));
+});
+
 scenario(
   'a finding says beforehand that successors expire, but not if the wait is short',
   { mode: 'single' },
@@ -195,28 +209,35 @@ scenario('a busy Worker takes nothing that an idle one could start', { mode: 'si
 });
 
 scenario(
-  "a Worker follows its group's retries if it is told to, and otherwise warns once",
+  'a Worker follows the retries that are set for its group, unless it has its own',
   { mode: 'single' },
   async (s) => {
     const shop = await Shop.open(s);
     await shop.add(['a']);
-    const config = {
-      retryMaxTimes: 2,
-      groupRetryPolicy: { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [100] } },
-    };
-    const work = (group: string, more = {}, own: object = config) =>
-      shop.work(group, { order: 'key', ...more }, () => assert.fail(), own);
-    const following = await work('follows', { retryPolicy: 'group' });
-    const ignoring = await work('ignores');
-    await work('own', { maxReconsumeTimes: 5, retryDelayMs: 500 });
-    await work('usual', {}, {});
+    const groupRetryPolicy = { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [100] } };
+    const work = (group: string, more = {}, retryMaxTimes = 2) =>
+      shop.work(group, { order: 'key', ...more }, () => assert.fail(), { retryMaxTimes, groupRetryPolicy });
+    const following = [await work('default'), await work('follows', { retryPolicy: 'group' })];
     await s.time.sleep(700);
-    assert.equal(following.length, 3);
-    await s.until(() => ignoring.length > 4);
-    assert.equal(following.length, 3);
     assert.deepEqual(
-      s.lines.flatMap((line) => /(\w+): this Worker ignores.*retryPolicy/.exec(line)?.[1] ?? []),
-      ['ignores'],
+      following.map(({ length }) => length),
+      [3, 3],
+    );
+    const limited = [
+      ...following,
+      await work('own', { maxReconsumeTimes: 5, retryDelayMs: 500 }),
+      await work('sixteen', { retryPolicy: 'group' }, 16),
+    ];
+    // A group's default limit, or a negative one, must not make an ordered Worker give up.
+    const endless = [
+      await work('ignores', { retryPolicy: 'worker' }),
+      await work('usual', {}, 16),
+      await work('negative', {}, -1),
+    ];
+    await s.until(() => endless.every(({ length }) => length > 20));
+    assert.deepEqual(
+      limited.map(({ length }) => length),
+      [3, 3, 6, 17],
     );
   },
 );

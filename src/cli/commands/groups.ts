@@ -28,7 +28,7 @@ const FIELDS = {
 };
 
 const RETRIES_SCOPE =
-  "--retries holds for gRPC consumers, and for a Worker with retryPolicy: 'group'. Push consumers of the remoting protocol, such as Java's DefaultMQPushConsumer, and other Workers apply their own limit: set maxReconsumeTimes in them";
+  "--retries holds for gRPC consumers, and for a Worker without a limit of its own. Push consumers of the remoting protocol, such as Java's DefaultMQPushConsumer, apply their own limit: set maxReconsumeTimes in them";
 
 interface Member extends Record<'clientId' | 'clientAddr' | 'language', string> {
   /** Its own expressions by topic. Java brokers keep only those of the whole group. */

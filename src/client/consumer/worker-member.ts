@@ -97,23 +97,20 @@ export class WorkerMember extends PopMember {
 
   #notePolicy(policy: GroupPolicy | undefined): void {
     const { maxReconsumeTimes, retryDelayMs, retryPolicy } = this.#options;
-    const { retries: planner } = this.#host.shared;
-    const warn = (text: string): void => this.client.repeated.once(`${this.group} retries`, `${this.group}: ${text}`);
+    if (retryPolicy === 'worker') return;
     if (policy === undefined) {
-      if (retryPolicy === 'group') {
-        warn("retryPolicy 'group' needs Gantry 0.7, and a broker does not tell the group's retries");
-      }
+      if (retryPolicy === undefined) return;
+      const text = "retryPolicy 'group' needs Gantry 0.7, and a broker does not tell the group's retries";
+      this.client.repeated.once(`${this.group} retries`, `${this.group}: ${text}`);
       return;
     }
     const { delaysMs, retries } = policy;
-    if (retryPolicy === 'group') {
-      const delayOf = ({ reconsumeTimes }: ReceivedMessage) => delaysMs?.[reconsumeTimes] ?? delaysMs?.at(-1);
-      planner.setPolicy(maxReconsumeTimes === undefined ? retries : planner.maxReconsumeTimes, retryDelayMs ?? delayOf);
-    }
-    const ignoresLimit = maxReconsumeTimes === undefined && retries !== GROUP_DEFAULT_RETRIES;
-    if (retryPolicy !== undefined || !(ignoresLimit || (retryDelayMs === undefined && delaysMs !== undefined))) return;
-    const what = ignoresLimit ? `limit of ${retries} retries` : 'delays of retries';
-    warn(`this Worker ignores the group's ${what}; set retryPolicy: 'group' to follow the group`);
+    const { shared } = this.#host;
+    // Every group has a limit. One that nobody has chosen must not make an ordered Worker give up a message.
+    const hasLimit = retries >= 0 && (retryPolicy === 'group' || retries !== GROUP_DEFAULT_RETRIES);
+    const limit = hasLimit && maxReconsumeTimes === undefined ? retries : shared.maxReconsumeTimes;
+    const delayOf = ({ reconsumeTimes }: ReceivedMessage) => delaysMs?.[reconsumeTimes] ?? delaysMs?.at(-1);
+    shared.retries.setPolicy(limit, retryDelayMs ?? delayOf);
   }
 
   #refusals(topic: string): OwnProblem[] {

@@ -37,18 +37,19 @@ export interface WorkerOptions extends ClosableOptions, PopLimits, TraceOptions 
   /** Where a new group begins. With the default, CONSUME_FROM_FIRST_OFFSET, it gets the messages that already wait. */
   consumeFromWhere?: 'CONSUME_FROM_FIRST_OFFSET' | 'CONSUME_FROM_LAST_OFFSET';
   /**
-   * A failed message is tried again this many times before it becomes a dead letter. The default, -1, means 16, or no
-   * limit with `order`.
+   * A failed message is tried again this many times before it becomes a dead letter. By default, a limit that is set for
+   * the group applies. Without one, and with -1, the limit is 16, or there is none with `order`.
    */
   maxReconsumeTimes?: number;
   /**
    * A failed message is tried again after this many ms, or after what this function returns for the message and its
-   * error. By default the delays are 10 s, 30 s, 1 min and so on, or always 1 s with `order`.
+   * error. By default, the delays that are set for the group apply. Without those, the delays are 10 s, 30 s, 1 min and
+   * so on, or always 1 s with `order`.
    */
   retryDelayMs?: RetryDelay;
   /**
-   * With `group`, the group's number of retries and its delays apply where the two options above are not given. With
-   * `worker`, their defaults do. That is also so without this option, but then a group that differs causes a warning.
+   * With `worker`, the group's limit and delays are ignored. A limit of 16 is what every new group has, so it counts as
+   * set only with `group`. A Java broker does not tell its groups' settings.
    */
   retryPolicy?: 'group' | 'worker';
   /**
