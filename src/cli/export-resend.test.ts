@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
+import { startBroker } from '../testing/index.ts';
 import { start, topic } from '../testing/jobs.test.support.ts';
-import { base, complete, Run } from './run.test.support.ts';
+import { base, complete, Run, succeed } from './run.test.support.ts';
 
 async function withCommands(t: TestContext) {
   const rig = await start(t, { topics: [topic, 'copy'] });
@@ -107,4 +108,27 @@ test('a purge is a preview without --yes, and the list of topics shows what it h
   assert.match(await run(`topics purge ${topic} --yes`), /Purged 2 messages of mails/);
   assert.deepEqual([await size(), await run(`topics cat ${topic}`)], [0, '']);
   assert.match(await run('events'), /purged 2 messages of mails/);
+});
+
+test('the tools for a stopped store leave out purged messages, also those that were delayed', async () => {
+  const dir = `${base}/purged`;
+  const directory = `${dir}/store`;
+  {
+    await using mq = await startBroker({ topics: [topic, 'other'], dir });
+    const publish = async (name: string, body: string): Promise<void> => {
+      for (const more of [{}, { delayMs: 3_600_000 }, { delayLevel: 17 }]) await mq.publish(name, { body, ...more });
+    };
+    await publish(topic, 'purged');
+    await publish('other', 'kept');
+    await succeed(['topics', 'purge', topic, '--yes', '-n', mq.namesrvAddress]);
+    await publish(topic, 'kept');
+  }
+  for (const words of [
+    ['cat', directory],
+    ['tail', directory],
+    ['grep', directory, 'e'],
+  ]) {
+    const bodies = (await succeed(['store', ...words, '--raw'])).match(/purged|kept/g);
+    assert.deepEqual(bodies, Array(6).fill('kept'), words[0]);
+  }
 });

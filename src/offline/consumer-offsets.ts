@@ -40,11 +40,14 @@ export function savedOffsets(store: StoreDirectory): GroupOffset[] {
   );
 }
 
-/** Returns a function that gives the offset before which a broker hides the messages of a queue, or 0. */
-export function hiddenEnds(store: StoreDirectory): (topic: string, queueId: number) => number {
+/** Returns a function that gives the offset before which one of `marks` hides the messages of a queue, or 0. */
+export function hiddenEnds(
+  store: StoreDirectory,
+  marks: readonly string[] = HIDING_MARKS,
+): (topic: string, queueId: number) => number {
   const ends = new Map<string, Map<number, number>>();
   for (const { group, offset, queueId, topic } of savedOffsets(store)) {
-    if (!HIDING_MARKS.includes(group)) continue;
+    if (!marks.includes(group)) continue;
     innerMap(ends, topic).set(queueId, Math.max(offset, ends.get(topic)?.get(queueId) ?? 0));
   }
   return (topic, queueId) => ends.get(topic)?.get(queueId) ?? 0;

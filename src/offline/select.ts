@@ -1,4 +1,4 @@
-// Finds messages in a store, in the order of the log.
+// Finds messages in a store, in the order of the log. Those that an operator has purged are left out.
 
 import { errorText } from '../common/index.ts';
 import {
@@ -12,6 +12,7 @@ import {
   unpacked,
 } from '../message/index.ts';
 import { furtherPlaces, isLightQueue } from '../store/index.ts';
+import { SavedPurges } from './saved-purges.ts';
 import { type Range, SearchPlan } from './search-plan.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { type Damage, type Fault, LogCursor } from './verify/index.ts';
@@ -43,6 +44,7 @@ export class MessageFinder {
   readonly #plan: SearchPlan;
   /** Bytes that every wanted record contains. A record without them is skipped without being decoded. */
   readonly #needle: Buffer | undefined;
+  #purges: SavedPurges | undefined;
 
   constructor(store: StoreDirectory, wanted: Selection, options: FinderOptions) {
     this.#store = store;
@@ -139,8 +141,14 @@ export class MessageFinder {
   #wantedOf({ bytes, record }: LogCursor): StoredMessage[] {
     const stored = toMessage(bytes, record);
     return this.#unpack(stored).filter(
-      (message) => isInPlace(message, this.#wanted) && hasContent(message, this.#wanted),
+      (message) => isInPlace(message, this.#wanted) && hasContent(message, this.#wanted) && !this.#isPurged(message),
     );
+  }
+
+  /** A follower makes a new finder for each look at the log, so the tables are read only if there is a message. */
+  #isPurged(message: StoredMessage): boolean {
+    this.#purges ??= new SavedPurges(this.#store);
+    return this.#purges.covers(message);
   }
 
   #unpack(stored: StoredMessage): StoredMessage[] {

@@ -17,6 +17,14 @@ export {
 } from './layouts.ts';
 export { type FoundTable, importable, PLACES, readTable } from './move.ts';
 export { type OpenTable, OpenTables } from './open-tables.ts';
+export {
+  awaitedTopicOf,
+  type Bound,
+  boundsIn,
+  originOfTarget,
+  PURGES_FILE,
+  PurgedMessages,
+} from './purged-messages.ts';
 export { encodeRow, QUEUE_ENDS, ROWS, STORE_FILES, storeFileOf } from './store-files.ts';
 export type { TableRows } from './table-rows.ts';
 export { entriesOf, type ListedQueue, topicEntries } from './topic-entries.ts';

@@ -5,10 +5,10 @@
 
 import { PropertyName, popRetryTopics, type StoredMessage, withRealId } from '../../../message/index.ts';
 import { isRetryTopic, type PurgeOrder, retryTopic, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
+import { awaitedTopicOf } from '../../../store/tables/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import { messageAt } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { awaitedTopicOf } from '../../state/unconsumed/purges.ts';
 
 export type WaitingContext = Pick<
   BrokerContext,

@@ -5,10 +5,10 @@ import { copyBytes } from '../../../common/index.ts';
 import { type NameBytes, nameBytes, PropertyBytes, PropertyName, reviveTopic } from '../../../message/index.ts';
 import { isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../../../store/index.ts';
+import { originOfTarget } from '../../../store/tables/index.ts';
 import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import { maxPropertiesBytes } from '../../base/internal-put.ts';
 import { prepareTopic, readableQueue } from '../../state/topic/destination.ts';
-import { originOfTarget } from '../../state/unconsumed/purges.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 

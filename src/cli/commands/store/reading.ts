@@ -15,7 +15,8 @@ export function addReading(parent: Command): void {
     .action(async (directory: string, options) => (await import('../../store/inspect.ts')).inspect(directory, options));
 
   storeCommand(parent, 'cat', 'Print messages in the order of the log.', {
-    notes: 'Bodies are decompressed. The broker may be running. Finding nothing is no failure.',
+    notes:
+      'Bodies are decompressed, and purged messages are left out. The broker may be running. Finding nothing is no failure.',
     failsIf: 'something that had to be read is corrupt',
     examples: [
       'gantry store cat ~/store -t orders -q 0 -o 1500 --count 10',
