@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { silentLogger, sumBy } from '../../common/index.ts';
 import { bodyContaining, type MessageSelection, type StoredMessage } from '../../message/index.ts';
+import { RequestCode } from '../../remoting/index.ts';
 import { startBroker } from '../../testing/index.ts';
 import { AdminRequests, ClientInstance, Producer, type ScanOptions, scanTopic } from '../index.ts';
 
@@ -29,7 +30,7 @@ async function withBrokers(t: TestContext, attributes: Record<string, string> = 
     for await (const batch of scanTopic(requests, await queues(), wanted, options)) found.push(...batch);
     return found;
   };
-  return { a, producer, queues, scan };
+  return { a, client, producer, queues, scan };
 }
 
 test('a scan merges all queues by time, decompresses, selects, and needs no more memory than it gets', async (t) => {
@@ -90,4 +91,20 @@ test('a scan unpacks the batches of a batch queue, which count once in its size'
     sumBy(await queues(), ({ bytes }) => bytes!),
     a.broker.internals.store.watermarks.wrote - before,
   );
+});
+
+test('a scan reads on if the search for its end has stopped among messages of the same time', async (t) => {
+  const { client, producer, queues, scan } = await withBrokers(t);
+  const [queue] = await producer.publishQueues(topic);
+  // The messages of a batch have one store time.
+  await producer.sendBatch(Array(10).fill({ topic, body: 'x' }), { queue: queue! });
+  const all = await scan();
+  const until = all.at(-1)!.storeTimestamp + 1;
+  // RocketMQ 4 answers with any of the messages that are nearest in time, and limits the messages of a pull.
+  const requests = new AdminRequests(async (address, code, fields, ...rest) => {
+    const answer = await client.invokeBroker(address, code, { ...fields, maxMsgNums: 3 }, ...rest);
+    return code === RequestCode.SEARCH_OFFSET_BY_TIMESTAMP ? { ...answer, ext: { offset: '1' } } : answer;
+  });
+  const found = await Array.fromAsync(scanTopic(requests, await queues(), { until }));
+  assert.deepEqual([all.length, found.flat()], [10, all]);
 });
