@@ -61,6 +61,28 @@ test('a search needs the right to read the topic', async (t) => {
   await assert.rejects(api.get('search', { topic: 'secret' }), /403 .*Topic:secret/);
 });
 
+test('a list that is sorted by size asks for its topics side by side, and for no others', async (t) => {
+  const names = ['sized-1', 'sized-2', 'sized-3'];
+  const { api } = await world(t, { topics: [...names, 'other'] });
+  const calls: Array<[topic: string, underWay: number]> = [];
+  let underWay = 0;
+  const { queuesAt } = AdminRequests.prototype;
+  t.mock.method(
+    AdminRequests.prototype,
+    'queuesAt',
+    function (this: AdminRequests, ...args: Parameters<typeof queuesAt>) {
+      if (args[2] !== true) return queuesAt.apply(this, args);
+      calls.push([args[1], underWay++]);
+      return queuesAt.apply(this, args).finally(() => underWay--);
+    },
+  );
+  await api.get('topics', { sort: 'bytes', filter: 'sized' });
+  assert.deepEqual(
+    calls,
+    names.map((name, at) => [name, at]),
+  );
+});
+
 test('topics are sorted by size, and a purge leaves no size and no message on any page', async (t) => {
   const { api, mq } = await world(t, { topics: [topic, 'small'] });
   const { msgId } = await mq.publish(topic, { body: 'x'.repeat(3000), keys: ['k'] });

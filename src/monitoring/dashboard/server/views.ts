@@ -2,7 +2,7 @@
 
 import { type GroupSnapshot, groupSnapshots } from '../../../broker/index.ts';
 import { ANSWER_MS } from '../../../client/index.ts';
-import { errorText, GROUP_STATES, oldestMs, sumBy, totalLag } from '../../../common/index.ts';
+import { errorText, GROUP_STATES, oldestMs, overlapping, sumBy, totalLag } from '../../../common/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
 import { type BrokerGroups, byKey, clusterLag, mergeGroups } from '../../survey/index.ts';
 import type { GroupDetail, GroupQueue, GroupRow, Listing, Missing, Problem, TopicDetail, TopicRow } from '../api.ts';
@@ -11,6 +11,8 @@ import type { SiteCall } from './call.ts';
 import type { ClusterState } from './cluster-view.ts';
 import { type Input, Refusal } from './input.ts';
 import { visibleOf, visibleProblems } from './visible.ts';
+
+const TOPICS_AT_ONCE = 64;
 
 export async function topics(call: SiteCall): Promise<Listing<TopicRow>> {
   const { input, user } = call;
@@ -25,15 +27,18 @@ export async function topics(call: SiteCall): Promise<Listing<TopicRow>> {
 /** A topic's size stays unknown if a broker that has the topic does not tell its part, as a Java broker does not. */
 async function withBytes({ deployment, signal, topology }: SiteCall, rows: TopicRow[]): Promise<TopicRow[]> {
   const addresses = servingAddresses(topology);
-  const sized: TopicRow[] = [];
-  for (const row of rows) {
-    if (signal.aborted) break;
+  const sizes = new Map<string, number>();
+  await overlapping(rows, TOPICS_AT_ONCE, async (row) => {
+    if (signal.aborted) return;
     const asked = addresses.map((address) => deployment.requests.queuesAt(address, row.name, true));
     const queues = (await Promise.all(asked).catch(() => undefined))?.flat();
-    const isKnown = queues?.every(({ bytes }) => bytes !== undefined);
-    sized.push({ ...row, bytes: isKnown ? sumBy(queues!, ({ bytes }) => bytes!) : undefined });
-  }
-  return sized;
+    if (queues?.every(({ bytes }) => bytes !== undefined))
+      sizes.set(
+        row.name,
+        sumBy(queues, ({ bytes }) => bytes!),
+      );
+  });
+  return rows.map((row) => ({ ...row, bytes: sizes.get(row.name) }));
 }
 
 export function sumTopics(rows: readonly TopicRow[]): TopicRow[] {
