@@ -228,8 +228,8 @@ export class Cluster extends AdminRequests implements MoveAccess {
   }
 
   /** @throws CommandFailure if there is no such topic. */
-  async queues(topic: string): Promise<QueueRange[]> {
-    const queues = await this.fromMasters((address) => this.queuesAt(address, topic));
+  async queues(topic: string, withBytes = false): Promise<QueueRange[]> {
+    const queues = await this.fromMasters((address) => this.queuesAt(address, topic, withBytes));
     if (queues.length === 0) throw new NotFound(`there is no topic ${topic}; see "gantry topics"`);
     return queues;
   }

@@ -2,7 +2,7 @@
 
 import type { ReceivedMessage } from '../client/index.ts';
 import { timeText } from '../common/index.ts';
-import type { MessageFate } from '../protocol/index.ts';
+import { isDeadLetterTopic, type MessageFate } from '../protocol/index.ts';
 import { facts, print, printJson, safeText } from '../server/terminal/index.ts';
 
 export function messageJson(message: ReceivedMessage): object {
@@ -76,10 +76,19 @@ function messageText(message: ReceivedMessage, fate: MessageFate | undefined): s
     ['stored', `${timeText(message.storeTimestamp)}, from ${message.bornHost}`],
     ['tag', message.tags],
     ['keys', message.keys.join(' ') || undefined],
-    ['retries', message.reconsumeTimes > 0 ? String(message.reconsumeTimes) : undefined],
+    failuresFact(message),
     ['last error', message.lastError],
     ['properties', JSON.stringify(Object.fromEntries(message.properties))],
     ['body', message.text()],
     ...(fate === undefined ? [] : fateFacts(fate)),
   ]);
+}
+
+/**
+ * The count of a dead letter includes its first attempt. A count of 1 is left out, because the letter of an ordered job
+ * has it however often the job was tried.
+ */
+function failuresFact({ queue, reconsumeTimes }: ReceivedMessage): [string, string | undefined] {
+  if (isDeadLetterTopic(queue.topic)) return ['attempts', reconsumeTimes > 1 ? String(reconsumeTimes) : undefined];
+  return ['retries', reconsumeTimes > 0 ? String(reconsumeTimes) : undefined];
 }

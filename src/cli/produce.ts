@@ -251,12 +251,28 @@ function withDelay(one: Message, { delay, delayLevel }: ProduceOptions): Message
 
 function printResult(result: SendResult, options: ProduceOptions, line?: number): void {
   const { status, msgId, offsetMsgId, queue, queueOffset, isDuplicate } = result;
+  // The offset of a delayed message is that in the broker's delay topic. A duplicate has the place of the first message,
+  // which may have been delayed.
+  const isDelayed = (!isDuplicate && Boolean(options.delay || options.delayLevel)) || undefined;
   if (options.json === true) {
     const { topic, brokerName, queueId } = queue;
-    print(JSON.stringify({ status, msgId, offsetMsgId, topic, brokerName, queueId, queueOffset, isDuplicate, line }));
+    print(
+      JSON.stringify({
+        status,
+        msgId,
+        offsetMsgId,
+        topic,
+        brokerName,
+        queueId,
+        queueOffset,
+        isDuplicate,
+        isDelayed,
+        line,
+      }),
+    );
   } else if (options.quiet !== true) {
-    const note = isDuplicate ? '  duplicate, not stored again' : '';
-    print(`${msgId}  ${queue.brokerName} queue ${queue.queueId} offset ${queueOffset}${note}`);
+    const rest = isDuplicate ? ' duplicate, not stored again' : isDelayed ? ' delayed' : `offset ${queueOffset}`;
+    print(`${msgId}  ${queue.brokerName} queue ${queue.queueId} ${rest}`);
   }
 }
 

@@ -41,6 +41,26 @@ test('topics show tells how long a topic keeps its messages', async () => {
   assert.equal((await gantry.json('topics show clicks'))[0].keep, '2h');
 });
 
+test('topics show tells the size of a topic, and whether it accepts deduplication ids', async () => {
+  await gantry.run('topics create invoices --queues 2');
+  assert.match(await gantry.run('topics show invoices'), /^size +0 B\nde-duplication +off\n/);
+  await gantry.run('topics set invoices --deduplication true');
+  await gantry.run(`produce invoices ${'x'.repeat(2000)}`);
+  assert.match(await gantry.run('topics show invoices'), /^size +2\.\d KiB\nde-duplication +on\n.* SIZE /s);
+  const rows: Array<{ bytes: number; deduplication: boolean }> = await gantry.json('topics show invoices');
+  const listed = (await gantry.json('topics')).find(({ topic }: { topic: string }) => topic === 'invoices');
+  assert.deepEqual([rows[0]!.bytes + rows[1]!.bytes, rows[0]!.deduplication], [listed.bytes, true]);
+});
+
+test("produce does not give a delayed message's place in the timer as its offset in the topic", async () => {
+  await gantry.run('topics create reminders --queues 1');
+  for (const delay of ['--delay 1h', '--delay-level 17']) {
+    assert.match(await gantry.run(`produce reminders x ${delay}`), / queue 0 {2}delayed\n$/);
+    assert.equal((await gantry.json(`produce reminders x ${delay}`)).isDelayed, true);
+  }
+  assert.match(await gantry.run('produce reminders x'), / queue 0 offset 0\n$/);
+});
+
 test('a replayed dead letter reaches a group that pops', async () => {
   const group = 'workers';
   await broker.publish('jobs', 'hard');

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Run } from '../../src/cli/run.test.support.ts';
 import { silentLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
 import { PullConsumer, UnrecoverableError, Worker } from '../../src/entry/client.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { PATIENT, withClients } from '../../src/testing/with-clients.test.support.ts';
@@ -16,6 +17,18 @@ test('doctor names the consumer of a topic that does not exist', async (t) => {
   await started(consumer);
   const gantry = new Gantry(broker.namesrvAddress);
   assert.match(await gantry.run('doctor'), /A consumer of G at \S+ asks for the topic ordres, which does not exist/);
+});
+
+test('a dead letter is printed with the number of its attempts', async (t) => {
+  const { broker, consumer, started } = await withClients(t);
+  await started(consumer({ maxReconsumeTimes: 2, retryDelayMs: 0, handler: () => assert.fail() }));
+  await broker.publish('T', 'x');
+  await until(async () => (await broker.messages('%DLQ%G')).length > 0);
+  const text = await new Gantry(broker.namesrvAddress).run('dead-letters read G');
+  assert.deepEqual(
+    text.match(/^(attempts|retries) +\d+$/gm)?.map((line) => line.split(/ +/)),
+    [['attempts', '3']],
+  );
 });
 
 test('the last error of a dead letter is printed as text', async (t) => {

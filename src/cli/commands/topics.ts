@@ -1,16 +1,17 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { TopicShape } from '../../client/index.ts';
+import type { QueueRange, TopicShape } from '../../client/index.ts';
 import { bytesText, sumBy, timeText } from '../../common/index.ts';
 import {
   DEDUPLICATION_ATTRIBUTE,
   isRetryOrDeadLetterTopic,
   KEEP_ATTRIBUTE,
   KEEP_FORMS,
+  parseIdBrokers,
   parseKeep,
   SYSTEM_TOPIC_PREFIX,
 } from '../../protocol/index.ts';
 import { TOPIC_PAGES } from '../../remoting/index.ts';
-import { CommandFailure, Progress } from '../../server/terminal/index.ts';
+import { CommandFailure, facts, Progress, print } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import type { PurgeOptions } from '../purge.ts';
 import type { StaticTopicSpec } from '../static-topic.ts';
@@ -64,7 +65,7 @@ export function addTopics(program: Command): void {
   })
     .option('--all', 'also system, retry and dead-letter topics')
     .action(onCluster(list));
-  clusterCommand(topics, 'show <topic>', 'Print the queues of a topic.', {
+  clusterCommand(topics, 'show <topic>', 'Print the size and the queues of a topic.', {
     notes: 'The column KEEP appears if "gantry topics set --keep" has given the topic a retention of its own.',
     examples: ['gantry topics show orders'],
   }).action(onCluster(show));
@@ -172,7 +173,7 @@ export async function topicSizes(
       topic: rows[0].topic,
       queues: rows.length,
       messages: sumBy(rows, (row) => row.maxOffset - row.minOffset),
-      bytes: rows.every((row) => row.bytes !== undefined) ? sumBy(rows, (row) => row.bytes!) : undefined,
+      bytes: totalBytes(rows),
       lastMs: rows.reduce((last, row) => Math.max(last, row.lastMs ?? 0), 0) || undefined,
     }))
     .sort((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0) || b.messages - a.messages);
@@ -198,22 +199,43 @@ async function list(cluster: Cluster, { all }: { all?: boolean }): Promise<void>
 }
 
 async function show(cluster: Cluster, topic: string): Promise<void> {
-  const queues = await cluster.queues(topic);
-  const keeps = new Map<string, string | undefined>();
+  const queues = await cluster.queues(topic, true);
+  const settings = new Map<string, { keep: string | undefined; deduplication: boolean }>();
   for (const address of new Set(queues.map((queue) => queue.address))) {
-    const config = await cluster.topicConfig<TopicAnswer>(address, topic);
-    keeps.set(address, config?.attributes?.[KEEP_ATTRIBUTE]);
+    const attributes = (await cluster.topicConfig<TopicAnswer>(address, topic))?.attributes ?? {};
+    const deduplication = parseIdBrokers(attributes[DEDUPLICATION_ATTRIBUTE]) !== undefined;
+    settings.set(address, { keep: attributes[KEEP_ATTRIBUTE], deduplication });
   }
-  const rows = queues.map((queue) => ({ ...queue, keep: keeps.get(queue.address) }));
+  const rows = queues.map((queue) => ({ ...queue, ...settings.get(queue.address)! }));
+  if (!cluster.options.json) {
+    const bytes = totalBytes(rows);
+    const size = bytes === undefined ? 'unknown' : bytesText(bytes);
+    const summary = facts([
+      ['size', size],
+      ['de-duplication', deduplicationText(rows)],
+    ]);
+    print(`${summary}\n`);
+  }
   const keepColumn = { title: 'KEEP', text: (row: { keep: string | undefined }) => row.keep ?? 'default' };
   printRows(cluster, rows, '', [
     { title: 'BROKER', text: (row) => row.brokerName },
     numberColumn('QUEUE', (row) => row.queueId),
     numberColumn('FIRST', (row) => row.minOffset),
     numberColumn('END', (row) => row.maxOffset),
+    numberColumn('SIZE', (row) => row.bytes, bytesText),
     { title: 'LAST MESSAGE', text: (row) => timeText(row.lastMs) },
     ...(rows.some(({ keep }) => keep !== undefined) ? [keepColumn] : []),
   ]);
+}
+
+function totalBytes(queues: readonly QueueRange[]): number | undefined {
+  return queues.every(({ bytes }) => bytes !== undefined) ? sumBy(queues, ({ bytes }) => bytes!) : undefined;
+}
+
+function deduplicationText(rows: ReadonlyArray<{ brokerName: string; deduplication: boolean }>): string {
+  const accepting = rows.filter(({ deduplication }) => deduplication).map(({ brokerName }) => brokerName);
+  if (accepting.length === 0) return 'off';
+  return accepting.length === rows.length ? 'on' : `on only for ${[...new Set(accepting)].join(', ')}`;
 }
 
 async function route(cluster: Cluster, topic: string): Promise<void> {
