@@ -1,6 +1,6 @@
 // These helpers serve the commands that act as clients of a broker.
 
-import { GantryError, type Logger, lookupOf, silentLogger, splitEntries } from '../common/index.ts';
+import { GantryError, type Logger, lookupOf, namesDenial, silentLogger, splitEntries } from '../common/index.ts';
 import type { Network } from '../remoting/index.ts';
 import { askPortMapping } from '../server/health/port-mapping.ts';
 import { CommandFailure, safeText } from '../server/terminal/index.ts';
@@ -68,7 +68,7 @@ export async function withHints<T>(namesrvAddr: string, act: () => Promise<T>): 
 export function withHint(namesrvAddr: string, error: unknown): unknown {
   if (!(error instanceof GantryError)) return error;
   const { code, detail, message } = error;
-  if (isRefusal(message)) return refusalWithHint(message);
+  if (namesDenial(message)) return refusalWithHint(message);
   if (code === 'REMOTING_TIMEOUT' || detail === 'tls-timeout') {
     return new CommandFailure(`${message}; --timeout waits longer`);
   }
@@ -98,11 +98,6 @@ export function withHint(namesrvAddr: string, error: unknown): unknown {
     ? 'is a name server running there, as by "gantry start"? -n names another one'
     : 'the broker tells clients to connect there: is it running, and can it be reached from here (brokerIP1, --advertise)?';
   return new CommandFailure(`${message}; ${hint}`);
-}
-
-/** Whether an error or a warning quotes the response code NO_PERMISSION. A logger gets only the text. */
-export function isRefusal(text: string): boolean {
-  return text.includes(' answered 16 NO_PERMISSION');
 }
 
 /**

@@ -42,6 +42,7 @@ import {
   NotFound,
   quietLogger,
   warn,
+  withHint,
   withHints,
 } from './client-side.ts';
 
@@ -266,7 +267,10 @@ export class Cluster extends AdminRequests implements MoveAccess {
     const addresses = await this.addresses('broker', PROMPT_MS);
     return Promise.all(
       addresses.map((address) =>
-        promptReport(this, address).catch((error) => ({ address, error: failureLine(error) })),
+        promptReport(this, address).catch((error) => ({
+          address,
+          error: failureLine(withHint(clientAddress(this.options.namesrvAddr), error)),
+        })),
       ),
     );
   }

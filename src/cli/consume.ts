@@ -11,13 +11,12 @@ import {
   SimpleConsumer,
   TopicReader,
 } from '../client/index.ts';
-import { errorText, RETRY_MS } from '../common/index.ts';
+import { errorText, namesDenial, RETRY_MS } from '../common/index.ts';
 import { ExitCode, safeText, untilSignal } from '../server/terminal/index.ts';
 import {
   type ClientSideOptions,
   clientAddress,
   connectionOptions,
-  isRefusal,
   quietLogger,
   refusalWithHint,
   stdoutClosed,
@@ -76,7 +75,7 @@ async function look(topic: string, options: ConsumeOptions, interrupted: Promise
   const printWarning = warningPrinter(topic, options);
   const warn = (text: string): void => {
     if (signal.aborted) return;
-    if (printed > 0 || !isRefusal(text)) return printWarning(text);
+    if (printed > 0 || !namesDenial(text)) return printWarning(text);
     refusal = text;
     ending.abort();
   };
@@ -122,7 +121,7 @@ async function consumeByPulls(topic: string, options: GroupOptions, interrupted:
     if (ending) return;
     // A refusal before the first message ends the command, which would otherwise wait for ever. After the first message
     // it is only a warning, because just one of several brokers may be refusing.
-    if (isRefusal(text) && !hasPrinted) finish(text);
+    if (namesDenial(text) && !hasPrinted) finish(text);
     else printWarning(text);
   };
   const consumer = new PushConsumer({
@@ -201,7 +200,7 @@ async function consumeByPops(topic: string, options: GroupOptions, interrupted: 
         await printAll(await consumer.receive(Math.min(BATCH, count - printed)));
       } catch (error) {
         if (ending) break;
-        if (printed === 0 && isRefusal(errorText(error))) throw error;
+        if (printed === 0 && namesDenial(errorText(error))) throw error;
         warn(errorText(error));
         await delay(RETRY_MS);
       }

@@ -1,6 +1,7 @@
 // Finds the controllers that a command works on: those of -a, or else those that the chosen brokers name.
 
 import { ANSWER_MS } from '../client/index.ts';
+import { errorText, namesDenial } from '../common/index.ts';
 import {
   askControllerGroups,
   askControllers,
@@ -45,7 +46,10 @@ export async function findControllers(
   if (addresses !== undefined) return [await askControllers(quick, addresses, wanted)];
   const groups = await askControllerGroups(quick, answered, wanted);
   if (groups.length > 0) return groups;
-  const failure = asked.find((result) => result.status === 'rejected');
+  const failures = asked.filter((result) => result.status === 'rejected');
+  const denial = failures.find(({ reason }) => namesDenial(errorText(reason)));
+  if (denial !== undefined) throw denial.reason;
+  const [failure] = failures;
   const why =
     failure === undefined ? 'no registered broker has enableControllerMode=true' : failureLine(failure.reason);
   throw new CommandFailure(`no controller is known: ${why}. ${REGISTERS_LATE}; -a names a controller`);

@@ -100,3 +100,8 @@ export function unlessFailing<T>(work: () => T): T | undefined {
     throw error;
   }
 }
+
+/** Whether an error or a warning quotes the response code NO_PERMISSION. A logger gets only the text. */
+export function namesDenial(text: string): boolean {
+  return text.includes(' answered 16 NO_PERMISSION');
+}

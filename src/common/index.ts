@@ -45,7 +45,16 @@ export {
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
 export { parseDuration } from './duration.ts';
-export { attempt, ErrorCode, type ErrorDetail, errorText, GantryError, unlessFailing, withDetail } from './errors.ts';
+export {
+  attempt,
+  ErrorCode,
+  type ErrorDetail,
+  errorText,
+  GantryError,
+  namesDenial,
+  unlessFailing,
+  withDetail,
+} from './errors.ts';
 export { eventText, eventTimeText } from './event-text.ts';
 export {
   EVENT_KINDS,

@@ -95,3 +95,15 @@ test('callers cannot lock themselves out, and an entry that would match nothing 
   assert.match(await gantry.run('acl set shop Topic:a,Topic:b --deny Pub', 2), /has a comma/);
   assert.match(await gantry.run('acl explain User:shop Group:shop --action Sub'), /allowed/);
 });
+
+test('without credentials, the commands that examine a cluster say how to give them, and nothing else', async (t) => {
+  const { world } = await twoBrokers(t);
+  for (const environment of [{}, { ...SIGNED, ROCKETMQ_SECRET_KEY: 'wrong' }]) {
+    const gantry = new Gantry(world.namesrvAddr, environment);
+    for (const words of ['replicas', 'controllers', 'doctor', 'status', 'trace k']) {
+      const output = (await gantry.run(words, 1)) + gantry.stderr;
+      assert.match(output, /ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY/, words);
+      assert.doesNotMatch(output, /registers only|-a names|hangs|network|\w\.\.\s/, words);
+    }
+  }
+});

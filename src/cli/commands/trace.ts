@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { timeText } from '../../common/index.ts';
+import { namesDenial, timeText } from '../../common/index.ts';
 import { type MessageFate, TRACE_TOPIC } from '../../protocol/index.ts';
 import {
   type Column,
@@ -10,7 +10,7 @@ import {
   printJson,
   table,
 } from '../../server/terminal/index.ts';
-import { quietLogger, warn } from '../client-side.ts';
+import { quietLogger, refusalWithHint, warn } from '../client-side.ts';
 import { fateFacts } from '../messages.ts';
 import { type Cluster, numberColumn, onCluster } from './cluster-command.ts';
 import { clientCommand, helpText } from './frame.ts';
@@ -89,6 +89,8 @@ async function trace(cluster: Cluster, key: string, options: { topic?: string; t
   } else if (left.length === 0) {
     print(`No trace of this message.${notes.length > 0 ? ' The search may be incomplete: see the notes above.' : ''}`);
   }
+  const denial = notes.find(({ text }) => namesDenial(text));
+  if (denial !== undefined) throw refusalWithHint(denial.text);
   if (left.length > 0) {
     const verb = left.length === 1 ? 'was' : 'were';
     throw new CommandFailure(`the trace is incomplete, because ${left.join(', ')} ${verb} not searched`);

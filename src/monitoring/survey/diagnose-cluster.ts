@@ -8,6 +8,7 @@ import {
   durationText,
   firstFindings,
   NOT_READ_MS,
+  namesDenial,
   shellWord,
 } from '../../common/index.ts';
 import { checksIn } from '../../protocol/index.ts';
@@ -189,7 +190,13 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
   const isLost = nameServers.some(({ routes }) => routes?.lost.some(isAt));
   if (member.silence === 'incompatible') {
     const figures = { reason, state: member.silence };
-    return { id: 'no-report', severity: 'error', figures, text: `${reason}.`, advice: adviceFor(member.silence, '') };
+    return {
+      id: 'no-report',
+      severity: 'error',
+      figures,
+      text: `${reason}.`,
+      advice: adviceFor(member.silence, reason, ''),
+    };
   }
   if (nameServers.some(({ routes }) => routes?.brokers.some(isAt)) || !(isLost || isReplica)) {
     return {
@@ -197,10 +204,11 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
       severity: 'error',
       figures: { reason, state: member.silence },
       text: `The broker did not return its health report: ${reason}.`,
-      advice:
-        'If the broker accepts connections but does not answer even with a longer --timeout, it hangs: run ' +
-        '"gantry profile" on its machine. If it denies access, set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. ' +
-        `If it accepts no connection, check the network from here, or set its ${SET_ADDRESS}`,
+      advice: namesDenial(reason ?? '')
+        ? adviceFor(member.silence!, reason, '')
+        : 'If the broker accepts connections but does not answer even with a longer --timeout, it hangs: run ' +
+          '"gantry profile" on its machine. If it denies access, set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. ' +
+          `If it accepts no connection, check the network from here, or set its ${SET_ADDRESS}`,
     };
   }
   return {
@@ -212,6 +220,7 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
       `and it does not answer: ${reason}.`,
     advice: adviceFor(
       member.silence!,
+      reason,
       isReplica
         ? 'If it is gone for good, remove it with "gantry replicas delete".'
         : 'If it is gone for good, the name servers forget it after a day, or at their restart.',
@@ -266,7 +275,7 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
       severity: 'warning',
       figures: { address, reason: error, state: silence },
       text: `The controller ${address} ${state}.${isSpareKnown ? ` ${spareText(size, absent.length - hidden.length)}` : ''}`,
-      advice: silence === undefined ? ifLeaderless : adviceFor(silence, ifGone),
+      advice: silence === undefined ? ifLeaderless : adviceFor(silence, error, ifGone),
     };
   }
   if (absent.length === 0 && size === 2) yield pairOfVoters('controllers');
@@ -285,7 +294,11 @@ function* nameServerFindings({ members, nameServers }: Survey): Iterable<Finding
       severity: 'warning',
       figures: { address, reason, state: silence },
       text: `The name server ${address} does not answer: ${reason}.`,
-      advice: adviceFor(silence, 'If it is gone for good, remove it from the namesrvAddr of all brokers and clients.'),
+      advice: adviceFor(
+        silence,
+        reason,
+        'If it is gone for good, remove it from the namesrvAddr of all brokers and clients.',
+      ),
     };
   }
 }

@@ -1,7 +1,7 @@
 // Advises on a server that has not answered. The advice for an absent server, to start or to replace it, would harm one
 // that is merely cut off.
 
-import { errorText } from '../../common/index.ts';
+import { errorText, namesDenial } from '../../common/index.ts';
 import { type Silence, silenceOf } from '../../remoting/index.ts';
 
 /** Both fields are set if a server has not answered the survey. */
@@ -10,8 +10,9 @@ export interface Unanswered {
   readonly silence?: Silence;
 }
 
+/** Findings continue the error's text, so it has no full stop of its own. */
 export function unanswered(error: unknown): Required<Unanswered> {
-  return { error: errorText(error), silence: silenceOf(error) };
+  return { error: errorText(error).replace(/\.$/, ''), silence: silenceOf(error) };
 }
 
 const ADVICE: Readonly<Record<Exclude<Silence, 'absent'>, string>> = {
@@ -27,8 +28,13 @@ const ADVICE: Readonly<Record<Exclude<Silence, 'absent'>, string>> = {
     'and upgrade it as docs/operate/upgrade.md describes.',
 };
 
+const IF_DENIED =
+  'It runs, and needs the credentials of a user who may examine it. Set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY ' +
+  "to that user's name and password.";
+
 /** Returns the advice about a server that has not answered. `ifGone` says how to retire it. */
-export function adviceFor(silence: Silence, ifGone: string): string {
+export function adviceFor(silence: Silence, error: string | undefined, ifGone: string): string {
+  if (namesDenial(error ?? '')) return IF_DENIED;
   if (silence === 'absent') return `Start it. ${ifGone}`;
   return silence === 'unreachable' ? `${ADVICE.unreachable} ${ifGone}` : ADVICE[silence];
 }
