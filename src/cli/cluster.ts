@@ -42,6 +42,7 @@ import {
   NotFound,
   quietLogger,
   warn,
+  withHint,
   withHints,
 } from './client-side.ts';
 
@@ -228,8 +229,8 @@ export class Cluster extends AdminRequests implements MoveAccess {
   }
 
   /** @throws CommandFailure if there is no such topic. */
-  async queues(topic: string): Promise<QueueRange[]> {
-    const queues = await this.fromMasters((address) => this.queuesAt(address, topic));
+  async queues(topic: string, withBytes = false): Promise<QueueRange[]> {
+    const queues = await this.fromMasters((address) => this.queuesAt(address, topic, withBytes));
     if (queues.length === 0) throw new NotFound(`there is no topic ${topic}; see "gantry topics"`);
     return queues;
   }
@@ -266,7 +267,10 @@ export class Cluster extends AdminRequests implements MoveAccess {
     const addresses = await this.addresses('broker', PROMPT_MS);
     return Promise.all(
       addresses.map((address) =>
-        promptReport(this, address).catch((error) => ({ address, error: failureLine(error) })),
+        promptReport(this, address).catch((error) => ({
+          address,
+          error: failureLine(withHint(clientAddress(this.options.namesrvAddr), error)),
+        })),
       ),
     );
   }
