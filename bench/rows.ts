@@ -124,7 +124,7 @@ export const ROWS: readonly Row[] = [
   ...FEATURES.map((feature): Row => ({ name: feature.name, run: (deps) => measureFeature(feature, deps) })),
   { name: 'start', run: measureStarts },
   { name: 'many-queues', run: measureManyQueues },
-  { name: 'failover', run: (d) => measureFailover(d.systems, d.base, d.effort.rounds, d.say) },
+  { name: 'failover', run: measureFailover },
   { name: 'spare-core', run: measureSpareCore },
   { name: 'nats', run: measureNats },
   { name: 'bullmq', run: measureJobs },

@@ -3,12 +3,13 @@
 
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Ports, portOf } from '../../src/common/free-ports.test.support.ts';
+import { type PortSource, portOf } from '../../src/common/free-ports.test.support.ts';
 import { brokersOf } from '../../test/interop/probe.ts';
 import { untilInSync } from '../../test/interop/replicas.ts';
 import type { RunningBroker, RunningNamesrv, System } from '../../test/interop/system.ts';
 import { firstAcceptedSend } from '../load/requests.ts';
 import type { WorkloadResult } from '../report/report.ts';
+import type { RowDependencies } from '../rows.ts';
 import type { Figures } from '../throughput/workloads.ts';
 
 const NAME = 'failover';
@@ -17,31 +18,26 @@ const SENDS_BEFORE = 200;
 const SETTLE_MS = 5000;
 const LIMIT_MS = 60_000;
 
-export async function measureFailover(
-  all: readonly System[],
-  base: string,
-  rounds: number,
-  say: (line: string) => void,
-): Promise<WorkloadResult> {
+export async function measureFailover({ base, effort, ports, say, systems }: RowDependencies): Promise<WorkloadResult> {
   const title = 'from the kill of a master to a send on its successor';
   const result: WorkloadResult = { name: NAME, title, java: [], gantry: [] };
-  for (const system of all) {
-    for await (const figures of failovers(system, join(base, `failover-${system.kind}`))) {
+  for (const system of systems) {
+    for await (const figures of failovers(system, ports, join(base, `failover-${system.kind}`))) {
       const round = result[system.kind].push(figures);
       say(`failover round ${round} ${system.kind}: ${JSON.stringify(figures)}`);
-      if (round >= rounds) break;
+      if (round >= effort.rounds) break;
     }
   }
   return result;
 }
 
-/** Starts a name server with a controller inside. */
+/** Starts a name server with a controller inside. `ports` must be those from which the system takes its own. */
 export async function startController(
   system: System,
+  ports: PortSource,
   dir: string,
 ): Promise<{ namesrv: RunningNamesrv; controllerAddr: string }> {
-  // Away from the ports that the system takes next.
-  const controllerAddr = `127.0.0.1:${await new Ports(undefined, process.pid - 1).take()}`;
+  const controllerAddr = `127.0.0.1:${await ports.take()}`;
   const namesrv = await system.startNamesrv(undefined, {
     enableControllerInNamesrv: true,
     controllerDLegerGroup: 'controllers',
@@ -52,8 +48,8 @@ export async function startController(
   return { namesrv, controllerAddr };
 }
 
-async function* failovers(system: System, dir: string): AsyncGenerator<Figures> {
-  const { namesrv, controllerAddr } = await startController(system, dir);
+async function* failovers(system: System, ports: PortSource, dir: string): AsyncGenerator<Figures> {
+  const { namesrv, controllerAddr } = await startController(system, ports, dir);
   const conf = { enableControllerMode: true, controllerAddr, allAckInSyncStateSet: true };
   const options = { namesrvAddr: namesrv.addr, brokerName: NAME, plain: true, conf };
   let master = await system.startBroker({ ...options, storeDir: join(dir, 'a') });

@@ -6,6 +6,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { cpuMicros, topicNames } from '../../src/cli/bench/index.ts';
 import { replicaSettings } from '../../src/common/config/index.ts';
+import type { PortSource } from '../../src/common/free-ports.test.support.ts';
 import { untilInSync } from '../../test/interop/replicas.ts';
 import type { RunningBroker, RunningNamesrv, System } from '../../test/interop/system.ts';
 import { ACL_CONF, SHOP } from '../../test/security/configured-cluster.ts';
@@ -36,7 +37,7 @@ export async function measureProduction(deps: RowDependencies): Promise<Workload
   try {
     for (const group of groups) {
       const { kind } = group.system;
-      await start(group, join(base, NAME, kind));
+      await start(group, deps.ports, join(base, NAME, kind));
       const seconds = effort.jvmWarmSeconds / (kind === 'java' ? 1 : 4);
       await warmUp(`${NAME} ${kind}`, seconds, (window) => load(group, window), deps);
     }
@@ -51,9 +52,9 @@ export async function measureProduction(deps: RowDependencies): Promise<Workload
   }
 }
 
-async function start(group: Group, dir: string): Promise<void> {
+async function start(group: Group, ports: PortSource, dir: string): Promise<void> {
   const { system, brokers } = group;
-  const { namesrv, controllerAddr } = await startController(system, dir);
+  const { namesrv, controllerAddr } = await startController(system, ports, dir);
   group.namesrv = namesrv;
   // RocketMQ has other defaults.
   const safe = { allAckInSyncStateSet: true, flushDiskType: 'SYNC_FLUSH' };
