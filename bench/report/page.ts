@@ -73,8 +73,7 @@ export function pageTable({ machine, rows }: RunRecord): string {
   for (const [name, what, shown] of LINES) {
     for (const row of rows) {
       const result = row.results.find((one) => one.name === name);
-      const label = `\`${row.name}\`${row.isOutdated ? ' †' : ''}`;
-      if (result !== undefined) lines.push(`| ${label} | ${[what, ...cellsOf(result, shown)].join(' | ')} |`);
+      if (result !== undefined) lines.push(`| \`${row.name}\` | ${[what, ...cellsOf(result, shown)].join(' | ')} |`);
     }
   }
   const failed = rows.filter(({ error }) => error !== undefined).map(({ name }) => `\`${name}\``);

@@ -15,8 +15,6 @@ export interface RowRecord {
   warmUps: Array<{ who: string; rates: number[] }>;
   results: WorkloadResult[];
   error?: string;
-  /** Is set by hand when the row no longer describes the code. The next run of the row removes it. */
-  isOutdated?: boolean;
 }
 
 export interface RunRecord {
