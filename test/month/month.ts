@@ -257,8 +257,10 @@ export class Month {
       name = `${kind}-${++this.#sent}`;
       return send(name).then(
         () => true,
-        (error: unknown) => {
+        async (error: unknown) => {
           failure = error;
+          // A refused send takes seconds of real time, and a broker first looks for old files a minute after its start.
+          if (String(error).includes('the disk is full')) await this.#servers.advance('30s');
           return false;
         },
       );
