@@ -92,7 +92,13 @@ export const LAYOUTS: readonly Layout[] = [
     replicas: 'fixed',
     hasBucket: true,
     paths: ['gantry/sums', '../bucket/cold'],
-    settings: { slaveReadEnable: true, gantryLocalReservedBytes: 1 << 19, gantryBucketMaxLagMillis: 200 },
+    settings: {
+      slaveReadEnable: true,
+      gantryLocalReservedBytes: 1 << 19,
+      gantryBucketMaxLagMillis: 200,
+      // Nobody reads the padding, which would otherwise keep the log from being repacked.
+      gantryBucketReservedHours: 168,
+    },
   },
 ];
 

@@ -97,9 +97,10 @@ export class Backlogs {
     const unknownFrom = isListed ? dispatched : store.older.minimum;
     heldLog.from = backlogs.reduce((first, { position }) => Math.min(first, position), unknownFrom);
     const ofServices = wishes.length > 0 || this.#blocker !== undefined ? await this.#holdersOfServices() : [];
+    const holding = backlogs.filter((backlog) => !this.#isRepacked(backlog));
     const plans = [];
     for (const wish of wishes) {
-      const own = this.#isHeldByUnread(wish) ? backlogs.map((backlog) => this.#holderOf(backlog, wish, goesOn)) : [];
+      const own = this.#isHeldByUnread(wish) ? holding.map((backlog) => this.#holderOf(backlog, wish, goesOn)) : [];
       const holders = [...own, ...ofServices].sort(byPosition);
       const plan = await planCopies(holders, wish, store.config.mappedFileSizeCommitLog);
       if ('blocker' in plan) this.#blocker = { key: keyOf(plan.blocker), end: wish.end };
@@ -127,6 +128,11 @@ export class Backlogs {
   #isHeldByUnread({ isDiskShort, isOverLimit, start }: HeldRange): boolean {
     const { config, store } = this.#context;
     return !isOverLimit && (config.gantryBucket === '' || (!isDiskShort && start < store.watermarks.minimum));
+  }
+
+  /** A bucket repacks a topic that has a retention time of its own, so the shared log expires without its messages. */
+  #isRepacked({ topic }: Backlog): boolean {
+    return this.#context.config.gantryBucket !== '' && Number.isFinite(writtenRetentionMs(this.#context, topic));
   }
 
   async #holdersOfServices(): Promise<LogHolder[]> {

@@ -262,3 +262,19 @@ test('by default, unread messages stay in the bucket until they are consumed', a
   await pass(world, HOUR_MS);
   assert.ok((await world.minOffset('T')) > 0);
 });
+
+test('a topic that is kept longer is not named as a holder of the bucket, since it would be repacked', async (t) => {
+  const world = await BucketBrokers.start(t);
+  const { heldLog } = world.broker.internals;
+  await world.setTopic('Long', '+gantry.keep=30d');
+  await world.setTopic('T');
+  await world.fill('Long', 3);
+  await world.fill('T', 200);
+  await world.freeze();
+  await pass(world, 8 * DAY_MS);
+  await world.group.until(() => world.settle().then(() => heldLog.reported.length > 0));
+  assert.deepEqual(
+    heldLog.reported.map(({ topic }) => topic),
+    ['T', 'Filler'],
+  );
+});
