@@ -16,7 +16,7 @@ declare const GANTRY_COMMIT: string | undefined;
 export const BUILD: Build = {
   version: '0.11.0',
   commit: typeof GANTRY_COMMIT === 'string' ? GANTRY_COMMIT : 'unknown',
-  storeFormat: 11,
+  storeFormat: 12,
   protocol: 12,
 };
 

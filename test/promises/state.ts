@@ -2,8 +2,8 @@
 //
 // The state includes topics and queues of every kind, a deleted topic, an expired queue, groups, offsets, dead letters,
 // users and ACLs, a live setting, quotas, events, delayed, timed and recalled messages, an open transaction, and pops
-// that are not acknowledged. job-state.ts adds order by key, delayed retries and dropped jobs, and timer-progress.ts the
-// timer's earlier progress. layouts.ts has the ways in which a broker keeps all this.
+// that are not acknowledged. job-state.ts adds order by key, delayed retries and dropped jobs, timer-progress.ts the
+// timer's earlier progress, and purges.ts a purge. layouts.ts has the ways in which a broker keeps all this.
 
 import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';

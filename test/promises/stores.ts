@@ -43,6 +43,7 @@ import { BROKER_NAME, type Deployment } from './deployment.ts';
 import { JobState } from './job-state.ts';
 import { KILLED_JOBS_CONF, rollBackKilledJobs } from './killed-jobs.ts';
 import { ACCESS_CONTROL, deploy, FILES, LAYOUTS, type Layout } from './layouts.ts';
+import { purgesAcrossRollback, purgesOfRelease } from './purges.ts';
 import type { Package } from './releases.ts';
 import * as state from './state.ts';
 import { timerProgress } from './timer-progress.ts';
@@ -240,12 +241,18 @@ class Upgrade {
 }
 
 export function stores(subject: Subject): Check[] {
-  return [...checks(subject, false), ...timerProgress(subject)];
+  return [...checks(subject, false), ...timerProgress(subject), ...purgesOfRelease(subject)];
 }
 
-export function rollbacks({ current, release, released }: Subject): Check[] {
+export function rollbacks(subject: Subject): Check[] {
+  const { current, release, released } = subject;
   const swapped = { release, released: current, current: released };
-  return [afterKill(current, released), ...checks(swapped, true), ...timerProgress(swapped)];
+  return [
+    afterKill(current, released),
+    ...checks(swapped, true),
+    ...timerProgress(swapped),
+    purgesAcrossRollback(subject),
+  ];
 }
 
 function afterKill(current: Package, released: Package): Check {
