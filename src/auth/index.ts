@@ -13,7 +13,7 @@ export { guardChanges } from './change-guard.ts';
 export { type AccessExplanation, explainAccess } from './explain-access.ts';
 export { exposureWarning, reportExposure } from './exposure.ts';
 export { GrpcGuard, grpcCallers } from './grpc-guard.ts';
-export { defaultListenHost } from './listen-host.ts';
+export { defaultListenHost, isLocalHost } from './listen-host.ts';
 export { listedMembers, type MemberSources } from './member-addresses.ts';
 export { messageNeeds } from './message-needs.ts';
 export {

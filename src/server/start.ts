@@ -3,7 +3,7 @@
 
 import { homedir } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { defaultListenHost } from '../auth/index.ts';
+import { defaultListenHost, isLocalHost } from '../auth/index.ts';
 import { parsePeers, type Settings } from '../common/config/index.ts';
 import { systemClock } from '../common/index.ts';
 import { listenAddress } from './advertised-address.ts';
@@ -161,7 +161,7 @@ export async function startProxy(options: ProxyCommandOptions, environment: Envi
  * `gantry start` listens on the loopback until the user names an outside address. In the images, which set
  * GANTRY_START_PUBLIC, any file or advertised address is enough, since a published port does not lead to the loopback.
  */
-function hostOfStart(settings: Settings, environment: EnvironmentVariables): string {
+export function hostOfStart(settings: Settings, environment: EnvironmentVariables): string {
   const { file } = settings;
   const isPublic =
     environment['GANTRY_START_PUBLIC'] === 'true' && (file !== undefined || settings.isGiven('brokerIP1'));
@@ -172,5 +172,13 @@ function hostOfStart(settings: Settings, environment: EnvironmentVariables): str
   const isLedger = settings.value('enableDLegerCommitLog') === true;
   const peers = isLedger ? Object.values(parsePeers(settings.text('dLegerPeers') ?? '', 'dLegerPeers')) : [];
   const advertised = settings.text('brokerIP1');
-  return listenAddress(defaultListenHost(advertised, [...others, ...peers]), advertised);
+  const host = defaultListenHost(advertised, [...others, ...peers]);
+  const nameServers = settings.text('namesrvAddr');
+  // The broker registers there all the same, and those name servers then send their clients to the loopback.
+  if (isLocalHost(host) && !isLocalHost(defaultListenHost(undefined, [nameServers]))) {
+    settings.warnings.push(
+      `the broker registers with ${nameServers} (from ${settings.origin('namesrvAddr')}), but listens only on ${host}, so clients on other machines are sent to an address that they cannot reach: use --host 0.0.0.0 to serve them`,
+    );
+  }
+  return listenAddress(host, advertised);
 }
