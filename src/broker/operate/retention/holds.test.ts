@@ -204,6 +204,29 @@ test('a lite topic holds its unread messages, until they are consumed or its par
   }
 });
 
+test("messages that their topic's retention time has taken are not counted again when their file goes", async (t) => {
+  const b = await HoldingBroker.open(t);
+  b.subscribe('billing', 'orders');
+  await b.put('orders', 'paid');
+  await b.traffic(3);
+  await b.age(100);
+  const { code } = await b.broker.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
+    topic: 'orders',
+    defaultTopic: 'TBW102',
+    readQueueNums: 1,
+    writeQueueNums: 1,
+    perm: 6,
+    topicFilterType: 'SINGLE_TAG',
+    order: false,
+    attributes: '+gantry.keep=24h',
+  });
+  assert.equal(code, 0);
+  await b.pass(120_000);
+  await b.clean();
+  assert.ok(b.removedFiles > 0);
+  assert.equal(b.context.unread.byGroup.get('billing'), 1);
+});
+
 test('a store without a broker deletes nothing unless a limit is passed', async () => {
   for (const limit of [{}, { fileReservedTime: 72 }]) {
     const clock = new FakeClock();

@@ -102,11 +102,13 @@ export class UnreadRemoved implements RetentionFloor {
    * them. With very many queues, counting continues in later turns of the event loop.
    */
   note(removal: Removal): void {
-    const { offsets } = this.#deps;
+    const { offsets, store } = this.#deps;
     // A message that is purged or has a copy is not lost with its file.
     const moves = removal.moves.map((move) => {
       const marks = HIDING_MARKS.map((mark) => offsets.query(mark, move.topic, move.queueId));
-      const hiddenTo = Math.min(move.to, Math.max(...marks));
+      // What a topic's own retention time hides was counted at that moment.
+      const countedTo = removal.what === undefined ? store.older.limitInLog(move.topic, move.queueId) : 0;
+      const hiddenTo = Math.min(move.to, Math.max(countedTo, ...marks));
       return hiddenTo > move.from ? { ...move, from: hiddenTo } : move;
     });
     this.#counting.run(this.#note({ ...removal, moves }));
