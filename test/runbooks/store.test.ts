@@ -26,6 +26,8 @@ function followDiskFull(command: string): void {
     await fill(0.95);
     assert.match(await book.gantry('produce orders refused', 1), /disk is full.*the group billing/s);
     assert.match((await book.sees('log-held')).text, /60 messages of orders that the group billing/);
+    const refusal = (await book.findings()).find(({ id }) => id === 'sends-refused');
+    assert.match(refusal?.text ?? '', /the group billing.*[^.]\.$/s);
     await book.sees('disk-nearly-full');
     assert.match(await book.run('gantry doctor', { exitCode: 1 }), /gantry groups delete billing/);
     await book.run('gantry maintain expire-log');
