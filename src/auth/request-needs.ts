@@ -7,8 +7,10 @@ import {
   groupOfOwner,
   holdsOtherTopics,
   isRetryTopic,
+  ROCKSDB_TRANS_HALF_TOPIC,
   replyTopic,
   retryTopic,
+  TRANS_HALF_TOPIC,
   withoutRetryPrefix,
 } from '../protocol/index.ts';
 import { type RequestName, requestName } from '../remoting/index.ts';
@@ -119,6 +121,13 @@ function reply(name: string): Rule {
   return (request) => (request.field(name) === replyTopic(request.cluster) ? [] : topic(PUB, name)(request));
 }
 
+/**
+ * The answer to a check repeats the check's topic, which is that of the half messages, and older clients name none. The
+ * broker always checks Pub on the message's real topic, once it has read the message.
+ */
+const transactionEnd: Rule = (request) =>
+  ['', TRANS_HALF_TOPIC, ROCKSDB_TRANS_HALF_TOPIC].includes(request.field('topic')) ? [] : topic(PUB)(request);
+
 function topicsIn(json: Fields, list: string): string[] {
   return objectsIn(json, list).map((item) => textIn(item, 'topic'));
 }
@@ -150,7 +159,7 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   SEND_MESSAGE_V2: topic(PUB, 'b'),
   SEND_BATCH_MESSAGE: topic(PUB, 'b'),
   GANTRY_SEND_ONCE: topic(PUB, 'b'),
-  END_TRANSACTION: ifGiven('topic', topic(PUB)),
+  END_TRANSACTION: transactionEnd,
   SEND_REPLY_MESSAGE: reply('topic'),
   SEND_REPLY_MESSAGE_V2: reply('b'),
   GET_ROUTEINFO_BY_TOPIC: topic(['Pub', 'Sub', 'Get']),

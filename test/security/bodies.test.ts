@@ -70,10 +70,11 @@ async function setUp(t: TestContext, way: Way, more: Record<string, string | num
     world.atEnd.push(() => proxy.close());
     address = `127.0.0.1:${proxy.port}`;
   }
-  /** Returns a connection that keeps the bodies which the broker pushes to it. */
-  const connect = (credentials: Credentials): Ask & { bodies: string[] } => {
+  /** Returns a connection that keeps the bodies which the broker pushes to it, and the topics that their headers name. */
+  const connect = (credentials: Credentials): Ask & { bodies: string[]; topics: Array<string | undefined> } => {
     const client = new RemotingClient({ ...world.deps, connectTimeoutMs: 60_000, credentials });
     const bodies: string[] = [];
+    const topics: Array<string | undefined> = [];
     world.atEnd.push(() => client.close());
     for (const name of [
       'CHECK_TRANSACTION_STATE',
@@ -82,6 +83,7 @@ async function setUp(t: TestContext, way: Way, more: Record<string, string | num
     ] as const) {
       client.register(RequestCode[name], (request) => {
         bodies.push(Buffer.from(request.bodyCopy()).toString('latin1'));
+        topics.push(request.header.get('topic'));
         request.respond(0);
       });
     }
@@ -89,7 +91,7 @@ async function setUp(t: TestContext, way: Way, more: Record<string, string | num
       const bytes = Buffer.from(typeof body === 'string' ? body : JSON.stringify(body));
       return client.invoke(address, RequestCode[name as keyof typeof RequestCode], ext, bytes, 600_000);
     };
-    return Object.assign(ask, { bodies });
+    return Object.assign(ask, { bodies, topics });
   };
   const grpc = (clientId: string): RawClient => {
     const client = new RawClient(address, clientId);
@@ -163,6 +165,36 @@ for (const way of ['broker', 'local proxy', 'cluster proxy'] as const) {
       ['owner'],
     );
   });
+
+  for (const rows of [false, true]) {
+    const kind = rows ? ' in RocksDB' : '';
+    test(`at a ${way}, the answer to a check${kind} needs only the right on the message's topic`, async (t) => {
+      const inRows = { transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' };
+      const { admin, connect, context, secret, world } = await setUp(t, way, {
+        transactionCheckMax: 1000,
+        ...(rows && inRows),
+      });
+      const shop = connect(SHOP);
+      const owner = connect(ADMIN);
+      await join(owner, 'owner', 'producer', 'secret');
+      const { offset, queueOffset } = await secret(HALF);
+      await until(() => owner.topics.length > 0);
+      const place = { tranStateTableOffset: queueOffset, commitLogOffset: offset, bname: 'a' };
+      // Producers answer with the topic of the check, which is that of the half messages.
+      const answer = {
+        ...place,
+        producerGroup: 'secret',
+        commitOrRollback: 8,
+        fromTransactionCheck: true,
+        topic: owner.topics[0],
+      };
+      assert.match((await shop('END_TRANSACTION', answer)).remark!, /Topic:secret/);
+      await grant(admin, 'Topic:secret', 'Pub');
+      world.skippedMs = way === 'cluster proxy' ? 60_000 : 0;
+      await ok(shop('END_TRANSACTION', answer));
+      await until(() => context.store.maxOffsetInQueue('secret', 0) === 1);
+    });
+  }
 
   test(`at a ${way}, a message of another topic can't be sent back into a retry or dead-letter topic`, async (t) => {
     const { connect, secret } = await setUp(t, way);
