@@ -202,10 +202,15 @@ export class TimerWheel {
     return tick === 0 ? -1 : tick * this.precisionMs;
   }
 
-  /** Returns the first time in [fromMs, toMs) at which something is due, or -1 if there is none. */
+  /**
+   * Returns the first time in [fromMs, toMs) at which something is due, or -1 if there is none. After a long downtime,
+   * the range spans several revolutions, and overdue messages may lie in any of them.
+   */
   next(fromMs: number, toMs: number): number {
-    const end = Math.min(Math.floor(toMs / this.precisionMs), Math.floor(fromMs / this.precisionMs) + SLOTS);
+    const toTick = Math.floor(toMs / this.precisionMs);
     let tick = Math.floor(fromMs / this.precisionMs);
+    const end = Math.min(toTick, tick + SLOTS);
+    let inLaterRevolution = toTick;
     while (tick < end) {
       const index = tick % SLOTS;
       const page = this.#pages[Math.floor(index / PAGE_SLOTS)];
@@ -215,10 +220,12 @@ export class TimerWheel {
         continue;
       }
       for (let at = (index % PAGE_SLOTS) * SLOT_BYTES; tick < last; tick++, at += SLOT_BYTES) {
-        if (peekI64(page, at) === tick) return tick * this.precisionMs;
+        const stored = peekI64(page, at);
+        if (stored === tick) return tick * this.precisionMs;
+        if (stored > tick && stored < inLaterRevolution) inLaterRevolution = stored;
       }
     }
-    return -1;
+    return inLaterRevolution < toTick ? inLaterRevolution * this.precisionMs : -1;
   }
 
   /** Yields every slot of a time from `fromMs` on, in no order. */

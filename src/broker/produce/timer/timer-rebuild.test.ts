@@ -226,3 +226,25 @@ test('a slave that copies its master just after the clock was set back repeats n
   assert.deepEqual(await w.bodies(), ['delivered']);
   await w.stop();
 });
+
+for (const [name, meanwhile] of [
+  ['its wheel', () => {}],
+  ['a rebuilt wheel', (w: TimerBroker) => w.fs.remove('/store/timerwheel')],
+] as const) {
+  test(`a downtime longer than a revolution loses no long-delayed message of ${name}`, async () => {
+    const w = await new TimerBroker({ timerMaxDelaySec: 365 * 86_400 }).start();
+    const start = w.clock.now();
+    for (const days of [1, 30, 44, 45, 50]) await w.at(start + days * DAY_MS, `day ${days}`);
+    await w.pass(2000);
+    await restart(w, () => {
+      meanwhile(w);
+      w.clock.jump(46 * DAY_MS);
+    });
+    await w.pass(5000);
+    assert.deepEqual((await w.bodies()).toSorted(), ['day 1', 'day 30', 'day 44', 'day 45']);
+    await restart(w, () => w.clock.jump(5 * DAY_MS));
+    await w.pass(5000);
+    assert.deepEqual((await w.bodies()).slice(4), ['day 50']);
+    await w.stop();
+  });
+}
