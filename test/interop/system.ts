@@ -98,7 +98,7 @@ export function writeBrokerConf(
     storePathRootDir: options.storeDir,
     storePathCommitLog: `${options.storeDir}/commitlog`,
     ...(options.plain ? {} : convenient),
-    ...(options.smallFiles ? smallFiles : {}),
+    ...(options.smallFiles ? SMALL_FILES : {}),
     ...options.conf,
   };
   mkdirSync(dirname(file), { recursive: true });
@@ -120,7 +120,7 @@ const convenient = {
   reviveQueueNum: 1,
 };
 
-const smallFiles = {
+export const SMALL_FILES: Readonly<Record<string, number>> = {
   mappedFileSizeCommitLog: SMALL_COMMIT_LOG_FILE,
   mappedFileSizeConsumeQueue: 2000,
   maxHashSlotNum: 100,

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminClient, Producer, PullConsumer, Worker, type WorkerOptions } from '../../../src/client/index.ts';
 import { portOf } from '../../../src/common/free-ports.test.support.ts';
 import { silentLogger } from '../../../src/common/index.ts';
+import { Store } from '../../../src/entry/store.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
 import { shiftingOption } from '../../promises/deployment.ts';
 import { KILLED_JOBS_CONF, rollBackKilledJobs } from '../../promises/killed-jobs.ts';
@@ -15,7 +16,7 @@ import { build, RELEASES } from '../../promises/releases.ts';
 import { ACL_CONF, ADMIN, SHOP } from '../../security/configured-cluster.ts';
 import { GANTRY_ENTRY, GantrySystem } from '../gantry-system.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
-import type { BrokerOptions, RunningBroker } from '../system.ts';
+import { type BrokerOptions, type RunningBroker, SMALL_FILES } from '../system.ts';
 import { until } from '../wait.ts';
 
 const DEFINITIONS = `
@@ -333,6 +334,45 @@ async function withLongRetries(env: Env, shop: Shop, namesrvAddr: string, to: 'r
   await stopWithoutErrors(older);
 }
 
+/** The older broker knows neither purges, ids nor commits, and must leave them as they are. */
+async function withPurgesAndIds(env: Env, shop: Shop, namesrvAddr: string, to: 'release' | 'java'): Promise<void> {
+  const { gantry } = shop;
+  const options: BrokerOptions = { namesrvAddr, storeDir: join(env.dir, 'store'), smallFiles: true, conf: CONF };
+  const first = await env.startBroker('gantry', options);
+  options.port = portOf(first.brokerAddr);
+  await gantry.run('topics create invoices --queues 1 --deduplication true');
+  await gantry.run('topics create ledger --queues 1');
+  await gantry.run('topics create news --queues 1 --keep 48h');
+  const invoice = { topic: 'invoices', body: 'invoice', deduplicationId: 'invoice-17' };
+  const producer = await shop.producer();
+  const { msgId } = await producer.send(invoice);
+  await producer.send({ topic: 'news', body: 'purged' });
+  await gantry.run('topics purge news --yes');
+  const { topics } = await gantry.json('definitions export');
+  await shop.closeClients();
+  await stopWithoutErrors(first);
+  {
+    await using store = await Store.open(first.storeDir, SMALL_FILES);
+    const transfer = ['debit', 'credit'].map((body) => ({ topic: 'ledger', keys: body, body }));
+    await store.commit(transfer, { ifLast: [{ topic: 'ledger', key: 'debit', id: null }] });
+  }
+
+  const older = await (to === 'java' ? env.startBroker('java', options) : startRelease(env, options));
+  assert.deepEqual([await shop.read('ledger'), await shop.read('invoices')], [['debit', 'credit'], ['invoice']]);
+  await (await shop.producer()).send({ topic: 'news', body: 'later' });
+  await shop.closeClients();
+  await stopWithoutErrors(older);
+
+  const last = await env.startBroker('gantry', options);
+  assert.deepEqual((await gantry.json('definitions export')).topics, topics);
+  const repeat = await (await shop.producer()).send(invoice);
+  assert.deepEqual([repeat.isDuplicate, repeat.msgId], [true, msgId]);
+  assert.equal(await gantry.run('consume news --group audit --from-start --count 1'), 'later\n');
+  await shop.closeClients();
+  await stopWithoutErrors(last);
+  await gantry.run(`store verify ${last.storeDir} -c ${last.confFile}`);
+}
+
 async function afterKill(env: Env, _: Shop, namesrvAddr: string, to: 'release' | 'java'): Promise<void> {
   const storeDir = join(env.dir, 'store');
   const options: BrokerOptions = { namesrvAddr, storeDir, port: await env.freePort(), conf: KILLED_JOBS_CONF };
@@ -383,6 +423,7 @@ export const rollback: Suite = {
   scenarios: (['release', 'java'] as const).flatMap((to) => [
     scenario('in which the new features were used, and gives it back', to, thereAndBack),
     scenario('with long retries and keys in several queues, and skips nothing', to, withLongRetries),
+    scenario('with a purge, deduplication ids and an atomic commit, which hold afterwards', to, withPurgesAndIds),
     scenario('that was killed amid pops and actions on jobs', to, afterKill),
   ]),
 };
