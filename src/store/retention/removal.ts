@@ -41,6 +41,8 @@ export interface HeldRange {
   readonly isDiskShort: boolean;
   /** Whether the first file is beyond a limit that the user has written, so that unread messages don't hold it. */
   readonly isOverLimit: boolean;
+  /** Whether the range was to leave the bucket. Otherwise it was to leave the disk of this broker, or of a slave. */
+  readonly isInBucket?: true;
 }
 
 /** Knows which messages are unread. These hold their files, unless the user has written a limit. */

@@ -192,7 +192,7 @@ export class Retention {
     const isOverLimit = this.#deps.isGiven('gantryBucketReservedHours');
     const needer = await this.#olderNeeder(removal, isOverLimit);
     if (needer !== undefined)
-      this.readers.held({ start: removal.start, end: removal.end, isDiskShort: false, isOverLimit });
+      this.readers.held({ start: removal.start, end: removal.end, isDiskShort: false, isOverLimit, isInBucket: true });
     return needer;
   }
 

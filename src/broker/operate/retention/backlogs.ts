@@ -43,8 +43,8 @@ export class Backlogs {
   #noCopyUntilMs = 0;
   #tookMs = 0;
   #truncations = 0;
-  /** The holder that was too large to copy, and the end of the stretch that it was to leave. */
-  #blocker: { readonly key: string; readonly end: number } | undefined;
+  /** The holder that was too large to copy, and the stretch that it was to leave. */
+  #blocker: { readonly key: string; readonly wish: HeldRange } | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -96,6 +96,7 @@ export class Backlogs {
     // The services have floors of their own on every member.
     const unknownFrom = isListed ? dispatched : store.older.minimum;
     heldLog.from = backlogs.reduce((first, { position }) => Math.min(first, position), unknownFrom);
+    if (this.#blocker !== undefined && this.#mayLeaveDisks(this.#blocker.wish)) this.#blocker = undefined;
     const ofServices = wishes.length > 0 || this.#blocker !== undefined ? await this.#holdersOfServices() : [];
     const holding = backlogs.filter((backlog) => !this.#isRepacked(backlog));
     const plans = [];
@@ -103,7 +104,7 @@ export class Backlogs {
       const own = this.#isHeldByUnread(wish) ? holding.map((backlog) => this.#holderOf(backlog, wish, goesOn)) : [];
       const holders = [...own, ...ofServices].sort(byPosition);
       const plan = await planCopies(holders, wish, store.config.mappedFileSizeCommitLog);
-      if ('blocker' in plan) this.#blocker = { key: keyOf(plan.blocker), end: wish.end };
+      if ('blocker' in plan) this.#blocker = { key: keyOf(plan.blocker), wish };
       else if (plan.holders.length > 0) plans.push(plan);
     }
     if (!goesOn()) return;
@@ -125,9 +126,13 @@ export class Backlogs {
   }
 
   /** With a bucket, unread messages hold the objects there, and not the files of the disk. */
-  #isHeldByUnread({ isDiskShort, isOverLimit, start }: HeldRange): boolean {
-    const { config, store } = this.#context;
-    return !isOverLimit && (config.gantryBucket === '' || (!isDiskShort && start < store.watermarks.minimum));
+  #isHeldByUnread({ isInBucket, isOverLimit }: HeldRange): boolean {
+    return !isOverLimit && (this.#context.config.gantryBucket === '' || isInBucket === true);
+  }
+
+  /** Every holder can read from a bucket, so none keeps a file on a disk once the bucket has it. */
+  #mayLeaveDisks({ end, isInBucket, start }: HeldRange): boolean {
+    return !isInBucket && this.#context.store.older.holds(start, end);
   }
 
   /** A bucket repacks a topic that has a retention time of its own, so the shared log expires without its messages. */
@@ -163,7 +168,7 @@ export class Backlogs {
 
   #report(all: readonly Holding[]): void {
     const { heldLog, store } = this.#context;
-    const blocker = all.find((one) => keyOf(one) === this.#blocker?.key && one.position < this.#blocker.end);
+    const blocker = all.find((one) => keyOf(one) === this.#blocker?.key && one.position < this.#blocker.wish.end);
     if (blocker === undefined) this.#blocker = undefined;
     const others = all.filter((one) => one !== blocker && this.#outlastsRetention(one));
     heldLog.reported = [...(blocker ? [blocker] : []), ...others].slice(0, MAX_REPORTED).map(holdingOf);

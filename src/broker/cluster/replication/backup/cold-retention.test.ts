@@ -278,3 +278,20 @@ test('a topic that is kept longer is not named as a holder of the bucket, since 
     ['T', 'Filler'],
   );
 });
+
+test('timed messages are no longer named as holders of a file once the bucket has it', async (t) => {
+  const world = await BucketBrokers.start(t);
+  const { heldLog } = world.broker.internals;
+  const properties = { TIMER_DELAY_SEC: String(5 * 3600), note: 'x'.repeat(FILE_BYTES / 4) };
+  await world.group.send(world.broker, properties, 'Timed');
+  const isNamed = (): boolean => heldLog.reported.some(({ kind }) => kind === 'timers');
+  await world.group.until(() => {
+    heldLog.held({ start: 0, end: FILE_BYTES, isDiskShort: false, isOverLimit: true });
+    return isNamed();
+  });
+  await world.freeze();
+  await world.group.until(() => {
+    heldLog.onWish();
+    return !isNamed();
+  });
+});
