@@ -124,14 +124,18 @@ export class FailingJobs {
     await this.#stage.time.sleep(AFTERMATH_MS);
     // The job of a send that has failed may have begun late.
     await this.#untilFinished();
-    const isExact = !this.hasCrashed && (await this.#role()) === this.#firstRole;
+    const hasSameMaster = (await this.#role()) === this.#firstRole;
+    const isExact = !this.hasCrashed && hasSameMaster;
+    // An acknowledgement in kvStore stays unanswered while the disk stalls, and the next master does not have it.
+    const mayLackAcks = !hasSameMaster && this.#stage.cluster.setUp.kvStore !== undefined;
     for (const group of this.#groups) {
       const letters = await this.#lettersOf(group);
       for (const [job, failures] of this.#failures) {
         const runs = group.runs.get(job) ?? 0;
         const count = letters.filter((letter) => letter === job).length;
         const what = `${job} of ${group.name}, with ${failures} failures`;
-        assert.ok(this.hasCrashed || count === 0 || (failures > 0 && runs > 0), `${what}, is a dead letter`);
+        const hasUsedAttempt = runs > 0 && (failures > 0 || mayLackAcks);
+        assert.ok(this.hasCrashed || count === 0 || hasUsedAttempt, `${what}, is a dead letter`);
         if (!isExact || (runs === 0 && !this.#acknowledged.has(job))) continue;
         const { maxReconsumeTimes } = group;
         // A consumer that pulls runs a job again by itself if its retry gets an error. That happens if the replicas are

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { Finding, HandoverState } from '../../../src/broker/index.ts';
 import { AdminClient, AdminRequests, ClientInstance, type ClientOptions, routesAt } from '../../../src/client/index.ts';
-import { errorText, GantryError } from '../../../src/common/index.ts';
+import { errorText, GantryError, innerList } from '../../../src/common/index.ts';
 import {
   askControllers,
   diagnoseCluster,
@@ -95,8 +95,7 @@ export class Operator {
   readonly requests: AdminRequests;
   /** The groups of which `doctor` has said that they may skip messages. */
   readonly namedGroups: Set<string> = new Set();
-  /** By a finding's id, whether the application has really caused what it says. It is then no problem of the group. */
-  readonly confirmations: Map<string, (finding: Finding) => boolean> = new Map();
+  readonly #confirmations = new Map<string, Array<(finding: Finding) => boolean>>();
   readonly #cluster: Cluster;
   readonly #around: Surroundings;
   readonly #deps: ProcessDependencies;
@@ -240,6 +239,11 @@ export class Operator {
     }
   }
 
+  /** A finding is no problem of the group if `isCaused` says that the application has really caused it. */
+  expect(id: string, isCaused: (finding: Finding) => boolean): void {
+    innerList(this.#confirmations, id).push(isCaused);
+  }
+
   /** Returns the errors and warnings of `gantry doctor`. The group is healthy if there is none. */
   async doctor(): Promise<Problem[]> {
     const cluster = this.#cluster;
@@ -261,7 +265,7 @@ export class Operator {
           severity !== 'note' && !isPast && !HARMLESS.has(id) && !this.#isKeptForRow(id, text),
       );
       return problems
-        .filter((finding) => !this.confirmations.get(finding.id)?.(finding))
+        .filter((finding) => !this.#confirmations.get(finding.id)?.some((isCaused) => isCaused(finding)))
         .map((finding) => ({ ...finding, broker }));
     });
   }

@@ -52,12 +52,7 @@ export class DeadLetters implements Feature {
   }
 
   async create(): Promise<void> {
-    const { confirmations } = this.#world.operator;
-    const ofOtherGroups = confirmations.get('dead-letters-growing');
-    confirmations.set(
-      'dead-letters-growing',
-      (finding) => finding.figures['group'] === this.#name || (ofOtherGroups?.(finding) ?? false),
-    );
+    this.#world.operator.expect('dead-letters-growing', ({ figures }) => figures['group'] === this.#name);
     await createTopic(this.#world, this.#name, 1);
     await createGroup(this.#world, REPLAY_GROUP_PREFIX + this.#name);
     const order = { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } };

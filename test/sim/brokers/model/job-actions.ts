@@ -34,10 +34,9 @@ export class JobActions {
 
   /** Tells the operator that the warning about this group's dead letters is its own doing. */
   expectWarnings(): void {
-    const { confirmations } = this.#world.operator;
-    const ofOtherGroups = confirmations.get('dead-letters-growing');
-    confirmations.set('dead-letters-growing', (finding) =>
-      finding.figures['group'] === this.#group ? this.#hasMadeLetters : (ofOtherGroups?.(finding) ?? false),
+    this.#world.operator.expect(
+      'dead-letters-growing',
+      ({ figures }) => figures['group'] === this.#group && this.#hasMadeLetters,
     );
   }
 

@@ -78,16 +78,16 @@ export class KeyedPops implements Feature {
   }
 
   async create(): Promise<void> {
-    this.#world.operator.confirmations.set('keys-blocked', (finding) => this.#confirms(finding));
+    this.#world.operator.expect('keys-blocked', (finding) => this.#confirms(finding));
     const { keyLimits = KEY_LIMITS } = this.#world.setUp;
-    this.#world.operator.confirmations.set('too-many-open-keys', () => keyLimits.openKeys <= new Set(KEYS).size);
+    this.#world.operator.expect('too-many-open-keys', () => keyLimits.openKeys <= new Set(KEYS).size);
     // A running message keeps its file. So frequent rewinds can keep an expired file for longer than a history waits.
-    this.#world.operator.confirmations.set('files-not-deleted', ({ text }) => {
+    this.#world.operator.expect('files-not-deleted', ({ text }) => {
       const isReplaying = this.#world.time.elapsed - this.#replayedExpiredAt < RETENTION_LOOK_MS;
       return isReplaying && text.includes('needed by popped messages');
     });
     // After a rewind to expired messages, those behind a failed one are indeed about to be removed.
-    this.#world.operator.confirmations.set('successors-expire', () => Number.isFinite(this.#replayedExpiredAt));
+    this.#world.operator.expect('successors-expire', () => Number.isFinite(this.#replayedExpiredAt));
     this.#actions.expectWarnings();
     await createTopic(this.#world, TOPIC, this.#queues);
     await createGroup(this.#world, GROUP, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });

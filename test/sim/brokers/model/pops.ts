@@ -218,6 +218,12 @@ export class OrderedPops implements Feature {
 
   async create(): Promise<void> {
     this.#actions.expectWarnings();
+    // A running message keeps its expired file, and may run for longer than a history waits.
+    this.#world.operator.expect('files-not-deleted', ({ text }) => {
+      const { heldUntil, open } = this.state;
+      const isRunning = this.#world.time.now < heldUntil && mayHaveExpired(this.#world, open[0]!.sentAt);
+      return isRunning && text.includes('needed by popped messages');
+    });
     await createTopic(this.#world, 'steps', 1);
     await createGroup(this.#world, 'shipping', { consumeMessageOrderly: true, retryMaxTimes: 1000 });
   }
