@@ -22,8 +22,8 @@ export interface Mutation {
   changes: readonly Change[];
   /** Which histories are to notice; default: those of the engine. */
   histories?: `--${string}`;
-  /** Of the histories of `--brokers`, only those run that draw an episode with these words in its name. */
-  episode?: string;
+  /** Of the histories of `--brokers`, only those run that draw all of these, as with `--draws`. */
+  draws?: readonly string[];
   /** The first of the seeds, where what it takes is rare among the first; default 0. */
   from?: number;
   /** If no known seed reaches the fault, this test file below `src`, as compiled, must notice it instead. */

@@ -74,7 +74,7 @@ function runTest(root: string, file: string): Outcome {
 function simulate(
   root: string,
   seeds: string,
-  { episode, histories, from = 0 }: Mutation,
+  { draws = [], histories, from = 0 }: Mutation,
   first = values.from ?? String(from),
 ): Promise<Outcome> {
   const limitMs = LIMIT_MS + (/^--(brokers|calm|cluster)/.test(histories ?? '') ? Number(seeds) * BROKERS_SEED_MS : 0);
@@ -82,7 +82,7 @@ function simulate(
   // The seeds that the lists name were found without self-repair, whose reads and writes change a history.
   args.push('--no-self-repair');
   if (histories !== undefined) args.push(...histories.split(' '));
-  if (episode !== undefined) args.push('--episode', episode);
+  for (const words of draws) args.push('--draws', words);
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], timeout: limitMs });
     let output = '';

@@ -6,8 +6,9 @@
 //                                    must harm nobody
 //   --mode NAME                      replaces the set-up that the seed of --brokers chooses: controller, dledger, pair
 //                                    or single
-//   --episode WORDS                  passes over the seeds of --brokers that draw no episode with these words in its
-//                                    name. The others run as they always do
+//   --draws WORDS                    passes over the seeds of --brokers that draw no episode, feature or switch of the
+//                                    set-up, such as hasUsers, with these words in its name. It may be repeated. The
+//                                    other seeds run as they always do
 //   --flush SYNC_FLUSH|ASYNC_FLUSH   replaces the flush mode that the seed draws
 //   --segments NAME                  chooses a kind of segments from SEGMENTS
 //   --queues NAME                    chooses a layout from QUEUE_LAYOUTS, or `switching`
@@ -28,7 +29,7 @@ import { inspect, parseArgs } from 'node:util';
 import { withSourceLines } from '../../scripts/runner/source-lines.ts';
 import { FailStop } from '../../src/common/assert.ts';
 import { runElectionsHistory } from './brokers/elections.ts';
-import { episodesOf, runBrokersHistory, runCalmHistory } from './brokers/history.ts';
+import { drawnBy, runBrokersHistory, runCalmHistory } from './brokers/history.ts';
 import { MODES } from './brokers/set-up.ts';
 import { runColdHistory } from './bucket/cold-history.ts';
 import { runBucketHistory } from './bucket/history.ts';
@@ -42,7 +43,7 @@ import { QUEUE_LAYOUTS } from './queue-layouts.ts';
 import { runRaftHistory } from './raft/history.ts';
 
 const PROGRESS_MS = 60_000;
-const MAX_PASSED_OVER = 1000;
+const MAX_PASSED_OVER = 5000;
 
 process.on('uncaughtException', (error) => {
   // Unlike console.error, this is complete before the process ends, also if the output is a pipe.
@@ -59,7 +60,7 @@ const { values } = parseArgs({
     brokers: { type: 'boolean', default: false },
     calm: { type: 'boolean', default: false },
     mode: { type: 'string' },
-    episode: { type: 'string' },
+    draws: { type: 'string', multiple: true, default: [] },
     bucket: { type: 'boolean', default: false },
     cluster: { type: 'boolean', default: false },
     cold: { type: 'boolean', default: false },
@@ -86,7 +87,7 @@ const segments = values.segments as SegmentsUnderTest;
 if (flush !== undefined && flush !== 'SYNC_FLUSH' && flush !== 'ASYNC_FLUSH') throw new Error(`--flush ${flush}`);
 const mode = MODES.find((name) => name === values.mode);
 if (values.mode !== undefined && mode === undefined) throw new Error(`--mode ${values.mode}`);
-if (values.episode !== undefined && !values.brokers) throw new Error('--episode needs --brokers');
+if (values.draws.length > 0 && !values.brokers) throw new Error('--draws needs --brokers');
 const { damage } = values;
 if (damage !== undefined && damage !== 'refuse' && damage !== 'cut' && damage !== 'skip') {
   throw new Error(`--damage ${damage}`);
@@ -142,14 +143,15 @@ const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
   return values.pop ? await runPopHistory(seed, more) : await runHistory(seed, { ...more, selfRepair });
 };
 
-/** Returns the first seed from `first` on that has the wanted episode. */
+/** Returns the first seed from `first` on that draws all that is wanted. */
 async function nextSeed(first: number): Promise<number> {
-  const { episode } = values;
-  if (episode === undefined) return first;
+  const { draws } = values;
+  if (draws.length === 0) return first;
   for (let seed = first; seed < first + MAX_PASSED_OVER; seed++) {
-    if ((await episodesOf(seed, mode)).some((name) => name.includes(episode))) return seed;
+    const names = await drawnBy(seed, mode);
+    if (draws.every((words) => names.some((name) => name.includes(words)))) return seed;
   }
-  throw new Error(`--episode ${episode}: none of ${MAX_PASSED_OVER} seeds draws it`);
+  throw new Error(`--draws ${draws}: none of ${MAX_PASSED_OVER} seeds draws it`);
 }
 
 if (values.seed !== undefined) {

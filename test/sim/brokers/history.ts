@@ -154,9 +154,14 @@ async function runHistory(
   });
 }
 
-/** Returns the names of the episodes that a seed draws, without playing them. */
-export function episodesOf(seed: number, mode: Mode = modeOf(seed)): Promise<string[]> {
-  return isolated(async () => drawEpisodes(setStage(seed, mode, new Timeline(), undefined)).map(({ name }) => name));
+/** Returns the names of the episodes and features that a seed draws, and of its set-up's switches that are on. */
+export function drawnBy(seed: number, mode: Mode = modeOf(seed)): Promise<string[]> {
+  return isolated(async () => {
+    const stage = setStage(seed, mode, new Timeline(), undefined);
+    const { setUp } = stage.cluster;
+    const switches = Object.entries(setUp).flatMap(([name, value]) => (value === true ? name : []));
+    return [...drawEpisodes(stage).map(({ name }) => name), ...setUp.features, ...switches];
+  });
 }
 
 function modeOf(seed: number): Mode {

@@ -4,6 +4,7 @@
 import type { Mutation } from '../mutation-list.ts';
 import type { Mode } from './set-up.ts';
 
+const ANOTHER_LEADS = 'another member leads';
 const STATE = 'broker/cluster/replication/state';
 
 function fault(name: string, file: string, find: string, replace: string, mode?: Mode): Mutation {
@@ -12,34 +13,30 @@ function fault(name: string, file: string, find: string, replace: string, mode?:
 }
 
 /** A master that copies back from its slave gets an empty table of this kind. */
-function erasedByCopyBack(title: string, kind: string): Mutation {
+function erasedByCopyBack(title: string, kind: string, ...draws: string[]): Mutation {
   const find = 'for (const failure of (await state[step]';
   const erase = `for (const [{ name }, part] of pass.parts) if (name === '${kind}') part.entries = Object.create(null);`;
-  return fault(`a copy back erases ${title}`, 'copy-back', find, `${erase} ${find}`, 'pair');
+  return { ...fault(`a copy back erases ${title}`, 'copy-back', find, `${erase} ${find}`, 'pair'), draws };
 }
 
 /** The kind is saved and backed up, but no replica adopts it. */
-function notCopied(title: string, kind: string): Mutation {
+function notCopied(title: string, kind: string, ...draws: string[]): Mutation {
   const find = 'this.kinds = kinds;';
-  return fault(
-    `${title} are not copied`,
-    'registry',
-    find,
-    `${find} for (const kind of kinds) if (kind.name === '${kind}') kind.adopt = () => {};`,
-  );
+  const replace = `${find} for (const kind of kinds) if (kind.name === '${kind}') kind.adopt = () => {};`;
+  return { ...fault(`${title} are not copied`, 'registry', find, replace), draws };
 }
 
 export const STATE_MUTATIONS: readonly Mutation[] = [
   notCopied('the ends of queues', 'queueEnds'),
-  notCopied('compacted topics', 'compacted'),
+  notCopied('compacted topics', 'compacted', 'compacted', 'days pass', ANOTHER_LEADS),
   notCopied('deletions', 'deletions'),
   notCopied('pending resets', 'resets'),
-  notCopied('users and ACLs', 'accounts'),
-  notCopied('live settings', 'settings'),
-  notCopied('limits of cold reads', 'coldLimits'),
-  notCopied('quotas', 'quotas'),
-  notCopied('the rows of kvStore', 'popRows'),
-  notCopied('the files of a Java tier', 'javaTier'),
+  notCopied('users and ACLs', 'accounts', 'tables', 'hasUsers', ANOTHER_LEADS),
+  notCopied('live settings', 'settings', 'tables', ANOTHER_LEADS),
+  notCopied('limits of cold reads', 'coldLimits', 'tables', ANOTHER_LEADS),
+  notCopied('quotas', 'quotas', 'quotas', ANOTHER_LEADS),
+  notCopied('the rows of kvStore', 'popRows', 'with kvStore'),
+  notCopied('the files of a Java tier', 'javaTier', 'hasTier', ANOTHER_LEADS),
   {
     ...fault(
       "a backup lacks the list of a Java tier's files",
@@ -47,10 +44,10 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
       "'config/tieredStoreMetadata.json'",
       "'none'",
     ),
-    episode: 'restored from the bucket',
+    draws: ['restored from the bucket', 'hasTier'],
   },
-  erasedByCopyBack('request modes', 'requestModes'),
-  erasedByCopyBack('ordered pops', 'orderedPops'),
+  erasedByCopyBack('request modes', 'requestModes', 'tables'),
+  erasedByCopyBack('ordered pops', 'orderedPops', 'ordered pops'),
   fault('a new master does not replay the journal', 'journal', 'if (from >= end)', 'if (true)'),
   {
     ...fault(
@@ -59,7 +56,7 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
       "kind !== 'head' && this.#context.pop.rows !== undefined",
       'false',
     ),
-    episode: 'with kvStore',
+    draws: ['with kvStore'],
   },
   {
     ...fault(
@@ -69,10 +66,10 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
       'true',
       'pair',
     ),
-    episode: 'acts as master',
+    draws: ['acts as master'],
   },
-  notCopied('drains', 'drain'),
-  notCopied("operators' rollbacks", 'rollbacks'),
+  notCopied('drains', 'drain', 'a drain begins'),
+  notCopied("operators' rollbacks", 'rollbacks', 'deliveries', ANOTHER_LEADS),
   {
     name: 'primary state: a new slave links every copy of a long timer',
     test: 'broker/produce/timer/timer-recovery.test.js',

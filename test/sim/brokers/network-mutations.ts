@@ -4,7 +4,7 @@
 import type { Change, Mutation } from '../mutation-list.ts';
 
 function fault(name: string, episode: string, ...changes: Change[]): Mutation {
-  return { name: `network: ${name}`, histories: '--brokers --mode controller', episode, changes };
+  return { name: `network: ${name}`, histories: '--brokers --mode controller', draws: [episode], changes };
 }
 
 /** Such a mutation takes something slow for dead, which the calm histories notice. */
@@ -61,7 +61,7 @@ export const NETWORK_MUTATIONS: readonly Mutation[] = [
   {
     name: 'slow: a heartbeat stands for a working disk',
     histories: '--brokers --mode controller',
-    episode: 'disk hangs',
+    draws: ['disk hangs'],
     changes: [
       { file: 'store/replication/replica/disk-progress.js', find: 'return ms >= ', replace: 'return false && ms >= ' },
     ],

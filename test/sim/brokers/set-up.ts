@@ -18,8 +18,8 @@
 // - episodes: a storm, and one to five others (history.ts).
 //
 // Half of the seeds of `--brokers` draw tiny limits for answers and caches. One seed in six keeps its pops in
-// `kvStore`, and in about a quarter of the pairs the slave acts as master beside a second master. `--episode "with
-// kvStore"` and `--mode pair --episode "acts as master"` run only those.
+// `kvStore`, and in about a quarter of the pairs the slave acts as master beside a second master. `--draws "with
+// kvStore"` and `--mode pair --draws "acts as master"` run only those.
 
 import type { KeyLimits } from '../../../src/broker/consume/by-key/key-queue.ts';
 import { FAILOVER_TIMES, type SettingTexts } from '../../../src/common/config/index.ts';

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { applyPurge, planPurge } from '../../../../src/client/index.ts';
 import { attempt } from '../operator.ts';
-import { BROKER_NAME } from '../set-up.ts';
+import { BROKER_NAME, MAX_SKEW_MS } from '../set-up.ts';
 import { createTopic, type Feature, type FeatureContext, mayHaveExpired, queueOf, readQueue } from './feature.ts';
 
 const TOPIC = 'scratch';
@@ -73,7 +73,9 @@ export class Purges implements Feature {
     for (const sent of isDone ? meant : []) {
       // A delayed message that was due may have arrived behind the end.
       const mayHaveArrived = sent.isDelayed && time.now > sent.sentAt + DELAY_MS - SKEW_MS;
-      if (sent.isAcknowledged && !mayHaveArrived) sent.fate = 'purged';
+      // A purge goes by store times, and the clock of an earlier master may have been ahead.
+      const maySeemLater = sent.isDelayed && sent.sentAt + MAX_SKEW_MS >= plan.brokers[0]!.beforeMs;
+      if (sent.isAcknowledged && !mayHaveArrived && !maySeemLater) sent.fate = 'purged';
     }
   }
 
