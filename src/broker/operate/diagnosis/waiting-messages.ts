@@ -52,18 +52,17 @@ export async function delayLevels(context: WaitingSource): Promise<DelayLevelSta
 }
 
 export async function timerState(context: WaitingSource): Promise<TimerState | undefined> {
-  const { clock, store, timer } = context;
+  const { store, timer } = context;
   const { position, metrics } = timer;
   if (position === undefined) return undefined;
   const topics = [...metrics.topics].filter((topic) => !topic.startsWith(REVIVE_TOPIC_PREFIX));
   const waiting = sumBy(topics, (topic) => Math.max(0, metrics.count(topic)));
   const unread = Math.max(0, store.maxOffsetInQueue(TIMER_TOPIC, 0) - position.queueOffset);
-  const behindMs = Math.max(0, clock.now() - position.readMs);
   return {
     waiting,
     unread,
     unreadMs: unread > 0 ? await ageOf(context, TIMER_TOPIC, 0, position.queueOffset) : 0,
-    behindMs,
+    behindMs: timer.behindMs,
   };
 }
 

@@ -152,6 +152,12 @@ export class TimerMessageService implements RetentionFloor {
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
 
+  /** How long the oldest due message has been waiting. */
+  get behindMs(): number {
+    const state = this.#work?.state;
+    return state === undefined ? 0 : Math.max(0, state.clock.now() - state.progress.lateSinceMs());
+  }
+
   /** Whether the delivery of due messages is currently waiting for RocksDB. */
   get readsRows(): boolean {
     return this.#work?.state.timeline?.isReading === true;

@@ -57,6 +57,8 @@ export class TimerProgress {
   #dueMovedToMs: number;
   /** The last slot to which a message was moved that had been in an earlier slot. */
   #postponedToMs: number;
+  /** The last slot to which this run has moved an unreadable message. */
+  #unreadableToMs = -1;
 
   constructor(slots: Slots, recovered: RecoveredTimer, queueMax: number) {
     this.#slots = slots;
@@ -103,6 +105,7 @@ export class TimerProgress {
   /** Notes that a message is moved from the slot that is being delivered to the later slot `toMs`. */
   noteMove(toMs: number, why: Move): void {
     if (why !== 'not due') this.#dueMovedToMs = Math.max(this.#dueMovedToMs, toMs);
+    if (why === 'unreadable') this.#unreadableToMs = Math.max(this.#unreadableToMs, toMs);
     if (why !== 'just arrived') this.#postponedToMs = Math.max(this.#postponedToMs, toMs);
     const fromMs = why === 'just arrived' ? this.slotMs : this.#beforeMoves(this.slotMs);
     this.#moves.set(toMs, Math.min(fromMs, this.#moves.get(toMs) ?? fromMs));
@@ -115,6 +118,15 @@ export class TimerProgress {
    */
   doneMs(basis: 'appended' | 'saved' | number): number {
     return this.#beforeMoves(this.#readMsBy(basis));
+  }
+
+  /**
+   * Returns the time since which a delivery is known to be late. Unlike `doneMs`, it ignores the messages that a slave
+   * has moved because they were not due, even after a start as master.
+   */
+  lateSinceMs(): number {
+    const doneMs = this.doneMs('appended');
+    return this.#unreadableToMs < this.readMs ? this.readMs : doneMs;
   }
 
   /**
