@@ -3,7 +3,6 @@
 
 import { Agent, type AgentOptions } from 'node:https';
 import { BlockList, isIP } from 'node:net';
-import { HttpsProxyAgent } from 'hpagent';
 import { systemLookup } from '../../common/index.ts';
 import { BucketError } from './bucket.ts';
 import type { Environment } from './s3-address.ts';
@@ -13,17 +12,9 @@ const PROXY_TIMEOUT_MS = 20_000;
 
 /** @throws BucketError */
 export function httpsAgentFor(server: URL, env: Environment, given: AgentOptions = {}): Agent {
-  const lookup = systemLookup.forSockets;
-  const options = { lookup, ...given };
   const proxy = proxyFor(server, env);
-  if (proxy === undefined) return new Agent(options);
-  // Node's own agent can use a proxy too, but takes no `lookup` for the proxy's name.
-  return new HttpsProxyAgent({
-    ...options,
-    proxy,
-    timeout: PROXY_TIMEOUT_MS,
-    proxyRequestOptions: { lookup } as object,
-  });
+  const tunnel = proxy && { proxyEnv: { HTTPS_PROXY: proxy.href }, timeout: PROXY_TIMEOUT_MS };
+  return new Agent({ lookup: systemLookup.forSockets, ...given, ...tunnel });
 }
 
 /** Returns undefined if the server is reached directly. @throws BucketError */

@@ -137,6 +137,7 @@ test('HTTPS goes through the proxy, and an error names the proxy without its pas
   bucket.get('x').catch((thrown) => (error = thrown));
   await until(() => error, { step: () => clock.nextMs() < 1000 && clock.advance(clock.nextMs()) });
   assert.match(String(error), /localhost:1, through the proxy 127\.0\.0\.1:\d+: .*403/);
+  assert.doesNotMatch(String(error), /hush/);
   assert.deepEqual(tunnels, Array(3).fill('localhost:1 me:hush!'));
 });
 
