@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Ports } from '../../src/common/free-ports.test.support.ts';
+import { errorText } from '../../src/common/index.ts';
 import { useClassArchives } from './class-archive.ts';
 import { runSuite, type Suite, type SuiteResult, selected } from './runner.ts';
 import { SMOKE, suites } from './scenarios/index.ts';
@@ -67,13 +68,20 @@ async function main(): Promise<number> {
     if (tools.java !== undefined && chosen.some((suite) => suite.hasJavaProxy === true || isProxied(suite))) {
       tools.java = withJavaProxy(tools.java, print);
     }
+    const prepared: Suite[] = [];
     for (const suite of chosen) {
-      if (suite.needs.every((need) => tools.missing[need] === undefined)) await suite.prepare?.(print);
+      try {
+        if (suite.needs.every((need) => tools.missing[need] === undefined)) await suite.prepare?.(print);
+        prepared.push(suite);
+      } catch (error) {
+        print(`FAIL ${suite.name} cannot be prepared: ${errorText(error)}`);
+        failed++;
+      }
     }
     const ports = new Ports();
     const options = { dir, sutKind: values.system as SystemKind, tools, ports, filters, print };
     await useClassArchives(tools, options);
-    const waiting = values.prepare ? [] : [...chosen];
+    const waiting = values.prepare ? [] : prepared;
     const lane = async (): Promise<void> => {
       for (let suite = waiting.shift(); suite !== undefined; suite = waiting.shift()) {
         results.push(await runSuite(suite, options));
