@@ -51,7 +51,28 @@ export function endsInRemovedQueue(steps: readonly Step[]): boolean {
   );
 }
 
+function isDeletedIn(steps: readonly Step[], topic: unknown): boolean {
+  return steps.some(({ fields, name }) => name === 'DELETE_TOPIC_IN_BROKER' && fields['topic'] === topic);
+}
+
 export const INTENDED: readonly Intended[] = [
+  {
+    row: 'A look-up by key finds no message of a deleted topic',
+    applies(steps, gantry, java) {
+      const { fields, name } = steps.at(-1)!;
+      if (name !== 'QUERY_MESSAGE' || !isDeletedIn(steps, fields['topic'])) return false;
+      return new Set(gantry.facts as string[]).isSubsetOf(new Set(java.facts as string[]));
+    },
+  },
+  {
+    row: 'Delayed messages and open transactions are deleted with their topic',
+    diverges: true,
+    applies(steps, gantry) {
+      const { follows, name, storesIn } = steps.at(-1)!;
+      if (name !== 'END_TRANSACTION' || gantry.code !== ResponseCode.TOPIC_NOT_EXIST) return false;
+      return isDeletedIn(steps.slice(steps.indexOf(follows!.step)), storesIn!['topic']);
+    },
+  },
   {
     row: 'A delayed or committed message whose queue has been removed',
     diverges: true,
@@ -90,9 +111,9 @@ export const INTENDED: readonly Intended[] = [
     diverges: true,
     applies(steps, gantry) {
       const { name, fields } = steps.at(-1)!;
-      const isDeletion = (step: Step): boolean =>
-        step.name === 'DELETE_TOPIC_IN_BROKER' && step.fields['topic'] === fields['topic'];
-      return name === 'PULL_MESSAGE' && gantry.code === ResponseCode.PULL_OFFSET_MOVED && steps.some(isDeletion);
+      return (
+        name === 'PULL_MESSAGE' && gantry.code === ResponseCode.PULL_OFFSET_MOVED && isDeletedIn(steps, fields['topic'])
+      );
     },
   },
   // Its commits are refused until it has pulled from there, which also shows when its offset is next used.
