@@ -25,6 +25,7 @@ const BULK = 'x'.repeat(60_000);
 const BULK_PER_STEP = 8;
 const STEPS = 48;
 const WAIT_MS = 40_000;
+const START_HOUR = 15;
 
 const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
 const ROCKSDB = {
@@ -113,6 +114,7 @@ export class Month {
 
   async run(): Promise<void> {
     const outageAt = 30 + this.#random.int(15);
+    await this.#advanceToStartHour();
     await this.#come(LIVE);
     for (let step = 0; step < STEPS; step++) {
       this.#trace(`day ${step / 2}`);
@@ -127,6 +129,14 @@ export class Month {
     }
     await this.#lastDay();
     assert.deepEqual(this.model.wrong, []);
+  }
+
+  /** Retention and the timer go by the time of day, so a seed's month must not depend on when the test runs. */
+  async #advanceToStartHour(): Promise<void> {
+    const nowMs = this.#servers.now();
+    const start = new Date(nowMs);
+    start.setHours(24 + START_HOUR, 0, 0, 0);
+    await this.#servers.advance(start.getTime() - nowMs);
   }
 
   // --- Groups
