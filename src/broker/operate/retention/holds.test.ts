@@ -172,22 +172,17 @@ for (const topic of [retryTopic('billing'), `${retryTopic('billing')}_orders`, `
   });
 }
 
+async function setTopic({ broker }: HoldingBroker, topic: string, attributes: string): Promise<void> {
+  const queues = { readQueueNums: 1, writeQueueNums: 1 };
+  const fields = { topic, defaultTopic: 'TBW102', ...queues, perm: 6, topicFilterType: 'SINGLE_TAG', order: false };
+  assert.equal((await broker.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...fields, attributes })).code, 0);
+}
+
 test('a lite topic holds its unread messages, until they are consumed or its parent keeps them no longer', async (t) => {
   for (const end of ['consumed', 'keep']) {
     const b = await HoldingBroker.open(t, { enableLmq: true, enableMultiDispatch: true });
     const queue = lightQueueOf('chats', 'a');
-    const setTopic = (attributes: string) =>
-      b.broker.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
-        topic: 'chats',
-        defaultTopic: 'TBW102',
-        readQueueNums: 1,
-        writeQueueNums: 1,
-        perm: 6,
-        topicFilterType: 'SINGLE_TAG',
-        order: false,
-        attributes,
-      });
-    assert.equal((await setTopic('+message.type=LITE')).code, 0);
+    await setTopic(b, 'chats', '+message.type=LITE');
     b.context.groups.findOrCreate('bot');
     b.context.offsets.commit('test', 'bot', queue, 0, 0);
     await b.put('chats', 'hello', 0, { INNER_MULTI_DISPATCH: queue });
@@ -198,7 +193,7 @@ test('a lite topic holds its unread messages, until they are consumed or its par
     assert.deepEqual([b.removedFiles, await b.bodies(queue), await b.letters('bot')], [0, ['hello'], []]);
     assert.match((await b.findings())[0]!.text, /1 message of chats that the group bot/);
     if (end === 'consumed') b.context.offsets.commit('test', 'bot', queue, 0, 1);
-    else await setTopic('+gantry.keep=1h');
+    else await setTopic(b, 'chats', '+gantry.keep=1h');
     await b.pass(60_000);
     assert.ok(b.removedFiles >= 19, end);
   }
@@ -210,17 +205,7 @@ test("messages that their topic's retention time has taken are not counted again
   await b.put('orders', 'paid');
   await b.traffic(3);
   await b.age(100);
-  const { code } = await b.broker.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, {
-    topic: 'orders',
-    defaultTopic: 'TBW102',
-    readQueueNums: 1,
-    writeQueueNums: 1,
-    perm: 6,
-    topicFilterType: 'SINGLE_TAG',
-    order: false,
-    attributes: '+gantry.keep=24h',
-  });
-  assert.equal(code, 0);
+  await setTopic(b, 'orders', '+gantry.keep=24h');
   await b.pass(120_000);
   await b.clean();
   assert.ok(b.removedFiles > 0);
