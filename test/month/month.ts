@@ -25,7 +25,7 @@ const BULK = 'x'.repeat(60_000);
 const BULK_PER_STEP = 8;
 const STEPS = 48;
 const WAIT_MS = 40_000;
-const START_HOUR = 15;
+const START_HOUR = 19;
 
 const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
 const ROCKSDB = {
@@ -290,15 +290,22 @@ export class Month {
     }
   }
 
-  /** A slave learns in real time what it may delete, while the days pass in less than a second. */
+  /**
+   * A slave learns in real time what it may delete, while the days pass in less than a second. The members need not
+   * begin at the same file, because each deletes at any hour only while its own disk is above diskMaxUsedSpaceRatio.
+   */
   async #slavesKeepUp(): Promise<void> {
     if (!('members' in this.#servers)) return;
     const { members } = this.#servers;
     const starts = () => members.map((member) => brokerOf(member).internals.store.watermarks.minimum);
-    const { store } = brokerOf(members[0]!).internals;
-    const isShort = () => store.watermarks.wrote - Math.min(...starts()) > 0.7 * DISK_BYTES;
-    const isLevel = () => !isShort() || new Set(starts()).size === 1;
-    await this.#until('the slaves have deleted what their master has', isLevel, () => starts().join());
+    const keepsUp = (member: (typeof members)[number]) => {
+      const { config, watermarks } = brokerOf(member).internals.store;
+      assert.ok(member.disk instanceof MemoryFileSystem);
+      const hasRoom = 100 * member.disk.usedFraction('/') <= config.diskMaxUsedSpaceRatio;
+      return hasRoom || watermarks.minimum === Math.max(...starts());
+    };
+    const keepUp = () => members.every(keepsUp);
+    await this.#until('the slaves have deleted what their master has', keepUp, () => starts().join());
   }
 
   async #fail(): Promise<void> {
