@@ -133,6 +133,8 @@ describe('the oldest files are deleted', () => {
       for (const file of [0, 1]) small.fs.remove(pathOf(file));
       await small.start();
       assert.deepEqual(removalsOf(small), [expected(0, 2)]);
+      const warning = small.log.texts('warn').find((line) => line.includes('another program'))!;
+      assert.equal(warning.includes('or retention'), end === 'kill', warning);
       await small.expectQueue(6, 10);
       await small.stop();
       await small.start();

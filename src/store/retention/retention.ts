@@ -252,7 +252,8 @@ export class Retention {
       if (isExpired || isSurplus || disk.probe() >= DiskLevel.EXPIRED) return;
     }
     this.#deletedBeforeStart = { ...missing, forced: true, isExternal: true };
-    this.#warnOfDeletion(`the CommitLog from ${missing.start} to ${missing.end}`);
+    const doubt = isCertain ? '' : ', or retention did so just before the crash';
+    this.#warnOfDeletion(`the CommitLog from ${missing.start} to ${missing.end}${doubt}`);
   }
 
   #warnOfDeletion(what: string): void {
