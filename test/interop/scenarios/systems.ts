@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Producer } from '../../../src/client/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
@@ -37,6 +37,10 @@ class Machine {
     this.#gantry = gantry;
     this.#environment = { PATH: process.env['PATH'], HOME: dir, ...environment };
     writeFileSync(join(dir, 'broker.conf'), CONF);
+  }
+
+  addSetting(line: string): void {
+    appendFileSync(join(this.#dir, 'broker.conf'), `${line}\n`);
   }
 
   /** Returns the output of a command, which must end with `code`. */
@@ -95,13 +99,18 @@ async function killAndRecover(machine: Machine, store: string, ignoresCase: bool
   await machine.run(['store', 'verify', store, '-c', 'broker.conf']);
 }
 
+/** Windows does not tell a kill from a power failure. That matters only if sends have not waited for the disk. */
 async function killOnWindows(machine: Machine): Promise<void> {
+  const doubt = /cannot tell whether the process was killed or the machine lost power/;
+  const diagnoseAndKill = async (): Promise<string> => {
+    const { server, namesrvAddr } = await machine.start('store');
+    return await machine.run(['doctor', '-n', namesrvAddr]).finally(() => server.kill());
+  };
   await killAndRecover(machine, 'store', true);
-  const { namesrvAddr } = await machine.start('store');
-  assert.match(
-    await machine.run(['doctor', '-n', namesrvAddr]),
-    /cannot tell whether the process was killed or the machine lost power/,
-  );
+  assert.doesNotMatch(await diagnoseAndKill(), doubt);
+  machine.addSetting('flushDiskType=ASYNC_FLUSH');
+  await diagnoseAndKill();
+  assert.match(await diagnoseAndKill(), doubt);
 }
 
 async function failOverOnWindows(machine: Machine, kill: (pid: number) => void): Promise<void> {
