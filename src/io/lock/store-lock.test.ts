@@ -125,6 +125,8 @@ test('a pid file of an earlier process with the id of this one is stale', () => 
   const root = freshRoot();
   fs.mkdirSync(`${root}/gantry`);
   fs.writeFileSync(`${root}/gantry/pid`, `${process.pid}\n1\n`);
+  // Without /proc, only the file's age shows that this process has not written it.
+  if (process.platform !== 'linux') fs.utimesSync(`${root}/gantry/pid`, 1, 1);
   lockStore(root, { recordLocks: null }).release();
 });
 
@@ -182,7 +184,7 @@ test('without FFI a record lock of any process, such as a Java broker, is seen i
 });
 
 test('a directory that cannot be written names itself', {
-  skip: process.getuid?.() === 0 ? 'root may write anywhere' : false,
+  skip: (process.getuid?.() ?? 0) === 0 && 'root may write anywhere, and folders have no modes on Windows',
 }, () => {
   const root = freshRoot();
   fs.chmodSync(root, 0o555);
