@@ -333,3 +333,34 @@ for (const mode of ['controller', 'dledger', 'pair'] as const) {
     assert.equal((await send(s, await s.master(), 'copied')).code, SUCCESS);
   });
 }
+
+for (const gantryOrder of ['key', 'queue']) {
+  scenario(
+    `in order by ${gantryOrder}, a later receipt finishes no job whose dead letter is lost`,
+    SINGLE,
+    async (s) => {
+      const broker = await s.master();
+      const pops = new RawPops(s.operator, GROUP, TOPIC);
+      const wants = { order: true, gantryOrder, gantryLease: true, maxMsgNums: 1, invisibleTime: 30_000 };
+      const pop = () => s.until(async () => (await pops.pop(wants))?.[0], 1000);
+      await prepareGroup(s, broker);
+      await pops.ack(await pop());
+      for (const name of ['dead', 'next']) await send(s, broker, name, { i: '__SHARDINGKEY\x01order-1\x02' });
+      const dead = await pop();
+      await s.time.sleep(12_000);
+
+      const heal = stall(s, broker);
+      const giveUp = { group: GROUP, offset: dead.message.physicalOffset, delayLevel: -1, maxReconsumeTimes: 0 };
+      assert.equal((await ask(s, broker, 'CONSUMER_SEND_MSG_BACK', giveUp)).code, SUCCESS);
+      assert.ok(await pops.ack(dead));
+      const next = await pop();
+      broker.end('power cut', LOSES_ALL_UNSYNCED);
+      heal();
+      broker.start();
+
+      await s.until(() => pops.ack(next));
+      assert.deepEqual(await deadLetters(s), []);
+      assert.deepEqual([next.body, (await pop()).body], ['next', 'dead']);
+    },
+  );
+}

@@ -7,6 +7,9 @@
 // broker has itself delivered from the same key or queue. A handle proves nothing about other queues, because a master
 // of release 0.6 did not order keys across queues. So if the key has an earlier unfinished message in another queue,
 // its later messages are delivered again instead.
+//
+// Nor does a handle finish earlier messages after a power failure. One of them may have ended as a dead letter that was
+// not synced, so they are delivered again.
 
 import { type BaseDependencies, errorText, TimeSlice } from '../../../common/index.ts';
 import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
@@ -106,7 +109,9 @@ async function adopt(
   if (message === undefined || queue.generation !== generation || queue.hasReset) return;
   if (message.physicalOffset >= leases.inheritedTo || message.storeTimestamp > popTime) return;
   const handout = { popTime, invisibleTimeMs: 1, isLease: true };
+  const maySkip = !leases.mayLackLetters(popTime);
   if (keys === undefined) {
+    if (offset > queue.committed && !maySkip) return;
     orders.byQueue.take({ group, queueId, topic, offsets: [offset] }, handout);
     return queue.commit(offset);
   }
@@ -114,7 +119,7 @@ async function adopt(
   if (!(await scanTo(deps, queue, keys, offset))) return;
   const name = keys.nameOf(message.queueOffset, message.properties);
   const key = keys.find(name);
-  if (key === undefined || key.popTime > popTime || key.last < offset) return;
+  if (key === undefined || key.popTime > popTime || key.last < offset || (key.offset < offset && !maySkip)) return;
   for (let one = keys.table.siblingsOf(name || keys.keyless); one !== undefined; one = one.sibling) {
     if (one.holder !== undefined || (one.queue.isRetry && !keys.isRetry)) return;
   }
