@@ -91,6 +91,7 @@ class History {
   readonly #syncFlush: boolean;
   /** Acknowledgements are kept in memory for a while. */
   readonly #isMerged: boolean;
+  readonly #usesKvStore: boolean;
   readonly #trace: (line: string) => void;
   readonly #sent = new Map<string, Sent>();
   #nextId = 0;
@@ -104,7 +105,7 @@ class History {
 
   constructor(seed: number, trace: (line: string) => void) {
     // Seeds 100 to 199, 300 to 399 and so on.
-    const usesKvStore = Math.floor(seed / 100) % 2 === 1;
+    this.#usesKvStore = Math.floor(seed / 100) % 2 === 1;
     this.#random = new SeededRandom(seed);
     this.#syncFlush = this.#random.int(4) > 0;
     this.#isMerged = this.#random.int(3) === 0;
@@ -118,8 +119,8 @@ class History {
         useSeparateRetryQueue: this.#random.int(4) === 0,
         popFromRetryProbability: 50,
         enablePopBufferMerge: this.#isMerged,
-        popConsumerKVServiceInit: usesKvStore,
-        popConsumerKVServiceEnable: usesKvStore,
+        popConsumerKVServiceInit: this.#usesKvStore,
+        popConsumerKVServiceEnable: this.#usesKvStore,
         popReviveMaxReturnSizePerRead: 5,
         mappedFileSizeTimerLog: 52 * 40 + 20,
       },
@@ -197,11 +198,14 @@ class History {
     this.#trace('power cut');
     this.report.powerCuts++;
     world.die((fs) => fs.powerCut(world.random));
-    if (this.#isMerged) this.#forgetAcks();
+    if (this.#isMerged || this.#usesKvStore) this.#forgetAcks();
     if (!this.#syncFlush) this.#forgetUnflushed();
   }
 
-  /** With enablePopBufferMerge a crash takes the acknowledgements that are in memory only. */
+  /**
+   * With enablePopBufferMerge a crash takes the acknowledgements that are in memory only. In kvStore they are written
+   * without a sync, so a power cut takes the latest ones.
+   */
   #forgetAcks(): void {
     const since = this.#world.clock.now() - MERGED_MS;
     for (const sent of this.#sent.values()) {
