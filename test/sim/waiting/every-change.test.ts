@@ -82,9 +82,14 @@ class History {
     for (let left = this.#random.int(3); left > 0; left--) await pick(this.#random, steps)();
   }
 
-  /** Consumers fail and retry meanwhile, unless a setting tells their retries to wait. */
+  /**
+   * Consumers fail and retry meanwhile, unless a setting tells their retries to wait. The disk only stalls if
+   * cleanFileForciblyEnable=true is written, since that tells a full disk to delete the messages that wait.
+   */
   async #troubleDisk(): Promise<void> {
-    if (this.#isPaused || this.#hasTroubledDisk) return await stall(this.#s, this.#random, [this.#broker]);
+    const deletesEarly = this.#s.cluster.settingsOf(this.#broker).value('cleanFileForciblyEnable') === true;
+    if (this.#isPaused || deletesEarly || this.#hasTroubledDisk)
+      return await stall(this.#s, this.#random, [this.#broker]);
     const [name, trouble] = pick(this.#random, Object.entries(DISK_TROUBLES));
     this.#s.trace(`--- ${name}`);
     this.#hasTroubledDisk = true;
