@@ -27,6 +27,8 @@ export interface Lease {
   renewal: Promise<void> | undefined;
   /** True once the broker may have given the message to another member. */
   isLost: boolean;
+  /** Counts the requests about the message that got no answer. The broker may have lost its power during each. */
+  unanswered: number;
 }
 
 /** The renewal came too late, as after a blocked event loop; or it was in time and was refused; or it has failed. */
@@ -66,7 +68,14 @@ export class Leases {
     const now = clock.monotonic();
     const renewAt = now + this.#durationMs / 3;
     const expiresAt = now + this.#durationMs;
-    const leases = messages.map((message) => ({ message, renewAt, expiresAt, renewal: undefined, isLost: false }));
+    const leases = messages.map((message) => ({
+      message,
+      renewAt,
+      expiresAt,
+      renewal: undefined,
+      isLost: false,
+      unanswered: 0,
+    }));
     for (const lease of leases) this.#held.add(lease);
     if (this.#timer === undefined && leases.length > 0) this.#startTimer();
     return leases;
@@ -120,15 +129,14 @@ export class Leases {
    * the broker goes away before it has answered the acknowledgement, the copy is stored again.
    */
   deadLetter(lease: Lease, storeCopy: () => Promise<void>): void {
-    let isCopied = false;
+    let unansweredAtCopy = -1;
     const stored = this.repeat(lease, async (timeoutMs) => {
-      if (!isCopied) await storeCopy();
-      isCopied = true;
-      await this.release(lease);
-      await this.#protocol.ackAll([lease.message], timeoutMs).catch((error: unknown) => {
-        if (isNetworkError(error)) isCopied = false;
-        throw error;
-      });
+      while (unansweredAtCopy !== lease.unanswered) {
+        await storeCopy();
+        unansweredAtCopy = lease.unanswered;
+        await this.release(lease);
+      }
+      await this.#protocol.ackAll([lease.message], timeoutMs);
     });
     this.#track(
       stored.finally(() => this.#held.delete(lease)),
@@ -146,6 +154,7 @@ export class Leases {
         return await request(leftMs <= 0 ? settings.requestTimeoutMs : Math.max(MIN_TIMEOUT_MS, Math.ceil(leftMs / 2)));
       } catch (error) {
         const now = clock.monotonic();
+        if (isNetworkError(error)) lease.unanswered++;
         // A broker that is down can't give the message to another member, so the lease is extended.
         if (isNobodyServing(error)) lease.expiresAt = Math.max(lease.expiresAt, now + BROKER_GRACE_MS);
         const wouldEndAt = now + REPEAT_MS + MIN_TIMEOUT_MS;

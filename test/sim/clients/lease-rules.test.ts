@@ -131,3 +131,23 @@ test("a message that is too far from its pop's start for a batch is acknowledged
     [far, near],
   );
 });
+
+for (const [outcome, copies] of [
+  ['is slow', 1],
+  ['loses its connection', 2],
+] as const) {
+  test(`a dead letter is stored ${copies} time(s) if a renewal ${outcome} before the acknowledgement`, async (t) => {
+    const { broker, events, lease, leases } = holder(t);
+    broker.answer = async () => {
+      broker.answer = async () => false;
+      await pass(500);
+      if (copies === 2) throw new GantryError('REMOTING_CLOSED', 'the power has failed');
+      return false;
+    };
+    await pass(3100);
+    let stored = 0;
+    leases.deadLetter(lease, async () => void stored++);
+    await leases.settled();
+    assert.deepEqual([stored, events.at(-1)!.split(' ')[0]], [copies, 'ackAll']);
+  });
+}
