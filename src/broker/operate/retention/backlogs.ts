@@ -44,7 +44,7 @@ export class Backlogs {
   #tookMs = 0;
   #truncations = 0;
   /** The holder that was too large to copy, and the stretch that it was to leave. */
-  #blocker: { readonly key: string; readonly wish: HeldRange } | undefined;
+  #blocker: { readonly key: string; readonly kind: Holding['kind']; readonly wish: HeldRange } | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -96,15 +96,15 @@ export class Backlogs {
     // The services have floors of their own on every member.
     const unknownFrom = isListed ? dispatched : store.older.minimum;
     heldLog.from = backlogs.reduce((first, { position }) => Math.min(first, position), unknownFrom);
-    if (this.#blocker !== undefined && this.#mayLeaveDisks(this.#blocker.wish)) this.#blocker = undefined;
+    if (this.#blocker !== undefined && !this.#keeps(this.#blocker, this.#blocker.wish)) this.#blocker = undefined;
     const ofServices = wishes.length > 0 || this.#blocker !== undefined ? await this.#holdersOfServices() : [];
     const holding = backlogs.filter((backlog) => !this.#isRepacked(backlog));
     const plans = [];
     for (const wish of wishes) {
       const own = this.#isHeldByUnread(wish) ? holding.map((backlog) => this.#holderOf(backlog, wish, goesOn)) : [];
-      const holders = [...own, ...ofServices].sort(byPosition);
+      const holders = [...own, ...ofServices.filter((one) => this.#keeps(one, wish))].sort(byPosition);
       const plan = await planCopies(holders, wish, store.config.mappedFileSizeCommitLog);
-      if ('blocker' in plan) this.#blocker = { key: keyOf(plan.blocker), wish };
+      if ('blocker' in plan) this.#blocker = { key: keyOf(plan.blocker), kind: plan.blocker.kind, wish };
       else if (plan.holders.length > 0) plans.push(plan);
     }
     if (!goesOn()) return;
@@ -130,9 +130,12 @@ export class Backlogs {
     return !isOverLimit && (this.#context.config.gantryBucket === '' || isInBucket === true);
   }
 
-  /** Every holder can read from a bucket, so none keeps a file on a disk once the bucket has it. */
-  #mayLeaveDisks({ end, isInBucket, start }: HeldRange): boolean {
-    return !isInBucket && this.#context.store.older.holds(start, end);
+  /** Once the bucket has a range, only the messages that wait in RocksDB keep it on a disk. */
+  #keeps({ kind }: Pick<Holding, 'kind'>, { end, isInBucket, start }: HeldRange): boolean {
+    const { older, rows } = this.#context.store;
+    if (isInBucket || !older.holds(start, end)) return true;
+    if (rows === undefined) return false;
+    return (kind === 'timers' && rows.timer.isUsed) || (kind === 'transactions' && rows.trans.open.size > 0);
   }
 
   /** A bucket repacks a topic that has a retention time of its own, so the shared log expires without its messages. */

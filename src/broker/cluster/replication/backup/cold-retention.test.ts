@@ -294,4 +294,11 @@ test('timed messages are no longer named as holders of a file once the bucket ha
     heldLog.onWish();
     return !isNamed();
   });
+  // A slave, or a transaction in RocksDB, may still keep the file on a disk.
+  const taken = t.mock.method(heldLog, 'takeWishes');
+  await world.group.until(() => {
+    heldLog.held({ start: 0, end: FILE_BYTES, isDiskShort: false, isOverLimit: true });
+    assert.ok(!isNamed());
+    return taken.mock.callCount() > 1;
+  });
 });
