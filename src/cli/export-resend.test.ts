@@ -1,9 +1,9 @@
 // Runs `gantry topics cat`, `produce` and `topics purge` as an operator does who corrects a topic's messages.
 
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
+import { SeededRandom } from '../common/index.ts';
 import { startBroker } from '../testing/index.ts';
 import { start, topic } from '../testing/jobs.test.support.ts';
 import { base, complete, Run, succeed } from './run.test.support.ts';
@@ -28,7 +28,10 @@ async function withCommands(t: TestContext) {
 
 test('an export that a Windows editor has saved is sent again with its contents and order, and new ids', async (t) => {
   const { lines, mq, produce, run } = await withCommands(t);
-  const bodies = [randomBytes(100_000), 'two\nlines', 'ü'.repeat(5000), 'short'];
+  // These bytes are seeded, because one draw in twenty contains the text that is searched for below.
+  const random = new SeededRandom(1);
+  const binary = Uint8Array.from({ length: 100_000 }, () => random.int(256));
+  const bodies = [binary, 'two\nlines', 'ü'.repeat(5000), 'short'];
   for (const body of bodies)
     await mq.publish(topic, { body, shardingKey: 'k', tags: 't', keys: ['a', 'b'], properties: { own: 'v' } });
   await mq.publish(topic, { body: 'was delayed', delayMs: 1000 });
