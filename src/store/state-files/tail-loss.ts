@@ -28,24 +28,25 @@ const MAX_MISSED_MS = 3_600_000;
 /** The new ends of queues, by topic and queue id. */
 export type ShortenedQueues = ReadonlyMap<string, ReadonlyMap<number, number>>;
 
-/** @throws GantryError IO, DISK_FULL */
-export function writeTailLoss(fs: FileSystem, root: string, cause: LossCause, sinceMs?: number): void {
+function writeNote(fs: FileSystem, root: string, name: string, text = ''): void {
   makeDirectoryDurably(fs, `${root}/gantry`);
-  writeWhole(fs, `${root}/gantry/lost-end`, sinceMs === undefined ? cause : `${cause} ${sinceMs}`, true);
+  writeWhole(fs, `${root}/gantry/${name}`, text, true);
   fs.syncDirectory(`${root}/gantry`);
 }
 
+/** @throws GantryError IO, DISK_FULL */
+export function writeTailLoss(fs: FileSystem, root: string, cause: LossCause, sinceMs?: number): void {
+  writeNote(fs, root, 'lost-end', sinceMs === undefined ? cause : `${cause} ${sinceMs}`);
+}
+
 export class TailLoss {
-  /**
-   * Whether a power failure may have taken retries or dead letters whose consumers were told that they are stored. That
-   * can happen under SYNC_FLUSH too, although no queue has then lost a message that was read.
-   */
-  mayLackRetries = false;
   readonly #fs: FileSystem;
   readonly #logger: Logger;
   readonly #root: string;
   #cause: LossCause | undefined;
   #missedSinceMs: number | undefined;
+  #mayLackRetries: boolean;
+  #powerBackMs: number;
   readonly #shortened = new Map<string, Map<number, number>>();
   #onUncovered: ((queues: ShortenedQueues) => void) | undefined;
 
@@ -54,6 +55,8 @@ export class TailLoss {
     this.#fs = fs;
     this.#logger = logger;
     this.#root = root;
+    this.#mayLackRetries = fs.stat(`${root}/gantry/lost-retries`) !== undefined;
+    this.#powerBackMs = Number(Buffer.from(readWhole(fs, `${root}/gantry/power-back`) ?? []).toString());
     const bytes = readWhole(fs, `${root}/gantry/lost-end`);
     if (bytes === undefined) return;
     const [cause = '', sinceMs = ''] = Buffer.from(bytes).toString().split(' ');
@@ -72,6 +75,33 @@ export class TailLoss {
     if (this.#cause !== undefined) return true;
     this.#cause = cause;
     return this.#attempt(() => writeTailLoss(this.#fs, this.#root, cause));
+  }
+
+  /**
+   * Notes that a power failure may have taken retries or dead letters whose consumers were told that they are stored.
+   * That can happen under SYNC_FLUSH too, although no queue has then lost a message that was read. Returns whether the
+   * note is durable. If it is not, it still holds for this run.
+   */
+  noteLostRetries(nowMs: number): boolean {
+    this.#mayLackRetries = true;
+    this.#powerBackMs = Math.ceil(nowMs);
+    return this.#attempt(() => {
+      writeNote(this.#fs, this.#root, 'power-back', String(this.#powerBackMs));
+      writeNote(this.#fs, this.#root, 'lost-retries');
+    });
+  }
+
+  /** Whether a loss of retries is noted, and consumers that pull are not yet protected from it. */
+  get mayLackRetries(): boolean {
+    return this.#mayLackRetries;
+  }
+
+  /**
+   * Returns whether a retry or a dead letter that was confirmed before this wall-clock time may be lost. `clear` does
+   * not change the answer, because the receipt of a pop from that time can arrive in any later run.
+   */
+  mayLackRetriesBefore(ms: number): boolean {
+    return ms <= this.#powerBackMs;
   }
 
   /** Messages of this log from this store time on may have offsets at which consumers have read other messages. */
@@ -95,13 +125,8 @@ export class TailLoss {
   /** Call this before consumers see a message, and when the settings change. They may differ at the next start. */
   showsOnlySynced(isSo: boolean): void {
     if (isSo === this.showedOnlySynced) return;
-    const path = `${this.#root}/gantry/shows-synced`;
-    this.#attempt(() => {
-      if (!isSo) return removeDurably(this.#fs, path);
-      makeDirectoryDurably(this.#fs, `${this.#root}/gantry`);
-      writeWhole(this.#fs, path, '', true);
-      this.#fs.syncDirectory(`${this.#root}/gantry`);
-    });
+    if (isSo) this.#attempt(() => writeNote(this.#fs, this.#root, 'shows-synced'));
+    else this.#remove('shows-synced');
   }
 
   /** Notes that a truncation has removed messages which consumers could read. */
@@ -126,10 +151,15 @@ export class TailLoss {
   /** Call this when the limits are saved. */
   clear(): void {
     this.#shortened.clear();
-    this.mayLackRetries = false;
+    if (this.#mayLackRetries) this.#remove('lost-retries');
+    this.#mayLackRetries = false;
     if (this.#cause === undefined) return;
     this.#cause = this.#missedSinceMs = undefined;
-    this.#attempt(() => removeDurably(this.#fs, `${this.#root}/gantry/lost-end`));
+    this.#remove('lost-end');
+  }
+
+  #remove(name: string): void {
+    this.#attempt(() => removeDurably(this.#fs, `${this.#root}/gantry/${name}`));
   }
 
   #attempt(change: () => void): boolean {

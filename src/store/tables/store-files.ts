@@ -45,10 +45,8 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('derived', 'timerwheel* timerlog config/timermetrics config/transactionMetrics checkpoint'),
   ...each('derived', 'gantry/queue-bounds.json gantry/queue-sides.json gantry/durable gantry/sums gantry/checked.json'),
   ...each('local', 'abort lock brokerIdentity* tiered_index_file gantry/pid gantry/boot gantry/probe gantry/replica'),
-  ...each(
-    'local',
-    'gantry/lost-end gantry/shows-synced gantry/broker-name gantry/truncating gantry/timer-progress.json',
-  ),
+  ...each('local', 'gantry/lost-end gantry/lost-retries gantry/power-back gantry/shows-synced'),
+  ...each('local', 'gantry/broker-name gantry/truncating gantry/timer-progress.json'),
   ...each(
     'local',
     'gantry/layout.json gantry/log-folders.json gantry/bucket.json gantry/restore.json gantry/skip.json',

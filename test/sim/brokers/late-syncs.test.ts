@@ -296,34 +296,58 @@ scenario('a stop after a failed sync saves no offset beyond the dead letter that
   assert.equal(internalsOf(broker).offsets.query(GROUP, TOPIC, 0), -1);
 });
 
+/** Creates two groups with the saved offset 1, of which only the first reads its retries. */
+async function withPullingGroups(s: Scenario) {
+  const broker = await s.master();
+  await prepareGroup(s, broker);
+  await createGroup(s, 'streaming');
+  await s.send(3);
+  const pull = async (consumerGroup: string, queueOffset: number, topic = TOPIC): Promise<number> => {
+    const fields = { consumerGroup, topic, queueId: 0, queueOffset, maxMsgNums: 32 };
+    return (await s.operator.requests.pull(addressOf(broker), fields)).next;
+  };
+  await pull(GROUP, 0, retryTopic(GROUP));
+  for (const consumerGroup of [GROUP, 'streaming']) {
+    await pull(consumerGroup, 0);
+    await ask(s, broker, 'UPDATE_CONSUMER_OFFSET', { consumerGroup, topic: TOPIC, queueId: 0, commitOffset: 1 });
+  }
+  const restartAfter = async (how: 'kill' | 'power cut'): Promise<void> => {
+    await s.time.sleep(2000);
+    broker.end(how);
+    broker.start();
+  };
+  const pullsAfter = async (how: 'kill' | 'power cut'): Promise<number[]> => {
+    await restartAfter(how);
+    await s.healthy();
+    return [await pull(GROUP, 4), await pull('streaming', 4)];
+  };
+  return { broker, pull, pullsAfter, restartAfter };
+}
+
 scenario(
   'after a power failure, only a group that reads its retries goes back to its saved offset',
   SINGLE,
   async (s) => {
-    const broker = await s.master();
-    await prepareGroup(s, broker);
-    await createGroup(s, 'streaming');
-    await s.send(3);
-    const pull = async (consumerGroup: string, queueOffset: number, topic = TOPIC): Promise<number> => {
-      const fields = { consumerGroup, topic, queueId: 0, queueOffset, maxMsgNums: 32 };
-      return (await s.operator.requests.pull(addressOf(broker), fields)).next;
-    };
-    await pull(GROUP, 0, retryTopic(GROUP));
-    for (const consumerGroup of [GROUP, 'streaming']) {
-      await pull(consumerGroup, 0);
-      await ask(s, broker, 'UPDATE_CONSUMER_OFFSET', { consumerGroup, topic: TOPIC, queueId: 0, commitOffset: 1 });
-    }
-    const pullsAfter = async (how: 'kill' | 'power cut'): Promise<number[]> => {
-      await s.time.sleep(2000);
-      broker.end(how);
-      broker.start();
-      await s.healthy();
-      return [await pull(GROUP, 4), await pull('streaming', 4)];
-    };
+    const { broker, pull, pullsAfter } = await withPullingGroups(s);
     assert.deepEqual(await pullsAfter('kill'), [4, 4]);
     assert.deepEqual(await pullsAfter('power cut'), [1, 4]);
+
+    await ask(s, broker, 'CONSUMER_SEND_MSG_BACK', { group: 'streaming', offset: 0, delayLevel: 18 });
+    await pull('streaming', 0, retryTopic('streaming'));
+    assert.equal((await pullsAfter('kill'))[1], 4, 'a power failure is handled only once');
+    assert.equal((await pullsAfter('power cut'))[1], 1);
   },
 );
+
+scenario('a group goes back also if the start after the power failure is killed early', SINGLE, async (s) => {
+  const { broker, pullsAfter, restartAfter } = await withPullingGroups(s);
+  await restartAfter('power cut');
+  const heal = stall(s, broker, /gantryGroupStarts/);
+  await s.time.sleep(2000);
+  broker.end('kill');
+  heal();
+  assert.deepEqual(await pullsAfter('kill'), [1, 4]);
+});
 
 for (const mode of ['controller', 'dledger', 'pair'] as const) {
   scenario(`a slave whose disk counts as full goes on copying (${mode})`, { mode }, async (s) => {
@@ -334,9 +358,9 @@ for (const mode of ['controller', 'dledger', 'pair'] as const) {
   });
 }
 
-for (const gantryOrder of ['key', 'queue']) {
+for (const [gantryOrder, kills] of ['key', 'queue'].flatMap((order) => [0, 1, 2].map((n) => [order, n] as const))) {
   scenario(
-    `in order by ${gantryOrder}, a later receipt finishes no job whose dead letter is lost`,
+    `in order by ${gantryOrder}, a later receipt finishes no job whose dead letter is lost (further kills: ${kills})`,
     SINGLE,
     async (s) => {
       const broker = await s.master();
@@ -357,6 +381,11 @@ for (const gantryOrder of ['key', 'queue']) {
       broker.end('power cut', LOSES_ALL_UNSYNCED);
       heal();
       broker.start();
+      for (let kill = 0; kill < kills; kill++) {
+        await s.master();
+        broker.end('kill');
+        broker.start();
+      }
 
       await s.until(() => pops.ack(next));
       assert.deepEqual(await deadLetters(s), []);

@@ -109,7 +109,7 @@ async function adopt(
   if (message === undefined || queue.generation !== generation || queue.hasReset) return;
   if (message.physicalOffset >= leases.inheritedTo || message.storeTimestamp > popTime) return;
   const handout = { popTime, invisibleTimeMs: 1, isLease: true };
-  const maySkip = !leases.mayLackLetters(popTime);
+  const maySkip = !store.lostEnd.mayLackRetriesBefore(popTime);
   if (keys === undefined) {
     if (offset > queue.committed && !maySkip) return;
     orders.byQueue.take({ group, queueId, topic, offsets: [offset] }, handout);

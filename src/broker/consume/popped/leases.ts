@@ -33,15 +33,12 @@ export class Leases {
    */
   #timer: Timer | undefined;
   #knowsAllPops: boolean;
-  /** The wall-clock time of this broker's start, if a power failure before it may have taken dead letters. */
-  readonly #powerBackMs: (() => number) | undefined;
 
   constructor({ clock, store }: { readonly clock: Clock; readonly store: MessageStore }, onGraceEnd: () => void) {
     this.#clock = clock;
     this.#store = store;
     this.#onGraceEnd = onGraceEnd;
     this.#knowsAllPops = store.recovery.clean && !isSlaveRole(store.config.brokerRole);
-    this.#powerBackMs = store.lostEnd.mayLackRetries ? noteMoment(clock) : undefined;
   }
 
   start(): void {
@@ -94,11 +91,6 @@ export class Leases {
    */
   protectedAt(popTime: number, knownMs: number): boolean {
     return popTime <= this.#leadMs() && (this.#timer !== undefined || knownMs < this.#graceEndMs());
-  }
-
-  /** Returns whether a dead letter that was stored before a pop may be lost, although its consumer was answered. */
-  mayLackLetters(popTime: number): boolean {
-    return this.#powerBackMs !== undefined && popTime <= this.#powerBackMs();
   }
 
   mayAdopt(popTime: number): boolean {
