@@ -14,7 +14,7 @@ export interface Build {
 declare const GANTRY_COMMIT: string | undefined;
 
 export const BUILD: Build = {
-  version: '0.11.0',
+  version: '0.12.0',
   commit: typeof GANTRY_COMMIT === 'string' ? GANTRY_COMMIT : 'unknown',
   storeFormat: 12,
   protocol: 12,
