@@ -17,7 +17,7 @@ const TURNS = 6;
 /** A service is stopped before the store closes, and saves its last state afterwards. */
 interface Service {
   stop(): unknown;
-  close(): unknown;
+  close?(): unknown;
 }
 
 /** Counts the timers that were started. */
@@ -96,7 +96,7 @@ export class BrokerRig {
     const finish = async (work: unknown): Promise<unknown> => (work instanceof Promise ? this.settle(work) : work);
     for (const service of this.services) await finish(service.stop());
     await this.settle(this.context.store.close());
-    for (const service of this.services.toReversed()) await finish(service.close());
+    for (const service of this.services.toReversed()) await finish(service.close?.());
     for (const table of this.#tables) table.persistIfChanged();
   }
 

@@ -40,7 +40,10 @@ export interface EmbeddedBroker {
   readonly port: number;
   /** Slaves connect to this `ip:port`, if that port is open. */
   readonly haAddress: string | undefined;
-  /** Resolves if the broker finds one of its invariants broken. It then refuses all requests until it is stopped. */
+  /**
+   * Resolves if the broker finds one of its invariants broken, or a master that it must not follow. It then refuses all
+   * requests until it is stopped.
+   */
   readonly failed: Promise<GantryError>;
   /** The broker's settings, clock, disk and store. It is the argument of `brokerSnapshot` and similar functions. */
   readonly context: BrokerView;

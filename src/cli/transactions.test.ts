@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { propertiesText } from '../message/index.ts';
-import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_GROUP, TRANS_HALF_TOPIC } from '../protocol/index.ts';
+import { TRANS_GROUP, TRANS_HALF_TOPIC } from '../protocol/index.ts';
 import { RemotingClient, RequestCode } from '../remoting/index.ts';
 import { startBroker } from '../testing/index.ts';
 
@@ -15,11 +15,10 @@ const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 const run = promisify(execFile);
 
 test('open transactions are listed, committed, rolled back and asked about anew', () => operate({}));
-test('the same with transactions in RocksDB', () => operate({ transRocksDBEnable: true }));
 test('the same without an index', () => operate({ messageIndexEnable: false }));
 
-async function operate({ transRocksDBEnable = false, messageIndexEnable = true }): Promise<void> {
-  const storeConfig = { transRocksDBEnable, messageIndexEnable, transWriteOriginTransHalfEnable: false };
+async function operate({ messageIndexEnable = true }): Promise<void> {
+  const storeConfig = { messageIndexEnable };
   const server = await startBroker({ storeConfig });
   const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
   try {
@@ -60,12 +59,11 @@ async function operate({ transRocksDBEnable = false, messageIndexEnable = true }
     };
     assert.deepEqual(await listed(), ['u1', 'u2', 'u3']);
     const [line] = (await gantry('list')).split('\n');
-    assert.match(line!, transRocksDBEnable ? /^u1\tT\tPG\t\? checks\t/ : /^u1\tT\tPG\t0 checks\t/);
+    assert.match(line!, /^u1\tT\tPG\t0 checks\t/);
     const { offsetMsgId } = JSON.parse((await gantry('list', '--json')).split('\n')[1]!);
     const pulledHalves = (): number => {
       const { traffic } = server.broker.internals;
-      const topic = transRocksDBEnable ? ROCKSDB_TRANS_HALF_TOPIC : TRANS_HALF_TOPIC;
-      return traffic.gets.find(traffic.groupKey(topic, TRANS_GROUP))?.messages ?? 0;
+      return traffic.gets.find(traffic.groupKey(TRANS_HALF_TOPIC, TRANS_GROUP))?.messages ?? 0;
     };
     const pulledBefore = pulledHalves();
     assert.match(await gantry('commit', 'u1'), /^commit: u1 on /);

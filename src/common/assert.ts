@@ -31,7 +31,7 @@ export function assert(condition: boolean, message: string, failStop?: FailStop)
 
 /** Records the first broken invariant of one server, broker, store or client. */
 export class FailStop {
-  /** Once this is set, the owner refuses all calls with this error, whose code is INVARIANT. */
+  /** Once this is set, the owner refuses all calls with this error. After a broken invariant, its code is INVARIANT. */
   failure: GantryError | undefined;
   readonly #logger: Logger;
   readonly #listeners: Array<(failure: GantryError) => void> = [];
@@ -51,9 +51,20 @@ export class FailStop {
   fail(cause: InvariantError): void {
     if (this.failure !== undefined) return;
     const text = `Gantry has stopped because of a bug of its own (broken invariant: ${cause.message})`;
-    this.failure = new GantryError('INVARIANT', text, { cause });
     this.#logger.error(`${text}. Start it again, and please report this line`, { at: callerOf(cause) });
-    for (const listener of this.#listeners) listener(this.failure);
+    this.#end(new GantryError('INVARIANT', text, { cause }));
+  }
+
+  /** Stops the owner in the same way for a reason that is no bug, and that it could not know at its start. */
+  refuse(reason: GantryError): void {
+    if (this.failure !== undefined) return;
+    this.#logger.error(reason.message, { code: reason.code });
+    this.#end(reason);
+  }
+
+  #end(failure: GantryError): void {
+    this.failure = failure;
+    for (const listener of this.#listeners) listener(failure);
   }
 }
 

@@ -40,17 +40,11 @@ export function copyLog(store: StoreDirectory, folder: string, hasEntries: boole
 /**
  * Reads both logs again. Only a record's physical offset, and the CRC that covers it, may differ. @throws GantryError
  */
-export function compareLogs(
-  store: StoreDirectory,
-  copy: StoreDirectory,
-  progress?: Progress,
-  onRecord?: (from: number, to: number) => void,
-): void {
+export function compareLogs(store: StoreDirectory, copy: StoreDirectory, progress?: Progress): void {
   const copies = recordsOf(copy, undefined);
   for (const { recordBytes: a, record } of recordsOf(store, progress)) {
     const next = copies.next().value;
     const b = next?.recordBytes;
-    if (next !== undefined) onRecord?.(record.physicalOffset, next.record.physicalOffset);
     const isSame = (start: number, end: number) => a.compare(b!, start, end, start, end) === 0;
     const end = a.length - (hasPropertyCrc(a) ? CRC_PROPERTY_BYTES : 0);
     if (a.length === b?.length && isSame(0, PHYSICAL_OFFSET_AT) && isSame(PHYSICAL_OFFSET_AT + 8, end)) continue;

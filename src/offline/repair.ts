@@ -39,7 +39,7 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
   for (const path of otherDatabases(store).filter((one) => faults.some(({ file }) => file === one))) {
     const otherwise = path.endsWith('kvStore')
       ? 'move it away, and reset the groups that pop'
-      : 'start Gantry, which builds it from the log when it meets the corruption';
+      : 'start Gantry, which takes what it needs from the log';
     plan.advice.push(`restore ${path} from a copy, or ${otherwise}`);
   }
   const obstacle = logObstacle(store, report, options.skipDamaged === true);

@@ -52,66 +52,64 @@ async function storeAsRelease({ admin, mq }: JobBroker, group: string, dueMs: nu
   context.offsets.commit('test', group, topic, 0, 1);
 }
 
-for (const [timer, options] of Object.entries({ wheel: {}, rows: { storeConfig: { timerRocksDBEnable: true } } })) {
-  test(`lists, traces and consumers show the id of the message, while its retry waits in the ${timer} and afterwards`, async (t) => {
-    const world = await start(t, options);
-    const { mq, waiting } = world;
-    const attempts = await failUntil(world, 'G', mq.now() + 168 * HOUR_MS);
-    const { msgId } = await mq.publish(topic, { body: 'a', keys: 'order-17' });
+test(`lists, traces and consumers show the id of the message, while its retry waits in the timer and afterwards`, async (t) => {
+  const world = await start(t);
+  const { mq, waiting } = world;
+  const attempts = await failUntil(world, 'G', mq.now() + 168 * HOUR_MS);
+  const { msgId } = await mq.publish(topic, { body: 'a', keys: 'order-17' });
+  await waiting('G', 1);
+  const traceOf = async (name: string) =>
+    (await mq.traceMessage(name, topic)).messages.map((one) => ({
+      msgId: one.msgId,
+      state: one.groups[0]!.state,
+      events: [...new Set(one.events.map(({ kind }) => kind))],
+    }));
+  await mq.advance('20s');
+  for (const pass of [async () => {}, () => mq.advance('50h'), () => mq.restart()]) {
+    await pass();
     await waiting('G', 1);
-    const traceOf = async (name: string) =>
-      (await mq.traceMessage(name, topic)).messages.map((one) => ({
-        msgId: one.msgId,
-        state: one.groups[0]!.state,
-        events: [...new Set(one.events.map(({ kind }) => kind))],
-      }));
-    await mq.advance('20s');
-    for (const pass of [async () => {}, () => mq.advance('50h'), () => mq.restart()]) {
-      await pass();
-      await waiting('G', 1);
-      const traced = [{ msgId, state: 'retrying', events: ['visible', 'failed'] }];
-      assert.deepEqual(
-        {
-          listed: (await mq.listJobs('G')).jobs[0]!.msgId,
-          byId: await traceOf(msgId),
-          byKey: await traceOf('order-17'),
-        },
-        { listed: msgId, byId: traced, byKey: traced },
-      );
-    }
-    await mq.advance('120h');
-    await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+    const traced = [{ msgId, state: 'retrying', events: ['visible', 'failed'] }];
     assert.deepEqual(
-      attempts.map(({ keys, msgId, properties }) => ({ msgId, keys, real: properties.get('GANTRY_REAL_UNIQ_KEY') })),
-      [0, 1].map(() => ({ msgId, keys: ['order-17'], real: undefined })),
+      {
+        listed: (await mq.listJobs('G')).jobs[0]!.msgId,
+        byId: await traceOf(msgId),
+        byKey: await traceOf('order-17'),
+      },
+      { listed: msgId, byId: traced, byKey: traced },
     );
-    assert.deepEqual(await traceOf(msgId), [{ msgId, state: 'passed', events: ['visible', 'failed', 'retry'] }]);
-  });
+  }
+  await mq.advance('120h');
+  await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+  assert.deepEqual(
+    attempts.map(({ keys, msgId, properties }) => ({ msgId, keys, real: properties.get('GANTRY_REAL_UNIQ_KEY') })),
+    [0, 1].map(() => ({ msgId, keys: ['order-17'], real: undefined })),
+  );
+  assert.deepEqual(await traceOf(msgId), [{ msgId, state: 'passed', events: ['visible', 'failed', 'retry'] }]);
+});
 
-  test(`a retried job that fails again for the same second runs then, with the ${timer}`, async (t) => {
-    const world = await start(t, options);
-    const { fate, mq, send } = world;
-    const dueMs = laterSecond(world);
-    const attempts = await failUntil(world, 'G', dueMs, 2);
-    const [msgId] = await send('a');
-    const waitingAt = (attempt: number) =>
-      until(async () => (await mq.listJobs('G', { state: 'waiting' })).jobs.find((job) => job.attempt === attempt));
-    const first = await waitingAt(2);
-    await mq.retryJobs('G');
-    const second = await waitingAt(3);
-    await mq.advance('20s');
-    await mq.restart();
-    await waitingAt(3);
-    assert.equal(Math.floor(second.dueMs / 1000), Math.floor(first.dueMs / 1000));
-    assert.equal((await fate(msgId!, 'G')).state, 'retrying');
-    await mq.advance('4h');
-    await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
-    assert.deepEqual(
-      attempts.map((one) => `${one.msgId} ${one.reconsumeTimes}`),
-      [0, 1, 2].map((n) => `${msgId} ${n}`),
-    );
-  });
-}
+test(`a retried job that fails again for the same second runs then, with the timer`, async (t) => {
+  const world = await start(t);
+  const { fate, mq, send } = world;
+  const dueMs = laterSecond(world);
+  const attempts = await failUntil(world, 'G', dueMs, 2);
+  const [msgId] = await send('a');
+  const waitingAt = (attempt: number) =>
+    until(async () => (await mq.listJobs('G', { state: 'waiting' })).jobs.find((job) => job.attempt === attempt));
+  const first = await waitingAt(2);
+  await mq.retryJobs('G');
+  const second = await waitingAt(3);
+  await mq.advance('20s');
+  await mq.restart();
+  await waitingAt(3);
+  assert.equal(Math.floor(second.dueMs / 1000), Math.floor(first.dueMs / 1000));
+  assert.equal((await fate(msgId!, 'G')).state, 'retrying');
+  await mq.advance('4h');
+  await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+  assert.deepEqual(
+    attempts.map((one) => `${one.msgId} ${one.reconsumeTimes}`),
+    [0, 1, 2].map((n) => `${msgId} ${n}`),
+  );
+});
 
 test('a timed message with the id and the second of a dropped job is delivered', async (t) => {
   const world = await start(t, { topics: [topic, 'reminders'] });
@@ -178,30 +176,25 @@ test('a delayed retry is retried after retention has removed the record of its f
   assert.deepEqual(runs, ['a bad', 'a bad#1']);
 });
 
-for (const [index, storeConfig] of Object.entries({
-  files: {},
-  rows: { indexRocksDBEnable: true, indexFileWriteEnable: false },
-})) {
-  test(`a retry that 0.9.0 has stored is changed if the index in ${index} has no other message with its id and second`, async (t) => {
-    const world = await start(t, { ...ONE_QUEUE, storeConfig });
-    const { mq, send, waiting, work } = world;
-    await send('a');
-    const dueMs = laterSecond(world);
-    // An earlier attempt and the retry of another group have the same id, but other seconds.
-    await storeAsRelease(world, 'G', mq.now() + 5000);
-    await storeAsRelease(world, 'other', dueMs + 1000);
-    await storeAsRelease(world, 'G', dueMs, 2);
-    await mq.advance('10s');
-    await mq.restart();
-    await waiting('G', 1);
-    const { changed, left } = await mq.retryJobs('G');
-    assert.deepEqual({ changed, left }, { changed: 1, left: [] });
-    const runs = { G: await work('G', 0), other: await work('other', 0) };
-    await mq.advance('4h');
-    for (const group of ['G', 'other']) await mq.waitUntilConsumed(group, { timeoutMs: 30_000 });
-    assert.deepEqual({ G: runs.G.sort(), other: runs.other }, { G: ['a#1', 'a#2'], other: ['a#1'] });
-  });
-}
+test(`a retry that 0.9.0 has stored is changed if the index has no other message with its id and second`, async (t) => {
+  const world = await start(t, ONE_QUEUE);
+  const { mq, send, waiting, work } = world;
+  await send('a');
+  const dueMs = laterSecond(world);
+  // An earlier attempt and the retry of another group have the same id, but other seconds.
+  await storeAsRelease(world, 'G', mq.now() + 5000);
+  await storeAsRelease(world, 'other', dueMs + 1000);
+  await storeAsRelease(world, 'G', dueMs, 2);
+  await mq.advance('10s');
+  await mq.restart();
+  await waiting('G', 1);
+  const { changed, left } = await mq.retryJobs('G');
+  assert.deepEqual({ changed, left }, { changed: 1, left: [] });
+  const runs = { G: await work('G', 0), other: await work('other', 0) };
+  await mq.advance('4h');
+  for (const group of ['G', 'other']) await mq.waitUntilConsumed(group, { timeoutMs: 30_000 });
+  assert.deepEqual({ G: runs.G.sort(), other: runs.other }, { G: ['a#1', 'a#2'], other: ['a#1'] });
+});
 
 for (const [why, groups, storeConfig, reason] of [
   ['another group shares its id and second', ['G', 'other'], {}, /same id and second/],

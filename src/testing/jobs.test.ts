@@ -12,23 +12,14 @@ import { type ReceivedMessage, RetryLaterError, Worker } from '../entry/client.t
 import { MemoryFileSystem } from '../io/index.ts';
 import { AS_CHECK_POINT, AS_DELAYED_RETRY, start, topic } from './jobs.test.support.ts';
 
-const ROWS = { config: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true } };
-
-for (const [where, delayMs, order, options] of [
-  ['as check points', AS_CHECK_POINT, undefined, {}],
-  ['as rows', AS_CHECK_POINT, undefined, ROWS],
-  ['as delayed retries', AS_DELAYED_RETRY, undefined, {}],
-  ['as delayed retries for several rounds of the timer', 168 * HOUR_MS, undefined, {}],
-  [
-    "as delayed retries in the timer's rows",
-    AS_DELAYED_RETRY,
-    undefined,
-    { storeConfig: { timerRocksDBEnable: true } },
-  ],
-  ['at the heads of their keys', AS_DELAYED_RETRY, 'key', {}],
+for (const [where, delayMs, order] of [
+  ['as check points', AS_CHECK_POINT, undefined],
+  ['as delayed retries', AS_DELAYED_RETRY, undefined],
+  ['as delayed retries for several rounds of the timer', 168 * HOUR_MS, undefined],
+  ['at the heads of their keys', AS_DELAYED_RETRY, 'key'],
 ] as const) {
   test(`jobs that wait ${where} are listed and changed once, and that outlasts a kill`, async (t) => {
-    const { admin, fate, mq, send, waiting, work } = await start(t, options);
+    const { admin, fate, mq, send, waiting, work } = await start(t);
     const runs = await work('G', delayMs, { order });
     const [, dropped, buried] = await send('a bad x', 'b bad y', 'c bad y', 'd bad x');
     await waiting('G', 4);

@@ -81,7 +81,7 @@ for (const order of ['key', 'queue'] as const) {
 
 for (const [index, storeConfig] of Object.entries({
   files: {},
-  RocksDB: { indexRocksDBEnable: true, indexFileWriteEnable: false },
+  'files, although the settings ask for RocksDB': { indexRocksDBEnable: true, indexFileWriteEnable: false },
 })) {
   test(`a look-up finds all messages of a key, and none of a deleted topic, with the index in ${index}`, async (t) => {
     const { admin, mq, producer } = await world(t, { storeConfig });

@@ -141,7 +141,7 @@ test('a process may exit while it writes, flushes and compacts', withLibrary(), 
 
 test('without the library, a start names the setting and creates nothing', (t) => {
   const root = folderOf(t);
-  writeFileSync(`${root}/broker.conf`, 'popConsumerKVServiceInit=true\n');
+  writeFileSync(`${root}/broker.conf`, 'rocksdbCQDoubleWriteEnable=true\n');
   const args = [
     `${SRC}/bin/gantry.js`,
     'broker',
@@ -157,7 +157,7 @@ test('without the library, a start names the setting and creates nothing', (t) =
   const env = { ...process.env, GANTRY_ROCKSDB_LIBRARY: `${root}/none.so` };
   const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8', timeout: 60_000 });
   assert.ok(status! > 0);
-  assert.match(stderr, /^.*popConsumerKVServiceInit=true \(.*line 1\) needs .*install.*\n$/);
+  assert.match(stderr, /^.*rocksdbCQDoubleWriteEnable=true \(.*line 1\) needs .*install.*\n$/);
   assert.equal(existsSync(`${root}/store`), false);
 });
 

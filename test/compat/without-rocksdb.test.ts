@@ -32,15 +32,7 @@ async function start(t: TestContext, lines: readonly string[], golden?: string) 
   return { code, output, hasStore: existsSync(store) };
 }
 
-for (const setting of [
-  'storeType=defaultRocksDB',
-  'configManagerVersion=v2',
-  'rocksdbCQDoubleWriteEnable=true',
-  'indexRocksDBEnable=true',
-  'timerRocksDBEnable=true',
-  'transRocksDBEnable=true',
-  'popConsumerKVServiceEnable=true',
-]) {
+for (const setting of ['storeType=defaultRocksDB', 'configManagerVersion=v2', 'rocksdbCQDoubleWriteEnable=true']) {
   test(`${setting} says what to install, and creates nothing`, async (t) => {
     const { code, output, hasStore } = await start(t, [setting]);
     assert.match(output, new RegExp(`${setting} \\(.*line 1\\) needs .*install`));
@@ -52,6 +44,19 @@ test('a store that Java wrote with its defaults starts without a word about Rock
   const { code, output } = await start(t, [], '550-plain-clean');
   assert.equal(code, 0, output);
   assert.doesNotMatch(output.replaceAll('gantry-no-rocksdb-', ''), /rocksdb/i);
+});
+
+test('timed messages in RocksDB are not left behind', async (t) => {
+  const { code, output } = await start(t, [], '550-rocksmessage');
+  assert.match(output, /rocksdbstore needs .*install/);
+  assert.equal(code, 1);
+});
+
+test('the settings of the engines that are imported need no library on a store without their databases', async (t) => {
+  const settings = ['indexRocksDBEnable', 'timerRocksDBEnable', 'transRocksDBEnable', 'popConsumerKVServiceEnable'];
+  const lines = settings.map((key) => `${key}=true`);
+  const { code, output } = await start(t, lines, '550-plain-clean');
+  assert.equal(code, 0, output);
 });
 
 test('tables in RocksDB are not replaced by empty files', async (t) => {

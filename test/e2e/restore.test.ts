@@ -130,11 +130,7 @@ async function goesOn(t: TestContext, { config, storeConfig }: StartBrokerOption
 test('timers, delays, open transactions and pops go on once in a restored broker, and so does its backup', (t) =>
   goesOn(t, {}));
 
-test('the same with queues, tables, timers, transactions and pops in RocksDB', (t) =>
-  goesOn(t, {
-    config: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true },
-    storeConfig: { storeType: 'defaultRocksDB', timerRocksDBEnable: true, transRocksDBEnable: true },
-  }));
+test('the same with queues in RocksDB', (t) => goesOn(t, { storeConfig: { storeType: 'defaultRocksDB' } }));
 
 /** `Group.start` takes the disk of the broker that it is given. */
 const on = (fs: FileSystem): Broker => ({ internals: { fs } }) as Broker;

@@ -88,7 +88,7 @@ test('modes and attributes of groups, figures, traces and maintenance reach the 
   await gantry.run('groups set chat --attributes +lite.bind.topic=orders');
   assert.equal(b.internals.groups.find('chat')!.attributes.get('lite.bind.topic'), 'orders');
   assert.match(await gantry.run('stats commitlogmaxoffset -b a'), / commitLogMaxOffset +\d+\n$/);
-  assert.match(await gantry.run('maintain timer-engine rocksdb -b a', 1), /timerRocksDBEnable/);
+  assert.match(await gantry.run('maintain timer-engine rocksdb -b a', 1), /one engine for timed messages/);
   assert.deepEqual((await gantry.json('maintain export-tables')).changed, [a.address, b.address]);
 
   const producer = new Producer({ namesrvAddr: world.namesrvAddr, group: 'shop', enableMsgTrace: true });

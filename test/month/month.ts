@@ -30,9 +30,6 @@ const START_HOUR = 19;
 const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
 const ROCKSDB = {
   storeType: 'defaultRocksDB',
-  timerRocksDBEnable: true,
-  transRocksDBEnable: true,
-  transWriteOriginTransHalfEnable: false,
 } as const;
 
 /** `live` keeps up with the busy topic. `archive` has no group until the end. */

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { faultText } from '../../src/cli/store/output.ts';
 import { type Database, openDatabase, WriteBatch } from '../../src/io/rocksdb/index.ts';
-import { readRows } from '../../src/io/rocksdb/rows.test.support.ts';
 import { savedOffsets } from '../../src/offline/consumer-offsets.ts';
 import {
   checkStore,
@@ -17,7 +16,6 @@ import {
   storeSource,
   undoLast,
 } from '../../src/offline/index.ts';
-import { LogCursor } from '../../src/offline/verify/index.ts';
 import { boundKey, unitKey } from '../../src/store/derived/rocksdb-queues/index.ts';
 import { contentOf, rangesOf, simulated } from './rocksdb-stores.ts';
 import { assertSound, fingerprint, flip, flipInLog, golden, messagesOf, ROOT, repair } from './stores.ts';
@@ -168,18 +166,7 @@ test('undo is refused after a broker has changed a table in RocksDB', async () =
   assert.throws(() => undoLast(store.reread(), true), /was used after the migrate/);
 });
 
-test('the rows of timed messages follow their records into a converted log', async () => {
+test('a log whose timed messages wait in RocksDB is not converted', async () => {
   const store = await simulated(golden('550-rocksmessage'));
-  await convertStore(store, '/copy', { dLegerSelfId: 'n0' });
-  const timersOf = async ({ writableFs, root, log }: StoreDirectory): Promise<unknown[]> => {
-    const cursor = new LogCursor(log);
-    return (await readRows(writableFs, `${root}/rocksdbstore`))['timer']!.map(([key, value]) =>
-      value!.length === 24 && cursor.at(Number.parseInt(value!.slice(8), 16))
-        ? [key, cursor.topic, cursor.record.queueOffset]
-        : [key, value],
-    );
-  };
-  const timers = await timersOf(store);
-  assert.match(timers.join(), /rmq_sys_wheel_timer/);
-  assert.deepEqual(await timersOf(new StoreDirectory(store.writableFs, '/copy')), timers);
+  await assert.rejects(convertStore(store, '/copy', { dLegerSelfId: 'n0' }), /timed messages in RocksDB.*start Gantry/);
 });

@@ -21,21 +21,13 @@ const FEATURES = {
 };
 const LAYOUTS: Record<string, { config?: Partial<BrokerConfig>; store?: Partial<MessageStoreConfig> }> = {
   files: {},
-  RocksDB: {
-    config: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true },
-    store: {
-      storeType: 'defaultRocksDB',
-      timerRocksDBEnable: true,
-      indexRocksDBEnable: true,
-      transRocksDBEnable: true,
-    },
-  },
+  RocksDB: { store: { storeType: 'defaultRocksDB' } },
   'one database of tables': { config: { configManagerVersion: 'v2' }, store: { rocksdbCQDoubleWriteEnable: true } },
 };
 /** These primary files are in a backup in another form, or not at all. */
 const NOT_AS_FILES = [
   // The backup has their rows or records.
-  /^(kvStore|compaction|config\/(topics|subscriptionGroups|consumerOffsets|metadata|rdb))(\/|$)/,
+  /^(compaction|config\/(topics|subscriptionGroups|consumerOffsets|metadata|rdb))(\/|$)/,
   // A restored broker is meant to take sends.
   /^gantry\/drain\.json$/,
   /\.bak$/,

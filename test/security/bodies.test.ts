@@ -166,35 +166,28 @@ for (const way of ['broker', 'local proxy', 'cluster proxy'] as const) {
     );
   });
 
-  for (const rows of [false, true]) {
-    const kind = rows ? ' in RocksDB' : '';
-    test(`at a ${way}, the answer to a check${kind} needs only the right on the message's topic`, async (t) => {
-      const inRows = { transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' };
-      const { admin, connect, context, secret, world } = await setUp(t, way, {
-        transactionCheckMax: 1000,
-        ...(rows && inRows),
-      });
-      const shop = connect(SHOP);
-      const owner = connect(ADMIN);
-      await join(owner, 'owner', 'producer', 'secret');
-      const { offset, queueOffset } = await secret(HALF);
-      await until(() => owner.topics.length > 0);
-      const place = { tranStateTableOffset: queueOffset, commitLogOffset: offset, bname: 'a' };
-      // Producers answer with the topic of the check, which is that of the half messages.
-      const answer = {
-        ...place,
-        producerGroup: 'secret',
-        commitOrRollback: 8,
-        fromTransactionCheck: true,
-        topic: owner.topics[0],
-      };
-      assert.match((await shop('END_TRANSACTION', answer)).remark!, /Topic:secret/);
-      await grant(admin, 'Topic:secret', 'Pub');
-      world.skippedMs = way === 'cluster proxy' ? 60_000 : 0;
-      await ok(shop('END_TRANSACTION', answer));
-      await until(() => context.store.maxOffsetInQueue('secret', 0) === 1);
-    });
-  }
+  test(`at a ${way}, the answer to a check needs only the right on the message's topic`, async (t) => {
+    const { admin, connect, context, secret, world } = await setUp(t, way, { transactionCheckMax: 1000 });
+    const shop = connect(SHOP);
+    const owner = connect(ADMIN);
+    await join(owner, 'owner', 'producer', 'secret');
+    const { offset, queueOffset } = await secret(HALF);
+    await until(() => owner.topics.length > 0);
+    const place = { tranStateTableOffset: queueOffset, commitLogOffset: offset, bname: 'a' };
+    // Producers answer with the topic of the check, which is that of the half messages.
+    const answer = {
+      ...place,
+      producerGroup: 'secret',
+      commitOrRollback: 8,
+      fromTransactionCheck: true,
+      topic: owner.topics[0],
+    };
+    assert.match((await shop('END_TRANSACTION', answer)).remark!, /Topic:secret/);
+    await grant(admin, 'Topic:secret', 'Pub');
+    world.skippedMs = way === 'cluster proxy' ? 60_000 : 0;
+    await ok(shop('END_TRANSACTION', answer));
+    await until(() => context.store.maxOffsetInQueue('secret', 0) === 1);
+  });
 
   test(`at a ${way}, a message of another topic can't be sent back into a retry or dead-letter topic`, async (t) => {
     const { connect, secret } = await setUp(t, way);

@@ -91,7 +91,6 @@ class History {
   readonly #syncFlush: boolean;
   /** Acknowledgements are kept in memory for a while. */
   readonly #isMerged: boolean;
-  readonly #usesKvStore: boolean;
   readonly #trace: (line: string) => void;
   readonly #sent = new Map<string, Sent>();
   #nextId = 0;
@@ -104,8 +103,6 @@ class History {
   #isDeleting = false;
 
   constructor(seed: number, trace: (line: string) => void) {
-    // Seeds 100 to 199, 300 to 399 and so on.
-    this.#usesKvStore = Math.floor(seed / 100) % 2 === 1;
     this.#random = new SeededRandom(seed);
     this.#syncFlush = this.#random.int(4) > 0;
     this.#isMerged = this.#random.int(3) === 0;
@@ -119,9 +116,6 @@ class History {
         useSeparateRetryQueue: this.#random.int(4) === 0,
         popFromRetryProbability: 50,
         enablePopBufferMerge: this.#isMerged,
-        popConsumerKVServiceInit: this.#usesKvStore,
-        popConsumerKVServiceEnable: this.#usesKvStore,
-        popReviveMaxReturnSizePerRead: 5,
         mappedFileSizeTimerLog: 52 * 40 + 20,
       },
       { flushDiskType, mappedFileSizeCommitLog: 128 * 1024, mappedFileSizeConsumeQueue: 2000 },
@@ -198,14 +192,11 @@ class History {
     this.#trace('power cut');
     this.report.powerCuts++;
     world.die((fs) => fs.powerCut(world.random));
-    if (this.#isMerged || this.#usesKvStore) this.#forgetAcks();
+    if (this.#isMerged) this.#forgetAcks();
     if (!this.#syncFlush) this.#forgetUnflushed();
   }
 
-  /**
-   * With enablePopBufferMerge a crash takes the acknowledgements that are in memory only. In kvStore they are written
-   * without a sync, so a power cut takes the latest ones.
-   */
+  /** With enablePopBufferMerge a crash takes the acknowledgements that are in memory only. */
   #forgetAcks(): void {
     const since = this.#world.clock.now() - MERGED_MS;
     for (const sent of this.#sent.values()) {
@@ -230,11 +221,6 @@ class History {
   // --- Steps
 
   async #step(): Promise<void> {
-    const { config } = this.#world.context;
-    if (config.popConsumerKVServiceInit && this.#random.int(20) === 0) {
-      config.popConsumerKVServiceEnable = !config.popConsumerKVServiceEnable;
-      this.#trace(`pops go to kvStore: ${config.popConsumerKVServiceEnable}`);
-    }
     const choice = this.#random.int(20);
     if (choice < 4) await this.#send();
     else if (choice < 9) await this.#pop(GROUPS[this.#random.int(2)]!, TOPICS[this.#random.int(2)]![0]);

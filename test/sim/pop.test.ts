@@ -6,7 +6,6 @@ import { STRIDE, seedCount } from '../../src/common/seeds.test.support.ts';
 import { type PopReport, runPopHistory } from './pop-history.ts';
 import { SimulatedPopBroker } from './simulated-pop-broker.ts';
 
-/** From 100 on, pops go to kvStore, and switch between it and the log. */
 const SEEDS = 150;
 const CHUNK = 25;
 const total: Partial<Record<keyof PopReport, number>> = {};
@@ -41,10 +40,6 @@ test('the histories of pops were hard enough', () => {
     const n = total[name as keyof PopReport] ?? 0;
     assert.ok(n > perSeed * seedCount(SEEDS), `${name}: ${n}`);
   }
-});
-
-test('a change of invisible time after a switch to kvStore, then a kill, brings no second copy', async () => {
-  await runPopHistory(50_178);
 });
 
 test('one seed is one history of pops', async () => {

@@ -12,6 +12,7 @@ import {
   threads,
   toggle,
 } from './java-only.ts';
+import { JAVA_POP_ENGINE } from './java-only-engines.ts';
 
 export const JAVA_ONLY_AUTH: JavaOnlyRows = {
   authConfigPath: textual(null, 'RocketMQ replaces it with the folder config of the store.'),
@@ -40,6 +41,7 @@ export const JAVA_ONLY_AUTH: JavaOnlyRows = {
 };
 
 export const JAVA_ONLY_BROKER: JavaOnlyRows = {
+  ...JAVA_POP_ENGINE,
   rocketmqHome: textual(null, 'Directory in which RocketMQ is installed. Gantry needs no such directory.'),
   brokerConfigPath: textual(null, 'Path of the configuration file. RocketMQ fills it in by itself.'),
   sendHeartbeatTimeoutMillis: intMs(1000, 'How long a heartbeat may wait for a thread in RocketMQ.'),

@@ -1,8 +1,10 @@
 // The settings of RocketMQ's store that have no meaning in Gantry.
 
 import { amount, count, files, intMs, type JavaOnlyRows, longMs, threads, toggle } from './java-only.ts';
+import { JAVA_STORE_ENGINES } from './java-only-engines.ts';
 
 export const JAVA_ONLY_STORE: JavaOnlyRows = {
+  ...JAVA_STORE_ENGINES,
   putMsgIndexHightWater: count(600_000, 'RocketMQ does not use this setting.'),
   maxAsyncPutMessageRequests: count(5000, 'RocketMQ does not use this setting.'),
   putMessageTimeout: intMs(8000, 'RocketMQ does not use this setting.'),
@@ -37,10 +39,7 @@ export const JAVA_ONLY_STORE: JavaOnlyRows = {
     'Longest time between two corrections of the first offsets of all queues in RocketMQ. Gantry corrects them whenever it deletes files.',
   ),
   maxBatchDeleteFilesNum: files(50, 'RocketMQ does not use this setting.'),
-  timerRocksDBPrecisionMs: longMs(
-    1000,
-    'How exactly RocketMQ delivers timer messages from RocksDB. Here timerPrecisionMs applies to them too.',
-  ),
+  timerRocksDBPrecisionMs: longMs(1000, 'How exactly RocketMQ delivers timer messages from RocksDB.'),
   timerReputServiceCorePoolSize: threads(6, 'Usual number of threads for timer messages in RocksDB.'),
   timerReputServiceMaxPoolSize: threads(6, 'Largest number of threads for timer messages in RocksDB.'),
   realTimePersistRocksDBConfig: toggle(

@@ -1,83 +1,15 @@
-// Settings of the store: index, transactions and timer messages in RocksDB.
+// Settings of the store: RocksDB.
 
 export const MESSAGE_ROWS = {
   indexRocksDBEnable: {
     type: 'bool',
     default: false,
-    text: 'Keep an index of keys in RocksDB. Searches use it if indexFileReadEnable or indexFileWriteEnable is off.',
-  },
-  maxRocksDBIndexQueryDays: {
-    type: 'int',
-    default: 7,
-    unit: 'days',
-    live: true,
-    clamped: [1, null],
-    text: 'How many days a search in the RocksDB index covers, counted back from the end of its range. Values below 1 count as 1.',
-  },
-  transRocksDBEnable: {
-    type: 'bool',
-    default: false,
-    text: 'Keep open transactions in RocksDB. New ones go there only if transWriteOriginTransHalfEnable is off.',
-  },
-  transWriteOriginTransHalfEnable: {
-    type: 'bool',
-    default: true,
-    live: true,
-    text: 'Keep new transactions out of RocksDB even with transRocksDBEnable. Open ones of both kinds are always checked.',
+    text: 'Asks for an index of keys in RocksDB. Gantry keeps that index in its files instead, even if indexFileWriteEnable or indexFileReadEnable is off.',
   },
   timerRocksDBEnable: {
     type: 'bool',
     default: false,
-    text: 'Let new timer messages wait in RocksDB instead of the timer wheel. Those that wait in either are always delivered.',
-  },
-  timerRocksDBStopScan: {
-    type: 'bool',
-    default: false,
-    live: true,
-    text: 'Leave new timer messages to the timer wheel even with timerRocksDBEnable. "gantry maintain timer-engine" sets it.',
-  },
-  timerRocksDBRollMaxTps: {
-    type: 'double',
-    default: 8000,
-    unit: 'a second',
-    live: true,
-    clamped: [1, null],
-    text: 'How many timer messages in RocksDB with a long delay are stored again in a second. Values below 1 count as 1.',
-  },
-  timerRocksDBTimeExpiredMaxTps: {
-    type: 'double',
-    default: 200_000,
-    unit: 'a second',
-    clamped: [1, null],
-    text: 'How many timer messages from RocksDB are delivered in a second. Values below 1 count as 1.',
-  },
-  timerRocksDBRollIntervalHours: {
-    type: 'int',
-    default: 1,
-    unit: 'h',
-    live: true,
-    clamped: [1, null],
-    text: 'How often timer messages in RocksDB with a long delay are stored again, so that old files can be removed. Values below 1 count as 1.',
-  },
-  timerRocksDBRollRangeHours: {
-    type: 'int',
-    default: 2,
-    unit: 'h',
-    live: true,
-    clamped: [1, null],
-    text: 'Timer messages in RocksDB that are due within this time are not stored again. Values below 1 count as 1.',
-  },
-  timerRecallToTimeWheelEnable: {
-    type: 'bool',
-    default: true,
-    live: true,
-    text: 'Apply recalls to the timer wheel too while new timer messages go to RocksDB.',
-  },
-  timerRecallToTimelineEnable: {
-    type: 'bool',
-    default: true,
-    live: true,
-    text: 'Remove recalled messages from RocksDB at once while new timer messages go to the timer wheel.',
+    text: 'Asks for timer messages to wait in RocksDB. Gantry lets them wait in the timer wheel instead, even if timerStopEnqueue is on.',
   },
   iteratorWhenUseRocksdbConsumeQueue: {
     type: 'bool',

@@ -117,7 +117,7 @@ export const DELAY_AND_TIMER = {
     default: false,
     live: true,
     config: 'broker',
-    text: 'Stop taking timer messages into the timer. They are kept, and taken in when this is off again. A message that falls due meanwhile is then delivered even if it was recalled. Use it to look for faults only.',
+    text: 'Stop taking timer messages into the timer. They are kept, and taken in when this is off again. A message that falls due meanwhile is then delivered even if it was recalled. It has no effect beside timerRocksDBEnable. Use it to look for faults only.',
   },
   timerStopDequeue: {
     type: 'bool',

@@ -235,7 +235,7 @@ export class KeyRead {
   /** The newest come first. */
   async #candidates(limit?: number): Promise<number[]> {
     const { store } = this.#source;
-    const positions = await store.keyCandidates(this.#topic, this.#key, 'K', limit);
+    const positions = await store.keyCandidates(this.#topic, this.#key, limit);
     const first = Math.max(store.watermarks.minimum, store.deletedBelow(this.#topic));
     return positions.filter((position) => position >= first);
   }

@@ -64,7 +64,7 @@ test('an append has no deadline unless one is set', async (t) => {
 
 for (const [index, settings] of Object.entries({
   files: {},
-  RocksDB: { indexRocksDBEnable: true, indexFileWriteEnable: false },
+  'files, although the settings ask for RocksDB': { indexRocksDBEnable: true, indexFileWriteEnable: false },
 })) {
   test(`readByKey and findByKey give all messages, with the index in ${index}`, async (t) => {
     const { store, warnings } = await events(t, settings);

@@ -3,6 +3,7 @@
 // The engine does not use them.
 
 export { EarlierProgress } from './earlier-progress.ts';
+export { TimerCheckpoint } from './timer-checkpoint.ts';
 export { TimerMagic, TimerUnit } from './timer-format.ts';
 export { TimerLog } from './timer-log.ts';
 export {
@@ -14,4 +15,5 @@ export {
   recoverTimer,
 } from './timer-recovery.ts';
 export { TimerSlot, TimerWheel } from './timer-wheel.ts';
+export { doneTime } from './waiting-units.ts';
 export { rollSlot, rollWindow } from './wheel-slot.ts';

@@ -106,7 +106,9 @@ export function readIdleTimer(fs: FileSystem, root: string, logFileBytes: number
   const checkpoint = new TimerCheckpoint(fs, root);
   checkpoint.load();
   log.load(checkpoint.lastTimerLogFlushPos);
-  return { log, queueOffset: checkpoint.lastTimerQueueOffset, readMs: checkpoint.lastReadTimeMs };
+  // The master's offset is the lower one while the units of read messages are still to be made again.
+  const queueOffset = Math.min(checkpoint.lastTimerQueueOffset, checkpoint.masterTimerQueueOffset);
+  return { log, queueOffset, readMs: checkpoint.lastReadTimeMs };
 }
 
 /** Opens and repairs the timer's files. @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, IO, DISK_FULL. */

@@ -1,25 +1,29 @@
-// Index, timed messages and transactions in RocksDB. Each broker leaves some waiting, and the next one finishes them.
+// RocketMQ keeps the index, timed messages and transactions in RocksDB. Gantry imports them, and RocketMQ takes the store
+// back with the settings that Gantry has named removed.
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { drain, ofTopic } from '../drained.ts';
 import { splitAddress, storedMessages } from '../probe.ts';
 import { indexesOf, range, sent } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
 import { JavaSession } from '../steps.ts';
-import type { RunningBroker, SystemKind } from '../system.ts';
+import type { RunningBroker } from '../system.ts';
 import { until } from '../wait.ts';
 
 const TIMED = 'RowsTimed';
 const TRANS = 'RowsTrans';
-const CONF = {
+/** The timed messages of the first broker must still wait when it stops, also on a slow machine. */
+const OUTLASTS_STOP_MS = 60_000;
+const ENGINES = {
   indexRocksDBEnable: true,
   indexFileWriteEnable: false,
   indexFileReadEnable: false,
   timerRocksDBEnable: true,
   transRocksDBEnable: true,
   transWriteOriginTransHalfEnable: false,
+};
+const PLAIN = {
   recallMessageEnable: true,
   transactionCheckInterval: 1000,
   transactionTimeOut: 1000,
@@ -28,7 +32,8 @@ const CONF = {
 
 type Admin = (line: string) => Promise<string>;
 
-async function handOver(env: Env, order: readonly SystemKind[]): Promise<void> {
+/** With `isPassing`, Gantry delivers nothing, so RocketMQ gets back what was imported. */
+async function thereAndBack(env: Env, isPassing: boolean): Promise<void> {
   const namesrv = (await env.startNamesrv(env.sutKind)).addr;
   const options = { storeDir: join(env.dir, 'store'), namesrvAddr: namesrv, brokerName: 'rows', smallFiles: true };
   const java = new JavaSession(env.java);
@@ -40,34 +45,47 @@ async function handOver(env: Env, order: readonly SystemKind[]): Promise<void> {
     return String((await tool.until(line, (rows) => rows[asked]))['output']);
   };
   const timed: unknown[] = [];
-  let place = {};
-  for (const [turn, kind] of order.entries()) {
-    const broker = await env.startBroker(kind, { ...options, ...place, conf: CONF });
-    place = { port: splitAddress(broker.brokerAddr)[1] };
-    if (turn === 0) await admin(`updateTopic -b ${broker.brokerAddr} -t ${TIMED} -r 4 -w 4`);
-    else await finish(env, broker, admin, turn, timed);
-    if (turn < order.length - 1) {
-      // So they wait at the stop, however slow the machine is.
-      assert.match(await admin(`updateBrokerConfig -b ${broker.brokerAddr} -k timerStopDequeue -v true`), /success/);
-      const produce = { namesrv, topic: TIMED, prefix: 'timed', keys: true, count: 4, 'timer-ms': 6000 };
-      for (const engine of kind === 'gantry' ? 'FR' : 'R') {
-        assert.match(await admin(`switchTimerEngine -b ${broker.brokerAddr} -e ${engine}`), /success/);
-        assert.match(readFileSync(broker.confFile, 'utf8'), new RegExp(`timerRocksDBStopScan=${engine === 'F'}`));
-        const [recalled, ...kept] = sent(await java.run('produce', produce));
-        await java.run('recall', { namesrv, topic: TIMED, handles: String(recalled!['recallHandle']) });
-        timed.push(...kept.map((row) => row['msgId']));
-      }
-      const ends = { count: 6, start: 6 * turn, local: 'commit,rollback,unknown', check: 'unknown' };
-      const producer = env.java.start('transact', { namesrv, topic: TRANS, group: 'T-rows', ...ends });
-      await producer.until('a check', (rows) => rows.some((row) => row['checked'] === 6 * turn + 5));
-      await producer.kill();
-    }
-    await broker.stop();
+  let turns = 0;
+  const leaveWaiting = async (delayMs: number): Promise<void> => {
+    const produce = { namesrv, topic: TIMED, prefix: 'timed', keys: true, count: 4, 'timer-ms': delayMs };
+    const [recalled, ...kept] = sent(await java.run('produce', produce));
+    await java.run('recall', { namesrv, topic: TIMED, handles: String(recalled!['recallHandle']) });
+    timed.push(...kept.map((row) => row['msgId']));
+    const start = 6 * turns++;
+    const ends = { count: 6, start, local: 'commit,rollback,unknown', check: 'unknown' };
+    const producer = env.java.start('transact', { namesrv, topic: TRANS, group: 'T-rows', ...ends });
+    await producer.until('a check', (rows) => rows.some((row) => row['checked'] === start + 5));
+    await producer.kill();
+  };
+
+  const first = await env.startBroker('java', { ...options, conf: { ...PLAIN, ...ENGINES } });
+  const again = { ...options, port: splitAddress(first.brokerAddr)[1] };
+  await admin(`updateTopic -b ${first.brokerAddr} -t ${TIMED} -r 4 -w 4`);
+  await leaveWaiting(OUTLASTS_STOP_MS);
+  assert.equal(await storedMessages(first.brokerAddr, TIMED), 0);
+  await first.stop();
+
+  const conf = { ...PLAIN, ...ENGINES, timerStopEnqueue: true };
+  const ours = await env.startBroker('gantry', { ...again, conf: { ...conf, timerStopDequeue: isPassing } });
+  const report = await until('the import', () => /imported from RocksDB.*/.exec(ours.tail(200))?.[0]);
+  assert.match(report, /the timed messages, the index, 2 open transactions/);
+  if (!isPassing) {
+    await finish(env, ours, admin, turns, timed);
+    assert.match(await admin(`updateBrokerConfig -b ${ours.brokerAddr} -k timerStopDequeue -v true`), /success/);
+    await leaveWaiting(6000);
   }
+  await ours.stop();
+
+  const kept = Object.entries(conf).filter(([key]) => !report.includes(key));
+  assert.deepEqual(Object.fromEntries(kept), PLAIN);
+  // RocketMQ stores a transaction twice if it asks again before it has recorded the first answer, which takes 3 s.
+  const last = await env.startBroker('java', { ...again, conf: { ...PLAIN, transactionCheckInterval: 10_000 } });
+  await finish(env, last, admin, turns, timed);
+  await last.stop();
   await Promise.all([java.close(), tool.close()]);
 }
 
-/** Everything that earlier brokers have left arrives once, and is found page by page. */
+/** Everything that earlier brokers have left arrives once, and is found by its key. */
 async function finish(env: Env, broker: RunningBroker, admin: Admin, turn: number, timed: unknown[]): Promise<void> {
   const answers = { namesrv: broker.namesrvAddr, topic: TRANS, group: 'T-rows', check: 'commit' };
   const producer = env.java.start('transact', answers);
@@ -87,12 +105,8 @@ async function finish(env: Env, broker: RunningBroker, admin: Admin, turn: numbe
       .sort(),
     timed.toSorted(),
   );
-  const keys: string[] = [];
-  while (keys.length < timed.length) {
-    const page = await admin(`queryMsgByKey -t ${TIMED} -k timed-all -p K -m 2${keys[0] ? ` -l ${keys.at(-1)}` : ''}`);
-    keys.push(...(page.match(/\d+@\S+/g) ?? assert.fail(page)).sort());
-  }
-  assert.deepEqual(keys.map((key) => key.split('@')[4]).sort(), timed.toSorted());
+  const found = await admin(`queryMsgByKey -t ${TIMED} -k timed-all`);
+  for (const id of timed) assert.ok(found.includes(String(id)), `${id} in ${found}`);
   assert.match(await admin(`queryMsgByUniqueKey -t ${TIMED} -i ${timed[0]}`), /Topic: +RowsTimed/);
 }
 
@@ -100,12 +114,12 @@ export const messageRows: Suite = {
   name: 'message-rows',
   needs: ['java', 'rocksdb'],
   shared: 'none',
-  scenarios: [{ name: 'to a Java broker and back', run: (env) => handOver(env, [env.sutKind, 'java', env.sutKind]) }],
+  scenarios: [{ name: 'from a Java broker, and back while all still waits', run: (env) => thereAndBack(env, true) }],
 };
 
 export const messageRowsLong: Suite = {
   ...messageRows,
   name: 'message-rows-long',
   long: true,
-  scenarios: [{ name: 'from a Java broker and back', run: (env) => handOver(env, ['java', env.sutKind, 'java']) }],
+  scenarios: [{ name: 'from a Java broker, and back with new messages', run: (env) => thereAndBack(env, false) }],
 };

@@ -1,78 +1,73 @@
-// Pops in kvStore. The store moves between Gantry and RocketMQ, each time with unacknowledged messages.
+// RocketMQ keeps its pops in kvStore. The store moves to Gantry and back, each time with unacknowledged messages.
 
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { nodeFileSystem } from '../../../src/io/index.ts';
-import { readRows } from '../../../src/io/rocksdb/rows.test.support.ts';
 import { goldenFiles, goldenManifest, unpack } from '../../compat/golden.ts';
 import { splitAddress } from '../probe.ts';
 import { indexesOf } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
+import { until } from '../wait.ts';
 import { all, Hand, send } from './pop.ts';
 
 const TOPIC = 'PopKv';
+/** This outlasts two starts and stops of a broker. */
+const INVISIBLE_MS = 90_000;
 const LONG_MS = 300_000;
 const PATIENCE_MS = 60_000;
+/** The settings that must go before a return to RocketMQ. */
+const REMOVED = /^(popConsumerKVService|configManagerVersion)/;
 const conf = { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true };
-
-/** The values of the rows, without their numbers. */
-async function rowsIn(storeDir: string): Promise<string[]> {
-  const rows = (await readRows(nodeFileSystem, `${storeDir}/kvStore`))['popState']!;
-  return rows.map(([, value]) =>
-    Buffer.from(value!, 'hex')
-      .toString()
-      .replace(/("popTime"|"offset"):\d+/g, '$1'),
-  );
-}
 
 async function thereAndBack(env: Env): Promise<void> {
   const { addr: namesrvAddr } = await env.startNamesrv('gantry');
   const storeDir = join(env.dir, 'store');
   const options = { storeDir, namesrvAddr, smallFiles: true, brokerName: 'pop-broker', conf };
-  const one = await env.startBroker('gantry', options);
+  const one = await env.startBroker('java', options);
   const restarted = { ...options, port: splitAddress(one.brokerAddr)[1] };
-  await send(env, one, TOPIC, 0, 20, 1);
+  await send(env, one, TOPIC, 0, 12, 1);
   const hand = new Hand(env, one);
-  const ours = await hand.pop(TOPIC, 10, PATIENCE_MS, LONG_MS);
-  const ourRows = await rowsIn(storeDir);
-  assert.deepEqual(await hand.acknowledge('batch-ack', TOPIC, ours.slice(0, 4)), all(1));
-  const inOrder = (attempt: string) => hand.pop(TOPIC, 2, 0, LONG_MS, { group: 'GID_fifo', attempt });
-  assert.deepEqual(indexesOf(await inOrder('first')), [0, 1]);
-  await one.stop();
-
-  const two = await env.startBroker('java', restarted);
-  assert.deepEqual(await inOrder('other'), []);
-  assert.deepEqual(await hand.acknowledge('ack', TOPIC, ours.slice(4, 8)), all(4));
-  const theirs = await hand.pop(TOPIC, 10, PATIENCE_MS, LONG_MS);
-  assert.deepEqual((await rowsIn(storeDir)).slice(2), ourRows);
-  assert.deepEqual(await hand.change(TOPIC, ours.slice(8), 100), all(2));
-  const back = await hand.pop(TOPIC, 2, PATIENCE_MS, LONG_MS);
-  assert.deepEqual(indexesOf(back), [8, 9]);
+  const popped = await hand.pop(TOPIC, 12, PATIENCE_MS, INVISIBLE_MS);
+  assert.deepEqual(await hand.acknowledge('batch-ack', TOPIC, popped.slice(0, 3)), all(1));
   // RocketMQ commits the offset of a pop only with the next one.
   assert.deepEqual(await hand.pop(TOPIC, 1, 0, LONG_MS), []);
+  await one.stop();
+
+  const two = await env.startBroker('gantry', restarted);
+  const report = await until('the import', () => /imported from RocksDB.*/.exec(two.tail(200))?.[0]);
+  assert.match(
+    report,
+    /9 unfinished pops.*remove these settings: popConsumerKVServiceInit, popConsumerKVServiceEnable/,
+  );
+  assert.equal(existsSync(`${storeDir}/kvStore`), false);
+  assert.deepEqual(await hand.acknowledge('ack', TOPIC, popped.slice(3, 5)), all(2));
+  assert.deepEqual(await hand.acknowledge('batch-ack', TOPIC, popped.slice(5, 7)), all(1));
+  assert.deepEqual(await hand.change(TOPIC, popped.slice(7, 9), 100), all(2));
+  const back = await hand.pop(TOPIC, 2, PATIENCE_MS, LONG_MS);
+  assert.deepEqual(indexesOf(back), [7, 8]);
   await two.stop();
 
-  const three = await env.startBroker('gantry', restarted);
-  assert.deepEqual(await inOrder('other'), []);
-  assert.deepEqual(await hand.acknowledge('ack', TOPIC, [...back, ...theirs.slice(0, 5)]), all(7));
-  await three.kill();
-  assert.equal((await rowsIn(storeDir)).length, 5);
-
-  const four = await env.startBroker('gantry', restarted);
-  const broker = ['-n', namesrvAddr, '-b', four.brokerAddr];
-  assert.match(
-    await env.java.mqadmin(['updateBrokerConfig', ...broker, '-k', 'popConsumerKVServiceEnable', '-v', 'false']),
-    /success/,
-  );
-  await env.java.mqadmin(['exportPopRecord', ...broker]);
-  assert.deepEqual(await hand.change(TOPIC, theirs.slice(7), 100), all(3));
-  assert.deepEqual(indexesOf(await hand.pop(TOPIC, 3, PATIENCE_MS, LONG_MS)), [17, 18, 19]);
-  assert.deepEqual(await rowsIn(storeDir), []);
+  const three = await env.startBroker('java', { ...restarted, conf: {} });
+  assert.deepEqual(await hand.acknowledge('ack', TOPIC, back), all(2));
+  assert.deepEqual(indexesOf(await hand.pop(TOPIC, 3, INVISIBLE_MS + PATIENCE_MS, LONG_MS)), [9, 10, 11]);
+  assert.deepEqual(await hand.pop(TOPIC, 1, 5000, LONG_MS), []);
   await hand.close();
-  await four.stop();
+  await three.stop();
 }
 
-/** Each broker revives the two rows that the one before has left. */
+async function refusedAsSlave(env: Env): Promise<void> {
+  const { addr: namesrvAddr } = await env.startNamesrv('gantry');
+  const group = { namesrvAddr, brokerName: 'pop-broker' };
+  const master = await env.startBroker('java', { ...group, conf });
+  // The slave learns of its master when it registers, so it may end before or after it counts as started.
+  const slave = await env.startBroker('gantry', { ...group, conf: { brokerId: 1, brokerRole: 'SLAVE' } }).catch(String);
+  const output = (): string => (typeof slave === 'string' ? slave : slave.tail());
+  await until('the refusal', () => /does not follow the master .*popConsumerKVServiceInit/.test(output()));
+  await master.stop();
+}
+
+/** Each broker revives the two messages that the one before has left unacknowledged. */
 async function goldenStore(env: Env): Promise<void> {
   const { addr: namesrvAddr } = await env.startNamesrv('gantry');
   const storeDir = join(env.dir, 'golden');
@@ -80,7 +75,9 @@ async function goldenStore(env: Env): Promise<void> {
   const settings = Object.entries(goldenManifest('550-rdbv2-popkv').brokerConf);
   const conf = Object.fromEntries(settings.filter(([key]) => !/^storePath|Port$|^namesrvAddr$/.test(key)));
   for (const [i, kind] of (['gantry', 'java', 'gantry'] as const).entries()) {
-    const broker = await env.startBroker(kind, { storeDir, namesrvAddr, brokerName: 'golden-a', conf });
+    const own =
+      kind === 'java' ? Object.fromEntries(settings.filter(([key]) => key in conf && !REMOVED.test(key))) : conf;
+    const broker = await env.startBroker(kind, { storeDir, namesrvAddr, brokerName: 'golden-a', conf: own });
     const hand = new Hand(env, broker);
     const got = await hand.pop('GoldenPop', 2, PATIENCE_MS, 8000, { group: 'GID_pop' });
     assert.deepEqual(
@@ -97,7 +94,10 @@ export const popKv: Suite = {
   name: 'pop-kv',
   needs: ['java', 'rocksdb'],
   shared: 'none',
-  scenarios: [{ name: 'to RocketMQ and back, through a kill, and from kvStore to the log', run: thereAndBack }],
+  scenarios: [
+    { name: 'from RocketMQ, with its receipt handles, and back', run: thereAndBack },
+    { name: 'a slave refuses a master that keeps its pops in kvStore', run: refusedAsSlave },
+  ],
 };
 
 export const popKvLong: Suite = {

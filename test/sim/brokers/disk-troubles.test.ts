@@ -11,9 +11,8 @@ import { type Scenario, scenario } from './scenario.ts';
 import { MODES } from './set-up.ts';
 import { slowSyncs } from './slow-parts.ts';
 
-const KV_STORE = { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable: 'true' };
 /** Each keeps the progress of consumers in another place. There are three, so that each mode meets all of them. */
-const PLACES: readonly SettingTexts[] = [{}, KV_STORE, { configManagerVersion: 'v2' }];
+const PLACES: readonly SettingTexts[] = [{}, { enablePopBufferMerge: 'true' }, { configManagerVersion: 'v2' }];
 
 const CLIENTS_FOLLOW_MS = 2000;
 

@@ -126,15 +126,13 @@ export class FailingJobs {
     await this.#untilFinished();
     const hasSameMaster = (await this.#role()) === this.#firstRole;
     const isExact = !this.hasCrashed && hasSameMaster;
-    // An acknowledgement in kvStore stays unanswered while the disk stalls, and the next master does not have it.
-    const mayLackAcks = !hasSameMaster && this.#stage.cluster.setUp.kvStore !== undefined;
     for (const group of this.#groups) {
       const letters = await this.#lettersOf(group);
       for (const [job, failures] of this.#failures) {
         const runs = group.runs.get(job) ?? 0;
         const count = letters.filter((letter) => letter === job).length;
         const what = `${job} of ${group.name}, with ${failures} failures`;
-        const hasUsedAttempt = runs > 0 && (failures > 0 || mayLackAcks);
+        const hasUsedAttempt = runs > 0 && failures > 0;
         assert.ok(this.hasCrashed || count === 0 || hasUsedAttempt, `${what}, is a dead letter`);
         if (!isExact || (runs === 0 && !this.#acknowledged.has(job))) continue;
         const { maxReconsumeTimes } = group;

@@ -23,7 +23,7 @@
 // - the group is restored: all its machines are lost. One store is restored from the bucket: whole, `--recent` or
 //   `--until`. Consumers that have read the lost messages keep running.
 // - another member leads: in the instant in which `doctor` says healthy, the master is lost with its disk.
-// - with kvStore, an action comes just before a failover (kv-store.ts).
+// - an action comes just before a failover (late-action.ts).
 // - consumers fail and retry while one disk stalls, all disks stall, or all count as full (disk-troubles.ts).
 // - the slave of a pair acts as master for seconds or days, and its master returns (acting-master.ts).
 //
@@ -33,9 +33,8 @@
 //
 // Two variants each add an episode of their own:
 //
-// - kvStore, in one seed of six. The brokers start with `popConsumerKVServiceInit`, and in half of these seeds the
-//   operator turns `popConsumerKVServiceEnable` on and off while they run. In the episode, the change feed is blocked,
-//   jobs are popped and acted on, and the master crashes.
+// - A late action, in one seed of six. In the episode, the change feed is blocked, jobs are popped and acted on, and
+//   the master crashes.
 // - An acting master, in about a quarter of the pairs. The cluster has a second master, which takes the messages that
 //   the slave hands over. In the episode, the master stays away for seconds or days. Each timed or delayed message,
 //   transaction and retry must arrive from one of the two groups, and the returning master must not repeat the timed
@@ -53,7 +52,7 @@ import { addressOf, Cluster } from './cluster.ts';
 import { TROUBLED_DISKS } from './disk-troubles.ts';
 import { Faults } from './faults.ts';
 import { isolated } from './isolation.ts';
-import { ACTION_BEFORE_FAILOVER } from './kv-store.ts';
+import { ACTION_BEFORE_FAILOVER } from './late-action.ts';
 import { Liveness } from './liveness.ts';
 import { ANOTHER_LEADS, LOST_DISKS, LOST_END } from './lost-disks.ts';
 import { forkRandom, type Machine, type Trace } from './machine.ts';
@@ -66,7 +65,7 @@ import { OUTAGES } from './outages.ts';
 import {
   drawActingMaster,
   drawDiskTroubles,
-  drawKvStore,
+  drawLateAction,
   drawLateFeatures,
   drawSetUp,
   drawTinyLimits,
@@ -114,7 +113,7 @@ function drawOptions(setUp: SetUp, random: Random): SetUp {
 
 /** What is added here must be drawn last, so that a seed keeps the rest of its set-up. */
 function drawHistory(mode: Mode, random: Random): SetUp {
-  const setUp = drawKvStore(drawOptions(drawSetUp(mode, random), random), random);
+  const setUp = drawLateAction(drawOptions(drawSetUp(mode, random), random), random);
   return drawLateFeatures(drawDiskTroubles(drawActingMaster(setUp, random), random), random);
 }
 

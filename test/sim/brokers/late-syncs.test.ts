@@ -21,7 +21,6 @@ const { SUCCESS, SYSTEM_ERROR, SERVICE_NOT_AVAILABLE } = ResponseCode;
 const GROUP = 'workers';
 const LOG = /commitlog|\/data\/\d+$/;
 const SINGLE = { mode: 'single' } as const;
-const KV_STORE = { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable: 'true' };
 const LOSES_ALL_UNSYNCED = { int: () => 0, fraction: () => 0 };
 const POP = { consumerGroup: GROUP, topic: TOPIC, queueId: -1, maxMsgNums: 1, initMode: 0, invisibleTime: 600_000 };
 
@@ -206,37 +205,31 @@ scenario('an overdue sync refuses a recall and a replay before they change anyth
   assert.deepEqual(await codes(), [SUCCESS, SUCCESS]);
 });
 
-for (const [place, settings] of Object.entries({ 'the log': {}, kvStore: KV_STORE })) {
-  scenario(`a pop in ${place} is delivered although its sync is late`, { ...SINGLE, settings }, async (s) => {
-    const broker = await s.master();
-    await createGroup(s, GROUP);
-    await s.send();
-    stall(s, broker);
-    const began = s.time.elapsed;
-    assert.equal((await ask(s, broker, 'POP_MESSAGE', POP)).code, SUCCESS);
-    assert.ok(s.time.elapsed - began >= 2500, 'it has waited for the sync');
-  });
+scenario(`a pop is delivered although its sync is late`, SINGLE, async (s) => {
+  const broker = await s.master();
+  await createGroup(s, GROUP);
+  await s.send();
+  stall(s, broker);
+  const began = s.time.elapsed;
+  assert.equal((await ask(s, broker, 'POP_MESSAGE', POP)).code, SUCCESS);
+  assert.ok(s.time.elapsed - began >= 2500, 'it has waited for the sync');
+});
 
-  scenario(
-    `an acknowledgement and a new invisible time in ${place} wait for no sync`,
-    { ...SINGLE, settings },
-    async (s) => {
-      const broker = await s.master();
-      await createGroup(s, GROUP);
-      await s.send(2);
-      const pops = new RawPops(s.operator, GROUP, TOPIC);
-      const [done, kept] = (await pops.pop({ invisibleTime: 5000, gantryLease: true }))!;
-      const heal = stall(s, broker);
-      // These requests time out before syncFlushTimeout.
-      assert.equal(await pops.ack(done!), true);
-      assert.equal(typeof (await pops.change(kept!, 600_000)), 'object');
-      await s.time.sleep(8000);
-      heal();
-      await s.time.sleep(15_000);
-      assert.deepEqual(await pops.pop({ invisibleTime: 5000 }), []);
-    },
-  );
-}
+scenario(`an acknowledgement and a new invisible time wait for no sync`, SINGLE, async (s) => {
+  const broker = await s.master();
+  await createGroup(s, GROUP);
+  await s.send(2);
+  const pops = new RawPops(s.operator, GROUP, TOPIC);
+  const [done, kept] = (await pops.pop({ invisibleTime: 5000, gantryLease: true }))!;
+  const heal = stall(s, broker);
+  // These requests time out before syncFlushTimeout.
+  assert.equal(await pops.ack(done!), true);
+  assert.equal(typeof (await pops.change(kept!, 600_000)), 'object');
+  await s.time.sleep(8000);
+  heal();
+  await s.time.sleep(15_000);
+  assert.deepEqual(await pops.pop({ invisibleTime: 5000 }), []);
+});
 
 scenario(
   'a pop is delivered while its client still waits, however long syncFlushTimeout is',
@@ -255,7 +248,6 @@ const PROGRESS: Readonly<Record<string, { settings?: SettingTexts; pop?: ExtFiel
   'offsets in RocksDB': { settings: { configManagerVersion: 'v2' } },
   'a queue in order': { pop: { order: true } },
   'keys in order': { pop: { order: true, gantryOrder: 'key' } },
-  'pops in kvStore': { settings: KV_STORE, pop: {} },
 };
 for (const [what, { pop, settings = {} }] of Object.entries(PROGRESS)) {
   scenario(`the progress of ${what} is not saved before its dead letter`, { ...SINGLE, settings }, async (s) => {

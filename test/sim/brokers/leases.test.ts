@@ -6,13 +6,12 @@ import { type Scenario, scenario, TOPIC } from './scenario.ts';
 
 const LEASE_MS = 30_000;
 const KINDS = [
-  ['without order', {}, {}],
-  ['in kvStore', {}, { popConsumerKVServiceEnable: 'true' }],
-  ['by key', { order: true, gantryOrder: 'key' }, {}],
-  ['by queue', { order: true, gantryOrder: 'queue' }, {}],
+  ['without order', {}],
+  ['by key', { order: true, gantryOrder: 'key' }],
+  ['by queue', { order: true, gantryOrder: 'queue' }],
 ] as const;
 
-for (const [kind, fields, settings] of KINDS) {
+for (const [kind, fields] of KINDS) {
   const wants = { ...fields, gantryLease: true, invisibleTime: LEASE_MS };
 
   const begin = async (s: Scenario) => {
@@ -34,7 +33,7 @@ for (const [kind, fields, settings] of KINDS) {
     return { pops, next, staysEmpty, outage, job: await next() };
   };
 
-  scenario(`an outage that outlasts a lease ${kind} repeats nothing`, { mode: 'single', settings }, async (s) => {
+  scenario(`an outage that outlasts a lease ${kind} repeats nothing`, { mode: 'single' }, async (s) => {
     const { job, outage, pops, staysEmpty } = await begin(s);
     await outage();
     await staysEmpty(3500);
@@ -49,7 +48,7 @@ for (const [kind, fields, settings] of KINDS) {
     await staysEmpty(20_000);
   });
 
-  scenario(`a lease ${kind} that nobody renews is lost`, { mode: 'single', settings }, async (s) => {
+  scenario(`a lease ${kind} that nobody renews is lost`, { mode: 'single' }, async (s) => {
     const { job, next, outage, pops } = await begin(s);
     await outage();
     assert.equal((await next()).body, job.body);
@@ -58,7 +57,7 @@ for (const [kind, fields, settings] of KINDS) {
     assert.equal(await s.until(() => pops.change(job, LEASE_MS)), 'lost');
   });
 
-  scenario(`a back-off ${kind} survives a failover with its error`, { mode: 'controller', settings }, async (s) => {
+  scenario(`a back-off ${kind} survives a failover with its error`, { mode: 'controller' }, async (s) => {
     const { job, next, pops } = await begin(s);
     const failedAt = s.time.elapsed;
     await pops.change(job, 40_000, { gantryFailed: true, gantryLastError: 'out of stock' });

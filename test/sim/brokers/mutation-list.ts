@@ -35,7 +35,6 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   notCopied('live settings', 'settings', 'tables', ANOTHER_LEADS),
   notCopied('limits of cold reads', 'coldLimits', 'tables', ANOTHER_LEADS),
   notCopied('quotas', 'quotas', 'quotas', ANOTHER_LEADS),
-  notCopied('the rows of kvStore', 'popRows', 'with kvStore'),
   notCopied('the files of a Java tier', 'javaTier', 'hasTier', ANOTHER_LEADS),
   {
     ...fault(
@@ -49,15 +48,6 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   erasedByCopyBack('request modes', 'requestModes', 'tables'),
   erasedByCopyBack('ordered pops', 'orderedPops', 'ordered pops'),
   fault('a new master does not replay the journal', 'journal', 'if (from >= end)', 'if (true)'),
-  {
-    ...fault(
-      'an action journals offsets that are ahead of the rows of kvStore',
-      '../../../operate/jobs/job-action',
-      "kind !== 'head' && this.#context.pop.rows !== undefined",
-      'false',
-    ),
-    draws: ['with kvStore'],
-  },
   {
     ...fault(
       "a returning master does not take its acting slave's progress",

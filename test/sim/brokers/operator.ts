@@ -261,24 +261,12 @@ export class Operator {
       const broker = cluster.brokers.find((one) => subject.endsWith(addressOf(one)));
       for (const { id, text } of findings) if (id === 'consumers-may-skip') this.namedGroups.add(text.split(' ')[1]!);
       const problems = findings.filter(
-        ({ id, isPast, severity, text }) =>
-          severity !== 'note' && !isPast && !HARMLESS.has(id) && !this.#isKeptForRow(id, text),
+        ({ id, isPast, severity }) => severity !== 'note' && !isPast && !HARMLESS.has(id),
       );
       return problems
         .filter((finding) => !this.#confirmations.get(finding.id)?.some((isCaused) => isCaused(finding)))
         .map((finding) => ({ ...finding, broker }));
     });
-  }
-
-  /**
-   * A row in RocksDB may keep an expired file for longer than a history waits: a half message is never stored again, and
-   * a timer only an hour after a start, and not in the last two hours before it is due.
-   */
-  #isKeptForRow(id: string, text: string): boolean {
-    if (id !== 'files-not-deleted') return false;
-    const { timerRocksDBEnable, transRocksDBEnable } = this.#cluster.setUp.settings;
-    if (text.endsWith('needed by timer messages.')) return timerRocksDBEnable === 'true';
-    return text.endsWith('needed by open transactions.') && transRocksDBEnable === 'true';
   }
 
   /** Does one try of `gantry cluster handover`, and returns whether the master has moved. @throws GantryError */

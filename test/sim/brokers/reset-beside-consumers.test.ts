@@ -14,7 +14,6 @@ import { type Scenario, scenario, TOPIC } from './scenario.ts';
 
 const GROUP = 'workers';
 const WANTS = { gantryLease: true, invisibleTime: 60_000 };
-const KV_STORE = { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable: 'true' };
 const single = { mode: 'single' } as const;
 
 class Outage {
@@ -59,8 +58,8 @@ class Outage {
 }
 
 for (const [where, options] of Object.entries({
-  'check points': single,
-  kvStore: { mode: 'controller', settings: KV_STORE } as const,
+  'one broker': single,
+  replicas: { mode: 'controller' } as const,
 })) {
   for (const waitMs of [0, HOUR_MS / 2, 2 * HOUR_MS]) {
     const ending = `and waits ${waitMs} ms, with ${where}`;

@@ -8,18 +8,16 @@
 //   asynchronous ones.
 // - settings: a bucket with its provider and retention, a Java tier, access control, and short timeouts or those of
 //   `gantry cluster init`. Half of the seeds also turn on options that clients must not notice, such as mapped
-//   segments, or timers, transactions, the index, queues and tables in RocksDB, whose engine is simulated with the
-//   disk.
+//   segments, or queues in RocksDB, whose engine is simulated with the disk.
 // - features: plain queues, and about three of the others in the model.
-// - variants with an episode of their own: pops in kvStore, a pair whose slave acts as master beside a second
-//   master, and consumers that fail while disks stall or are full.
+// - variants with an episode of their own: an action just before a failover, a pair whose slave acts as master beside
+//   a second master, and consumers that fail while disks stall or are full.
 // - odds: a weight for each kind of fault, which is zero for many; how dense and how long faults are; how many aim at
 //   the master.
 // - episodes: a storm, and one to five others (history.ts).
 //
-// Half of the seeds of `--brokers` draw tiny limits for answers and caches. One seed in six keeps its pops in
-// `kvStore`, and in about a quarter of the pairs the slave acts as master beside a second master. `--draws "with
-// kvStore"` and `--mode pair --draws "acts as master"` run only those.
+// Half of the seeds of `--brokers` draw tiny limits for answers and caches. In about a quarter of the pairs the slave
+// acts as master beside a second master. `--mode pair --draws "acts as master"` runs only those.
 
 import type { KeyLimits } from '../../../src/broker/consume/by-key/key-queue.ts';
 import { FAILOVER_TIMES, type SettingTexts } from '../../../src/common/config/index.ts';
@@ -98,8 +96,8 @@ export interface SetUp {
   /** What all brokers share, whatever their group is. */
   readonly settings: SettingTexts;
   readonly keyLimits?: KeyLimits;
-  /** Whether all brokers open kvStore. If it is `switched`, the operator turns its use on and off while they run. */
-  readonly kvStore?: 'used' | 'switched';
+  /** Whether the history has an action on jobs just before a failover. */
+  readonly hasLateAction?: boolean;
   /** Whether the slave of a pair acts as master. The cluster then has a second master, which takes its messages. */
   readonly hasActingMaster?: boolean;
   /** Whether the history ends with consumers that fail while disks stall or are full. */
@@ -205,6 +203,7 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
     gantryElectionWaitMillis: waitsForEver ? -1 : mode === 'pair' ? 20_000 : 2000,
     gantrySelfRepair: oneIn(2),
     haTransferBatchSize: oneIn(2) ? 32_768 : 200 + random.int(2000),
+    // A file from RocketMQ may ask for kvStore. That must change nothing, and no member may refuse another for it.
     popConsumerKVServiceEnable: oneIn(4),
     transientStorePoolEnable: syncs && oneIn(8),
     // A broker then stops reading from a client whose socket is full.
@@ -241,7 +240,7 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
 const VARIANTS: ReadonlyArray<readonly SettingTexts[]> = [
   [{ timerRocksDBEnable: 'true' }],
   [{ transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' }],
-  [{ indexRocksDBEnable: 'true', indexFileWriteEnable: 'false', maxRocksDBIndexQueryDays: '60' }],
+  [{ indexRocksDBEnable: 'true', indexFileWriteEnable: 'false' }],
   [{ storeType: 'defaultRocksDB' }, { configManagerVersion: 'v2' }, { rocksdbCQDoubleWriteEnable: 'true' }],
   [{ gantrySegments: 'mapped', transientStorePoolEnable: 'false' }],
   [{ enableAcceleratedRecovery: 'true' }],
@@ -288,13 +287,9 @@ function withFeatures(setUp: SetUp, ...added: FeatureName[]): FeatureName[] {
   return FEATURE_NAMES.filter((name) => setUp.features.includes(name) || added.includes(name));
 }
 
-/** Gives one set-up in six both kvStore and the pops that use it. Other set-ups may have both by chance. */
-export function drawKvStore(setUp: SetUp, random: Random): SetUp {
-  if (random.int(6) !== 1) return setUp;
-  const kvStore = random.int(2) === 0 ? 'used' : 'switched';
-  const isEnabled = kvStore === 'used' || random.int(2) === 0;
-  const settings = { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable: String(isEnabled) };
-  return { ...setUp, kvStore, features: withFeatures(setUp, 'pops'), settings: { ...setUp.settings, ...settings } };
+/** Gives one set-up in six pops, and an action on them just before a failover. */
+export function drawLateAction(setUp: SetUp, random: Random): SetUp {
+  return random.int(6) === 1 ? { ...setUp, hasLateAction: true, features: withFeatures(setUp, 'pops') } : setUp;
 }
 
 /** Lets the slave act as master in a third of the pairs that begin as a pair. */

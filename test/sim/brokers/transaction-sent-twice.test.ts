@@ -19,14 +19,7 @@ const GROUP = 'payers';
 const ID = 'A1';
 const BODY = 'paid';
 const IN_FILES = { gantrySendDeduplicationEnable: 'true' };
-const IN_ROCKSDB = {
-  ...IN_FILES,
-  storeType: 'defaultRocksDB',
-  indexRocksDBEnable: 'true',
-  indexFileWriteEnable: 'false',
-  transRocksDBEnable: 'true',
-  transWriteOriginTransHalfEnable: 'false',
-};
+const IN_ROCKSDB = { ...IN_FILES, storeType: 'defaultRocksDB' };
 
 const internalsOf = (broker: Machine): Broker['internals'] => (broker.server as Broker).internals;
 

@@ -12,12 +12,8 @@ async function expectCounts(seed: number, mode: Mode, names: readonly string[]):
   for (const name of names) assert.ok(report[name]! > 0, `no "${name}" in ${JSON.stringify(report)}`);
 }
 
-test('with kvStore, no job is lost through actions, live changes and a failover', () =>
-  expectCounts(25, 'controller', [
-    'with kvStore, an action comes just before a failover',
-    'live changes of popConsumerKVServiceEnable',
-    'actions on jobs: dead-letter',
-  ]));
+test('no job is lost through actions and a failover', () =>
+  expectCounts(25, 'controller', ['an action comes just before a failover', 'actions on jobs: dead-letter']));
 
 test('a slave acts as master, and its messages arrive from the second master', () =>
   expectCounts(9, 'pair', [

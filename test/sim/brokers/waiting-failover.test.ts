@@ -60,23 +60,20 @@ for (const mode of ['controller', 'dledger'] as const) {
     assert.deepEqual(await retriesOf(s, pops), [popped[0]!.body]);
   });
 
-  for (const popConsumerKVServiceEnable of ['false', 'true']) {
-    const title = `${mode}: an acknowledgement ends a delayed retry between two failovers, kvStore ${popConsumerKVServiceEnable}`;
-    scenario(title, { mode, settings: { popConsumerKVServiceEnable } }, async (s) => {
-      const { pops, popped } = await popAll(s, 2);
-      const extended = await s.until(() => pops.change(popped[0]!, HOUR_MS, FAILED));
-      assert.ok(extended !== 'lost');
-      await s.until(() => pops.change(popped[1]!, HOUR_MS, FAILED));
-      await s.time.sleep(2000);
-      const first = await s.master();
-      await killMaster(s);
-      first.start();
-      await s.healthy();
-      await s.until(() => pops.ack(extended));
-      await killMaster(s);
-      assert.deepEqual(await retriesOf(s, pops), ['m1']);
-    });
-  }
+  scenario(`${mode}: an acknowledgement ends a delayed retry between two failovers`, { mode }, async (s) => {
+    const { pops, popped } = await popAll(s, 2);
+    const extended = await s.until(() => pops.change(popped[0]!, HOUR_MS, FAILED));
+    assert.ok(extended !== 'lost');
+    await s.until(() => pops.change(popped[1]!, HOUR_MS, FAILED));
+    await s.time.sleep(2000);
+    const first = await s.master();
+    await killMaster(s);
+    first.start();
+    await s.healthy();
+    await s.until(() => pops.ack(extended));
+    await killMaster(s);
+    assert.deepEqual(await retriesOf(s, pops), ['m1']);
+  });
 
   const options = { mode, settings: { autoCreateTopicEnable: 'true' } };
   scenario(`${mode}: a topic that a delayed send has created exists after a failover`, options, async (s) => {
@@ -134,25 +131,22 @@ scenario(
 );
 
 for (const mode of ['controller', 'dledger', 'single'] as const) {
-  for (const popConsumerKVServiceEnable of ['false', 'true']) {
-    const title = `${mode}: a group's first due retry is counted after a crash, kvStore ${popConsumerKVServiceEnable}`;
-    scenario(title, { mode, settings: { popConsumerKVServiceEnable } }, async (s) => {
-      const { admin } = s.operator;
-      const { pops, popped } = await popAll(s, 1);
-      await s.until(() => pops.change(popped[0]!, HOUR_MS / 2, FAILED));
-      await s.time.sleep(6000);
-      await admin.deadLetterJobs(GROUP);
-      await s.time.sleep(6000);
-      await admin.retryDeadJobs(GROUP);
-      const master = await s.master();
-      master.end('kill');
-      if (mode === 'single') master.start();
-      await s.send();
-      await s.time.sleep(REVIVED_MS);
-      // A pop would give the group an offset in its retry topic, and so hide the loss of that offset.
-      assert.equal((await admin.listJobs(GROUP)).ready, 1);
-    });
-  }
+  scenario(`${mode}: a group's first due retry is counted after a crash`, { mode }, async (s) => {
+    const { admin } = s.operator;
+    const { pops, popped } = await popAll(s, 1);
+    await s.until(() => pops.change(popped[0]!, HOUR_MS / 2, FAILED));
+    await s.time.sleep(6000);
+    await admin.deadLetterJobs(GROUP);
+    await s.time.sleep(6000);
+    await admin.retryDeadJobs(GROUP);
+    const master = await s.master();
+    master.end('kill');
+    if (mode === 'single') master.start();
+    await s.send();
+    await s.time.sleep(REVIVED_MS);
+    // A pop would give the group an offset in its retry topic, and so hide the loss of that offset.
+    assert.equal((await admin.listJobs(GROUP)).ready, 1);
+  });
 }
 
 const ASYNCHRONOUS = { allAckInSyncStateSet: 'false', minInSyncReplicas: '1' };

@@ -87,7 +87,7 @@ export async function checkRestore(
   untilMs: number | undefined,
 ): Promise<void> {
   const world = new StoreHost(1);
-  const config = smallConfig({ mappedFileSizeCommitLog: FILE_BYTES, timerRocksDBEnable: false });
+  const config = smallConfig({ mappedFileSizeCommitLog: FILE_BYTES });
   const deps = { fs: world.fs, clock: world.clock, logger: silentLogger };
   const options = { untilMs, settings: { ...config, timerWheelEnable: false } };
   await world.settle(restoreStore(bucket, ROOT, options, deps), 'the restore ends');

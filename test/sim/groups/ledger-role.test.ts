@@ -10,9 +10,7 @@ import { silentLogger } from '../../../src/common/index.ts';
 import { MASTER_ID, parseJson, RemotingClient, RequestCode, ResponseCode } from '../../../src/remoting/index.ts';
 import { test } from './simulated-host.ts';
 
-test('the next leader has the topic, and delivers the delayed and timed messages of the last', (t) =>
-  failOver(t, false));
-test('the same with timer and index in RocksDB', (t) => failOver(t, true));
+test('the next leader has the topic, and delivers the delayed and timed messages of the last', (t) => failOver(t));
 
 /** `prepare` gets each member before that one can be elected. */
 async function startMembers(
@@ -67,10 +65,9 @@ test('a leader that has lost its majority withdraws its route as master', async 
   await group.until(async () => (await routedMaster()) === undefined);
 });
 
-async function failOver(t: TestContext, inRows: boolean): Promise<void> {
-  const rows = { timerRocksDBEnable: inRows, indexRocksDBEnable: inRows, indexFileReadEnable: !inRows };
+async function failOver(t: TestContext): Promise<void> {
   const group = new Group(t);
-  let brokers = await startMembers(t, group, rows);
+  let brokers = await startMembers(t, group, {});
   const master = () => brokers.find(({ internals: context }) => !context.role.isSlave) ?? brokers[0]!;
   const send = (properties = {}) => group.until(async () => (await group.send(master(), properties)) === 0);
   for (const properties of [{}, { DELAY: '1' }, { TIMER_DELAY_SEC: '3600', KEYS: 'k' }]) await send(properties);

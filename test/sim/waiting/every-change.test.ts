@@ -22,14 +22,9 @@ const ROUNDS = 3;
 const CLOCK_STEPS_MS = [-8 * HOUR_MS, -8 * HOUR_MS, -40_000, -1000, 1000, 8 * HOUR_MS];
 const KINDS = ['blocked', 'delayed', 'head', 'popped', 'retried', 'timed', 'transaction'];
 
-/** Half of the seeds begin with one of these, so that messages also wait in RocksDB when it is turned off. */
-const BEGINNINGS: readonly SettingTexts[] = [
-  { timerRocksDBEnable: 'true' },
-  { transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' },
-  { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable: 'true' },
-  { timerPrecisionMs: '100', timerWheelSnapshotFlush: 'true' },
-];
-const SETTINGS = { reviveQueueNum: '8', timerRollWindowSlot: '30', popConsumerKVServiceEnable: 'false' };
+/** Some seeds begin with this, so that messages also wait under these settings when they are changed. */
+const FINE_TIMER: SettingTexts = { timerPrecisionMs: '100', timerWheelSnapshotFlush: 'true' };
+const SETTINGS = { reviveQueueNum: '8', timerRollWindowSlot: '30' };
 
 class History {
   readonly #s: Scenario;
@@ -180,7 +175,7 @@ function roundsOf(seed: number): Setting[][] {
 }
 
 for (let seed = 0; seed < seedCount(5 * SEEDS_PER_PASS); seed++) {
-  const beginning = BEGINNINGS[new SeededRandom(seed).int(2 * BEGINNINGS.length)] ?? {};
+  const beginning = new SeededRandom(seed).int(8) === 3 ? FINE_TIMER : {};
   const own = CHANGED_SETTINGS.filter(({ key }) => key in beginning);
   const options = { mode: 'single', settings: { ...SETTINGS, ...beginning } } as const;
   scenario(`every waiting message arrives, whatever changes meanwhile (seed ${seed})`, options, (s) =>

@@ -118,7 +118,6 @@ test('a pop takes only as many members of a compressed batch as fit into its mem
 
 const STORES: Record<string, Partial<BrokerConfig>> = {
   'check points': {},
-  kvStore: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true },
   'the merge buffer': { enablePopBufferMerge: true },
 };
 

@@ -27,68 +27,64 @@ async function revived(w: PopBroker): Promise<string[]> {
   return w.bodies(RETRY);
 }
 
-for (const popConsumerKVServiceEnable of [false, true]) {
-  const where = popConsumerKVServiceEnable ? 'kvStore' : 'the log';
-
-  for (const step of ['pop', 'change']) {
-    test(`a message of a recreated topic comes back after a ${step} before its store time, in ${where}`, async () => {
-      const w = await opened({ popConsumerKVServiceEnable });
-      await w.send(['old']);
-      await recreate(w);
-      await w.send(['new']);
-      if (step === 'pop') w.clock.jump(-3000);
-      const [popped] = (await w.pop(SHORT)).popped;
-      if (step === 'change') {
-        w.clock.jump(-3000);
-        assert.equal((await w.change(popped!, 2000)).code, 0);
-      }
-      await w.pass(500);
-      await w.kill();
-      w.context.offsets.starts.load();
-      assert.deepEqual(await revived(w), ['new']);
-    });
-  }
-
-  for (const gantryLease of [false, true]) {
-    test(`a changed ${gantryLease ? 'lease' : 'pop'} of a deleted topic repeats nothing of the new one, in ${where}`, async () => {
-      const w = await opened({ popConsumerKVServiceEnable });
-      await w.send(['old']);
-      const [old] = (await w.pop({ invisibleTime: 10_000 })).popped;
-      await recreate(w);
-      await w.pass(100);
-      await w.send(['new']);
-      await w.ack((await w.pop(SHORT)).popped[0]!);
-      await w.pass(100);
-      const { code, ext } = await w.change(old!, 2000, { gantryLease });
-      assert.deepEqual(await revived(w), []);
-      if (gantryLease) assert.equal(ext['gantryLeaseLost'], 'true');
-      else assert.equal(code, ResponseCode.NO_MESSAGE);
-    });
-  }
-
-  test(`a pop of a recreated topic can be changed on a master that has no note of it, in ${where}`, async () => {
-    const w = await opened({ popConsumerKVServiceEnable });
+for (const step of ['pop', 'change']) {
+  test(`a message of a recreated topic comes back after a ${step} before its store time`, async () => {
+    const w = await opened();
     await w.send(['old']);
     await recreate(w);
     await w.send(['new']);
-    const [popped] = (await w.pop({ invisibleTime: 600_000 })).popped;
-    w.context.offsets.starts.forgetStarts('G');
-    assert.equal((await w.change(popped!, 2000)).code, ResponseCode.SUCCESS);
+    if (step === 'pop') w.clock.jump(-3000);
+    const [popped] = (await w.pop(SHORT)).popped;
+    if (step === 'change') {
+      w.clock.jump(-3000);
+      assert.equal((await w.change(popped!, 2000)).code, 0);
+    }
+    await w.pass(500);
+    await w.kill();
+    w.context.offsets.starts.load();
     assert.deepEqual(await revived(w), ['new']);
   });
+}
 
-  test(`pops of two deleted topics bring back nothing of the third of that name, in ${where}`, async () => {
-    const w = await opened({ popConsumerKVServiceEnable });
-    for (const body of ['first', 'second']) {
-      await w.send([body]);
-      assert.equal((await w.pop({ invisibleTime: 10_000 })).popped.length, 1);
-      await recreate(w);
-    }
-    await w.send(['third']);
+for (const gantryLease of [false, true]) {
+  test(`a changed ${gantryLease ? 'lease' : 'pop'} of a deleted topic repeats nothing of the new one`, async () => {
+    const w = await opened();
+    await w.send(['old']);
+    const [old] = (await w.pop({ invisibleTime: 10_000 })).popped;
+    await recreate(w);
+    await w.pass(100);
+    await w.send(['new']);
     await w.ack((await w.pop(SHORT)).popped[0]!);
+    await w.pass(100);
+    const { code, ext } = await w.change(old!, 2000, { gantryLease });
     assert.deepEqual(await revived(w), []);
+    if (gantryLease) assert.equal(ext['gantryLeaseLost'], 'true');
+    else assert.equal(code, ResponseCode.NO_MESSAGE);
   });
 }
+
+test(`a pop of a recreated topic can be changed on a master that has no note of it`, async () => {
+  const w = await opened();
+  await w.send(['old']);
+  await recreate(w);
+  await w.send(['new']);
+  const [popped] = (await w.pop({ invisibleTime: 600_000 })).popped;
+  w.context.offsets.starts.forgetStarts('G');
+  assert.equal((await w.change(popped!, 2000)).code, ResponseCode.SUCCESS);
+  assert.deepEqual(await revived(w), ['new']);
+});
+
+test(`pops of two deleted topics bring back nothing of the third of that name`, async () => {
+  const w = await opened();
+  for (const body of ['first', 'second']) {
+    await w.send([body]);
+    assert.equal((await w.pop({ invisibleTime: 10_000 })).popped.length, 1);
+    await recreate(w);
+  }
+  await w.send(['third']);
+  await w.ack((await w.pop(SHORT)).popped[0]!);
+  assert.deepEqual(await revived(w), []);
+});
 
 test('a message of a recreated group comes back after a change before the time of the deletion', async () => {
   const w = await opened();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GantryError } from '../../../common/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
-import { RequestCode } from '../../../remoting/index.ts';
+import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { type Answer, BrokerFixture, messageWith } from '../../broker-fixture.test.support.ts';
 
 async function open(): Promise<BrokerFixture> {
@@ -55,6 +55,15 @@ test('nothing found has a code of its own, and what cannot be read is an error: 
   broker.context.store.queryMessage = () => Promise.reject(new GantryError('IO', 'index/1 cannot be read'));
   const broken = await query(broker, 'k1');
   assert.deepEqual([broken.code, broken.remark], [1, 'index/1 cannot be read']);
+});
+
+test('a query for the page after lastKey is refused, and does not get the first page again', async () => {
+  const broker = await open();
+  await put(broker, { KEYS: 'k1' });
+  const answer = await query(broker, 'k1', { lastKey: '1767225600000@T@K@k1@U1@0' });
+  assert.equal(answer.code, ResponseCode.INVALID_PARAMETER);
+  assert.match(answer.remark!, /lastKey needs/);
+  assert.deepEqual(keysOf(await query(broker, 'k1', { lastKey: '' })), ['k1']);
 });
 
 test('a message is found by each of its keys, its unique id, its tag, and its place', async () => {

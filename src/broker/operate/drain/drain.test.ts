@@ -104,18 +104,17 @@ test('unread messages hold a drain up also in a queue that was taken away', asyn
   );
 });
 
-for (const [where, config, store] of [
-  ['the wheel', {}, {}],
-  ["the timer's queue", { timerStopEnqueue: true }, {}],
-  ['RocksDB', {}, { timerRocksDBEnable: true }],
+for (const [where, config] of [
+  ['the wheel', {}],
+  ["the timer's queue", { timerStopEnqueue: true }],
 ] as const) {
   test(`a message in ${where} holds a drain up while the timer is switched off`, async (t) => {
     const group = new Group(t);
-    const first = await group.start(config, store);
+    const first = await group.start(config);
     assert.equal(await group.send(first, { TIMER_DELAY_SEC: '86400' }), 0);
     await group.until(() => 'timerStopEnqueue' in config || first.internals.timer.metrics.count(TOPIC) === 1);
     await first.stop();
-    const { remains } = await stateOf(group, await group.start({ timerWheelEnable: false }, store, first));
+    const { remains } = await stateOf(group, await group.start({ timerWheelEnable: false }, {}, first));
     assert.deepEqual(
       remains.map(({ count, isStuck, kind }) => [kind, count, isStuck]),
       [['timers', 1, true]],

@@ -42,9 +42,7 @@ export async function whyNotAlone(context: TimerContext, job: DelayedJob): Promi
   if (job.retry.hasTimerId) return undefined;
   const { config, store } = context;
   const { key, slotMs } = recallOf(context, job);
-  const positions = await store
-    .keyCandidates(TIMER_TOPIC, job.retry.recordId!, 'U', MAX_RECORDS + 1)
-    .catch(() => undefined);
+  const positions = await store.keyCandidates(TIMER_TOPIC, job.retry.recordId!, MAX_RECORDS + 1).catch(() => undefined);
   if (positions === undefined) return Left.NO_INDEX;
   if (positions.length > MAX_RECORDS) return Left.SHARED_ID;
   const messages = new Set<string>();

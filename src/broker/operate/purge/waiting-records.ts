@@ -104,7 +104,7 @@ async function mayBeOfKept(
   if (id === undefined) return true;
   let isFound = false;
   try {
-    for (const position of await store.keyCandidates(topic, id, 'U')) {
+    for (const position of await store.keyCandidates(topic, id)) {
       const message = await messageAt(store, position);
       if (message?.topic !== topic || message.messageId !== id) continue;
       if (message.queueOffset >= (ends.get(message.queueId) ?? 0)) return true;

@@ -1,5 +1,5 @@
 // Remembers below which physical offset the timer's records have been replaced by copies (timer-copying.ts). The timer
-// log and the rows may still name those records, and everything that reads them skips such entries.
+// log may still name those records, and everything that reads it skips such entries.
 //
 //   copies are written ─► `below` moves, in memory ─► they are durable ─► config/gantryTimerCopies.json ─► slaves
 //

@@ -27,7 +27,6 @@ async function outcome(w: PopBroker) {
 for (const [where, options] of Object.entries({
   'the wheel': {},
   'a wheel of 100 ms': { broker: { timerPrecisionMs: 100 } },
-  rows: { store: { timerRocksDBEnable: true } },
 })) {
   test(`a finished pop does not pass from ${where} to the revive topic`, async () => {
     const { popped, w } = await withPop(options);

@@ -106,13 +106,13 @@ export class RecordFetch {
   }
 
   /** Reads the timed messages that `due` points to, beginning at the index `from`, as many as fit into one read. */
-  async read(due: DueUnits, from: number, maxCount: number = MAX_MESSAGES): Promise<Fetched> {
+  async read(due: DueUnits, from: number): Promise<Fetched> {
     const { minimum, committed } = this.#store.watermarks;
     const fetched = new Fetched(due, from);
     const wanted: number[] = [];
     const older: number[] = [];
     let bytes = 0;
-    for (let i = from; i < due.count && fetched.length < Math.min(maxCount, MAX_MESSAGES); i++) {
+    for (let i = from; i < due.count && fetched.length < MAX_MESSAGES; i++) {
       const offset = due.offsets[i]!;
       const size = due.sizes[i]!;
       if (bytes > 0 && bytes + size > MAX_BYTES) break;

@@ -67,6 +67,12 @@ export class TimerRecord {
     return true;
   }
 
+  /** Whether a timer has stored this record in place of an earlier one. A timer in RocksDB says so with a label. */
+  get isRolled(): boolean {
+    const { properties } = this;
+    return properties.find(PropertyBytes.TIMER_ROLL_TIMES) >= 0 || properties.find(PropertyBytes.TIMER_ROLL_LABEL) >= 0;
+  }
+
   get queueOffset(): number {
     return this.record.queueOffset;
   }

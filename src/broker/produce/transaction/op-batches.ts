@@ -153,7 +153,7 @@ export class OpBatches {
 
 /** Builds a record of ends, still without properties. */
 export function opMessage(
-  { clock, storeHost }: OpDependencies,
+  { clock, storeHost }: Pick<OpDependencies, 'clock' | 'storeHost'>,
   topic: string,
   queueId: number,
   body: Uint8Array,

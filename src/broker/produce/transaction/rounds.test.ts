@@ -336,30 +336,25 @@ test('10,000 transactions, one in 100 unknown: two rounds end all, nobody is ask
   assert.ok(store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, 0) <= 100);
 });
 
-for (const [where, store] of [
-  ['queues', {}],
-  ['rows', { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false }],
-] as const) {
-  test(`the first check comes after transactionTimeOut, and the second no sooner than in RocketMQ (${where})`, async () => {
-    const w = await new TransactionBroker({ ...ROUNDS, transactionCheckMax: 2 }, store).start();
-    await w.half('first');
-    await w.pass(3000, 500);
-    await w.half('second');
-    await w.end(await w.half('ended'), COMMIT);
-    await w.pass(2500, 500);
-    assert.deepEqual(w.asked, []);
-    await w.pass(1500, 500);
-    assert.deepEqual(w.asked, ['first']);
-    await w.pass(3000, 500);
-    assert.deepEqual(w.asked, ['first', 'second']);
-    // The round after 30 s stands for the first check. The one after 60 s asks again.
-    await w.pass(45_000, 1000);
-    assert.deepEqual(w.asked, ['first', 'second']);
-    await w.pass(10_000, 1000);
-    assert.deepEqual(w.asked, ['first', 'second', 'first', 'second']);
-    assert.equal(w.broker.context.transactions.counts.parked, 0);
-  });
-}
+test(`the first check comes after transactionTimeOut, and the second no sooner than in RocketMQ`, async () => {
+  const w = await new TransactionBroker({ ...ROUNDS, transactionCheckMax: 2 }).start();
+  await w.half('first');
+  await w.pass(3000, 500);
+  await w.half('second');
+  await w.end(await w.half('ended'), COMMIT);
+  await w.pass(2500, 500);
+  assert.deepEqual(w.asked, []);
+  await w.pass(1500, 500);
+  assert.deepEqual(w.asked, ['first']);
+  await w.pass(3000, 500);
+  assert.deepEqual(w.asked, ['first', 'second']);
+  // The round after 30 s stands for the first check. The one after 60 s asks again.
+  await w.pass(45_000, 1000);
+  assert.deepEqual(w.asked, ['first', 'second']);
+  await w.pass(10_000, 1000);
+  assert.deepEqual(w.asked, ['first', 'second', 'first', 'second']);
+  assert.equal(w.broker.context.transactions.counts.parked, 0);
+});
 
 test('a half message that is confirmed only after the last round is still checked', async () => {
   const w = await new TransactionBroker(ROUNDS, { flushDiskType: 'SYNC_FLUSH' }).start();

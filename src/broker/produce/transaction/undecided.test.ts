@@ -9,7 +9,6 @@ import { COMMIT, ROLLBACK, TransactionBroker } from './transaction-broker.test.s
 
 const FILE_BYTES = 256 * 1024;
 const MINUTE_MS = 60_000;
-const ENGINES = { queue: {}, RocksDB: { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false } };
 
 function started(store: Partial<MessageStoreConfig>, config: Partial<BrokerConfig> = {}): Promise<TransactionBroker> {
   return new TransactionBroker(config, { mappedFileSizeCommitLog: FILE_BYTES, ...store }).start();
@@ -41,96 +40,94 @@ async function expire(w: TransactionBroker): Promise<number> {
   return w.context.store.watermarks.minimum;
 }
 
-for (const [engine, settings] of Object.entries(ENGINES)) {
-  test(`${engine}: after fifteen checks, a transaction is checked every ten minutes, also days later`, async () => {
-    const w = await started(settings);
-    await w.half('a');
-    for (let i = 0; i < 15; i++) await roundAfter(w, 30_000);
-    assert.equal(w.checks.length, 15);
-    for (let i = 0; i < 60; i++) await roundAfter(w, MINUTE_MS);
-    assert.equal(w.checks.length, 21);
-    assert.ok((await w.all(TRANS_HALF_TOPIC)).length <= 22, 'only a check stores a copy');
-    await w.stop();
-    w.startClockAt(w.clock.now() + 96 * HOUR_MS);
-    await w.start();
-    await roundAfter(w, 1000);
-    await w.settle(w.answer(0, COMMIT));
-    assert.deepEqual([await w.delivered(), await w.all(TRANS_CHECK_MAX_TIME_TOPIC)], [['a'], []]);
-    await w.stop();
-  });
+test(`after fifteen checks, a transaction is checked every ten minutes, also days later`, async () => {
+  const w = await started({});
+  await w.half('a');
+  for (let i = 0; i < 15; i++) await roundAfter(w, 30_000);
+  assert.equal(w.checks.length, 15);
+  for (let i = 0; i < 60; i++) await roundAfter(w, MINUTE_MS);
+  assert.equal(w.checks.length, 21);
+  assert.ok((await w.all(TRANS_HALF_TOPIC)).length <= 22, 'only a check stores a copy');
+  await w.stop();
+  w.startClockAt(w.clock.now() + 96 * HOUR_MS);
+  await w.start();
+  await roundAfter(w, 1000);
+  await w.settle(w.answer(0, COMMIT));
+  assert.deepEqual([await w.delivered(), await w.all(TRANS_CHECK_MAX_TIME_TOPIC)], [['a'], []]);
+  await w.stop();
+});
 
-  test(`${engine}: a written limit parks a transaction, and a copy keeps its checks and its age`, async () => {
-    const counted = await started(settings, { transactionCheckMax: 15 });
-    await counted.half('a');
-    for (let i = 0; i < 18; i++) {
-      await roundAfter(counted, 30_000);
-      if (i === 3 || i === 7) await copyOut(counted);
-    }
-    assert.deepEqual([counted.checks.length, (await counted.all(TRANS_CHECK_MAX_TIME_TOPIC)).length], [15, 1]);
-    await counted.stop();
+test(`a written limit parks a transaction, and a copy keeps its checks and its age`, async () => {
+  const counted = await started({}, { transactionCheckMax: 15 });
+  await counted.half('a');
+  for (let i = 0; i < 18; i++) {
+    await roundAfter(counted, 30_000);
+    if (i === 3 || i === 7) await copyOut(counted);
+  }
+  assert.deepEqual([counted.checks.length, (await counted.all(TRANS_CHECK_MAX_TIME_TOPIC)).length], [15, 1]);
+  await counted.stop();
 
-    const aged = await started({ ...settings, fileReservedTime: 72 });
-    await aged.half('a');
-    aged.producer.close('the producer has stopped');
-    await roundAfter(aged, 71 * HOUR_MS);
-    await copyOut(aged);
-    assert.equal((await aged.all(TRANS_CHECK_MAX_TIME_TOPIC)).length, 0);
-    await roundAfter(aged, 2 * HOUR_MS);
-    assert.equal((await aged.all(TRANS_CHECK_MAX_TIME_TOPIC)).length, 1);
-    await aged.stop();
-  });
+  const aged = await started({ fileReservedTime: 72 });
+  await aged.half('a');
+  aged.producer.close('the producer has stopped');
+  await roundAfter(aged, 71 * HOUR_MS);
+  await copyOut(aged);
+  assert.equal((await aged.all(TRANS_CHECK_MAX_TIME_TOPIC)).length, 0);
+  await roundAfter(aged, 2 * HOUR_MS);
+  assert.equal((await aged.all(TRANS_CHECK_MAX_TIME_TOPIC)).length, 1);
+  await aged.stop();
+});
 
-  test(`${engine}: open transactions hold their file until they are copied, and a check settles them`, async () => {
-    const w = await started(settings);
-    assert.equal(await w.settle(w.context.transactions.holder()), undefined);
-    await w.settle(w.end(await w.half('ended'), ROLLBACK));
-    const sinceMs = w.clock.now();
-    const first = await w.half('a');
-    await w.half('immune', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' });
-    w.producer.close('the producer has stopped');
-    await roundAfter(w, 30_000);
-    const holder = (await w.settle(w.context.transactions.holder()))!;
-    const { kind, topic, group, count, position } = holder;
-    assert.deepEqual([kind, topic, group, count, position], ['transactions', 'T', 'PG', 2, first.offset]);
-    assert.equal(holder.sinceMs, sinceMs);
-    const { wrote } = w.context.store.watermarks;
-    const bytes = await w.settle(holder.bytesToCopy(wrote, Infinity));
-    assert.ok(bytes > 400 && bytes < 700, `${bytes} bytes`);
+test(`open transactions hold their file until they are copied, and a check settles them`, async () => {
+  const w = await started({});
+  assert.equal(await w.settle(w.context.transactions.holder()), undefined);
+  await w.settle(w.end(await w.half('ended'), ROLLBACK));
+  const sinceMs = w.clock.now();
+  const first = await w.half('a');
+  await w.half('immune', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' });
+  w.producer.close('the producer has stopped');
+  await roundAfter(w, 30_000);
+  const holder = (await w.settle(w.context.transactions.holder()))!;
+  const { kind, topic, group, count, position } = holder;
+  assert.deepEqual([kind, topic, group, count, position], ['transactions', 'T', 'PG', 2, first.offset]);
+  assert.equal(holder.sinceMs, sinceMs);
+  const { wrote } = w.context.store.watermarks;
+  const bytes = await w.settle(holder.bytesToCopy(wrote, Infinity));
+  assert.ok(bytes > 400 && bytes < 700, `${bytes} bytes`);
 
-    const end = await copyOut(w);
-    assert.equal(await expire(w), end);
-    w.die();
-    await w.start();
-    assert.equal((await w.settle(w.context.transactions.holder()))?.count, 2);
-    await roundAfter(w, 1000);
-    assert.deepEqual(w.asked, ['a', 'immune']);
-    for (const index of [0, 1]) await w.settle(w.answer(index, COMMIT));
-    assert.deepEqual([await w.delivered(), w.context.transactions.counts.setAside], [['a', 'immune'], 0]);
-    await w.stop();
-  });
+  const end = await copyOut(w);
+  assert.equal(await expire(w), end);
+  w.die();
+  await w.start();
+  assert.equal((await w.settle(w.context.transactions.holder()))?.count, 2);
+  await roundAfter(w, 1000);
+  assert.deepEqual(w.asked, ['a', 'immune']);
+  for (const index of [0, 1]) await w.settle(w.answer(index, COMMIT));
+  assert.deepEqual([await w.delivered(), w.context.transactions.counts.setAside], [['a', 'immune'], 0]);
+  await w.stop();
+});
 
-  test(`${engine}: an end that names the original also ends its copy`, async () => {
-    for (const restarts of [false, true]) {
-      const w = await started(settings);
-      const [kept, dropped] = [await w.half('kept'), await w.half('dropped')];
-      await w.pass(100, 50);
-      await copyOut(w);
-      if (restarts) {
-        await w.stop();
-        await w.start();
-      }
-      await w.settle(w.end(kept, COMMIT));
-      await w.settle(w.end(dropped, ROLLBACK));
-      assert.deepEqual(await w.delivered(), ['kept']);
-      await roundAfter(w, 30_000);
-      if (!restarts) assert.deepEqual(w.asked, []);
-      for (const [i, id] of w.asked.entries()) await w.settle(w.answer(i, id === 'kept' ? COMMIT : ROLLBACK));
-      await roundAfter(w, 30_000);
-      assert.deepEqual([await w.delivered(), await w.settle(w.context.transactions.holder())], [['kept'], undefined]);
+test(`an end that names the original also ends its copy`, async () => {
+  for (const restarts of [false, true]) {
+    const w = await started({});
+    const [kept, dropped] = [await w.half('kept'), await w.half('dropped')];
+    await w.pass(100, 50);
+    await copyOut(w);
+    if (restarts) {
       await w.stop();
+      await w.start();
     }
-  });
-}
+    await w.settle(w.end(kept, COMMIT));
+    await w.settle(w.end(dropped, ROLLBACK));
+    assert.deepEqual(await w.delivered(), ['kept']);
+    await roundAfter(w, 30_000);
+    if (!restarts) assert.deepEqual(w.asked, []);
+    for (const [i, id] of w.asked.entries()) await w.settle(w.answer(i, id === 'kept' ? COMMIT : ROLLBACK));
+    await roundAfter(w, 30_000);
+    assert.deepEqual([await w.delivered(), await w.settle(w.context.transactions.holder())], [['kept'], undefined]);
+    await w.stop();
+  }
+});
 
 test('copies between two slow checks do not postpone the second', async () => {
   const w = await started({});

@@ -30,7 +30,6 @@
 // - proxy: what a separate proxy acknowledges over either protocol reaches its gRPC consumer, although the proxy is
 //   killed too; it takes sends again after each episode.
 // - quotas: they are low enough to hold senders and consumers back, and all other rules stay as they are.
-// - kvStore: the rules of pops stay as they are, also if the operator turns it on and off.
 // - a slave that acts as master: timed and delayed messages, transactions and retries arrive from one of the two groups.
 //   The returning master does not repeat what its slave has delivered. A recall may miss only a timer beyond the
 //   wheel's range, if the slave has handed over one of the two without the other.
@@ -71,7 +70,6 @@ import { Deliveries } from './deliveries.ts';
 import { type Application, type Feature, type FeatureContext, isAtRisk } from './feature.ts';
 import { JavaTier } from './java-tier.ts';
 import { KeyedPops } from './keyed-pops.ts';
-import { KvSwitch } from './kv-switch.ts';
 import { OrderedPops, Pops } from './pops.ts';
 import { Progress } from './progress.ts';
 import { Proxied } from './proxied.ts';
@@ -144,9 +142,7 @@ export class Model implements FeatureContext {
       proxy: this.setUp.features.includes('proxy') ? [new Proxied(this, cluster, around)] : [],
     };
     const drawn = this.setUp.features.flatMap((name) => features[name]);
-    this.#features = [this.#queues, ...drawn, ...(this.setUp.hasTier ? [new JavaTier(this)] : [])].concat(
-      this.setUp.kvStore === 'switched' ? new KvSwitch(this) : [],
-    );
+    this.#features = [this.#queues, ...drawn, ...(this.setUp.hasTier ? [new JavaTier(this)] : [])];
     if (this.setUp.hasActingMaster) this.#watchSlave(undefined);
   }
 

@@ -31,7 +31,7 @@ async function restored(group: Group): Promise<{ internals: { fs: MemoryFileSyst
 
 for (const [name, config, store] of [
   ['in files', {}, {}],
-  ['in RocksDB', { popConsumerKVServiceEnable: true }, { storeType: 'defaultRocksDB', timerRocksDBEnable: true }],
+  ['in RocksDB', {}, { storeType: 'defaultRocksDB' }],
 ] as const) {
   test(`a restored broker delivers what was waiting or popped, and nothing twice: ${name}`, async (t) => {
     const group = new Group(t);
@@ -61,6 +61,36 @@ for (const [name, config, store] of [
     assert.ok(end > first.internals.store.watermarks.wrote);
   });
 }
+
+test('the pops of kvStore in the backup of an earlier release are restored and imported', async (t) => {
+  const group = new Group(t);
+  const first = await group.start(ON);
+  await group.send(first);
+  await group.send(first);
+  await group.pull(first, 0);
+  const { clock, offsets, state } = first.internals;
+  offsets.commit('client', GROUP, TOPIC, 0, 2);
+  const popTime = clock.now();
+  const pop = { popTime, groupId: GROUP, topicId: TOPIC, queueId: 0, invisibleTime: HOUR_MS, offset: 1 };
+  const key = Buffer.concat([Buffer.alloc(8), Buffer.from(`${GROUP}@${TOPIC}@\0\0\0\0@\0\0\0\0\0\0\0\x01`)]);
+  key.writeBigInt64BE(BigInt(popTime + HOUR_MS));
+  const value = Buffer.from(JSON.stringify({ ...pop, retryFlag: 0, attemptTimes: 0 }));
+  const row = Buffer.concat([Buffer.alloc(8), key, value]);
+  row.writeInt32BE(key.length, 0);
+  row.writeInt32BE(value.length, 4);
+  const files = state.files.bind(state);
+  t.mock.method(state, 'files', () => [...files(), { name: 'rows/kvStore/popState', read: () => row }]);
+  await first.stop();
+
+  const disk = await restored(group);
+  assert.ok(disk.internals.fs.list('/store').includes('kvStore'));
+  const second = await group.start({ ...ON, gantryBucketTakeOver: 1 }, {}, disk);
+  await group.until(() => !disk.internals.fs.list('/store').includes('kvStore'));
+  const retries = (): number => stored(second, `%RETRY%${GROUP}_${TOPIC}`);
+  assert.equal(retries(), 0);
+  group.aheadMs = HOUR_MS + 60_000;
+  await group.until(() => retries() === 1);
+});
 
 test('a restore has the settings of the name server that shares the store', async (t) => {
   const group = new Group(t);

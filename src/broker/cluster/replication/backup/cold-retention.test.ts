@@ -302,25 +302,3 @@ test('timed messages are no longer named as holders of a file once the bucket ha
     return taken.mock.callCount() > 1;
   });
 });
-
-for (const [kind, store, waits] of [
-  [
-    'transactions',
-    { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false },
-    { TRAN_MSG: 'true', PGROUP: 'P' },
-  ],
-  ['timers', { timerRocksDBEnable: true }, { TIMER_DELAY_SEC: String(5 * 3600) }],
-] as const) {
-  test(`${kind} in RocksDB are named as holders of a file although the bucket has it`, async (t) => {
-    const world = await BucketBrokers.start(t, { store });
-    const { heldLog, store: messages } = world.broker.internals;
-    await world.group.send(world.broker, { ...waits, UNIQ_KEY: 'large', note: 'x'.repeat(FILE_BYTES / 4) }, 'Waiting');
-    await world.fill('Filler', 3, { bytes: FILE_BYTES / 3 });
-    await world.settle();
-    await world.group.until(() => messages.older.holds(0, FILE_BYTES));
-    await world.group.until(() => {
-      heldLog.held({ start: 0, end: FILE_BYTES, isDiskShort: false, isOverLimit: true });
-      return heldLog.reported.some((holder) => holder.kind === kind);
-    });
-  });
-}

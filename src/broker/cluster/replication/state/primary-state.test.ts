@@ -4,9 +4,8 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { systemClock } from '../../../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../../io/index.ts';
-import { JOURNAL_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../../protocol/index.ts';
+import { JOURNAL_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../../protocol/index.ts';
 import { type ExtFields, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
-import { PutMessageStatus, type PutResult } from '../../../../store/index.ts';
 import { putInternal } from '../../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../../base/store-reads.ts';
 import type { Broker } from '../../../broker.ts';
@@ -229,24 +228,6 @@ test("an operator's rollback fails while the record of its end cannot be written
   assert.match(remark ?? '', /a failover may reopen it/);
   flush.mock.restore();
   await pair.must(master, 'END_TRANSACTION', rollback);
-});
-
-test("an operator's rollback in RocksDB fails while the record of its end cannot be written", async (t) => {
-  const pair = new Pair(t);
-  const master = await pair.group.start({}, { transRocksDBEnable: true, transWriteOriginTransHalfEnable: false });
-  const { store } = master.internals;
-  const commitLogOffset = store.watermarks.wrote;
-  await pair.send(master, TOPIC, 1, { TRAN_MSG: 'true', PGROUP: 'P', UNIQ_KEY: 'order' });
-  const end = { producerGroup: 'P', tranStateTableOffset: 0, commitLogOffset, fromTransactionCheck: true };
-  const rollback = { ...end, commitOrRollback: 12, gantryOperator: true };
-  const put = t.mock.method(store, 'put', (_request: unknown, result: PutResult) => {
-    result.status = PutMessageStatus.SERVICE_NOT_AVAILABLE;
-  });
-  const { remark } = await pair.group.ask(master, RequestCode.END_TRANSACTION, rollback);
-  assert.match(remark ?? '', /a failover may reopen it/);
-  put.mock.restore();
-  await pair.must(master, 'END_TRANSACTION', rollback);
-  assert.equal(store.maxOffsetInQueue(ROCKSDB_TRANS_OP_HALF_TOPIC, 0, false), 1);
 });
 
 test('a reset outlasts a restart, and a broker without replicas writes no journal', async (t) => {

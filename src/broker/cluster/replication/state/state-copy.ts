@@ -5,12 +5,13 @@
 // What describes messages must not arrive before them, or the slave would skip messages after a failover. It waits here
 // until the slave's log is durable up to where the master's ended. RocketMQ's SlaveSynchronize applies it immediately.
 
-import { type Findings, GantryError, RETRY_MS, Rounds, waitFor } from '../../../../common/index.ts';
+import { type FailStop, type Findings, GantryError, RETRY_MS, Rounds, waitFor } from '../../../../common/index.ts';
 import type { PeerDependencies } from '../../../state/dependencies.ts';
 import type { HeldLog } from '../../../state/unconsumed/held-log.ts';
 import { NO_MASTER, type PeerBroker } from '../role/peer-broker.ts';
 import { CopyStatus, isAway } from './copy-status.ts';
 import { LOSSES, type StateKind } from './kind.ts';
+import { refusalOfMaster } from './master-engines.ts';
 import { addPart, type Pass, StateReader } from './state-reader.ts';
 
 /** The broker's side of a copy. Each function returns the kinds that have failed, with their errors. */
@@ -25,6 +26,7 @@ export interface Adopter {
 }
 
 export interface StateCopyDependencies extends PeerDependencies {
+  readonly failStop: FailStop;
   readonly findings: Findings;
   readonly heldLog: HeldLog;
   readonly config: { readonly gantrySlaveSyncInterval: number };
@@ -161,9 +163,19 @@ export class StateCopy {
     this.#reader.wish = heldLog.takeWishes().at(-1);
     const pass = await this.#reader.read(isDue);
     if (!pass.isMaster) throw new GantryError('RESPONSE', NO_MASTER);
+    // A restart of RocketMQ, and so a change of its settings, does not always cause a first pass.
+    if (pass.isFirst || !this.#reader.hasFeed) await this.#checkEngines();
     if (!this.#rounds.stopped) heldLog.from = pass.heldFrom;
     this.isReachable = true;
     return pass;
+  }
+
+  async #checkEngines(): Promise<void> {
+    const refusal = await refusalOfMaster(this.#master, !this.#reader.hasFeed);
+    if (refusal === undefined) return;
+    if (!this.#rounds.stopped) this.#deps.failStop.refuse(refusal);
+    this.#rounds.stop();
+    throw refusal;
   }
 
   /** A master that has lost its disk must not wipe out the only copy of the state. */

@@ -25,11 +25,8 @@ export class MessageReviver {
     this.#startMs = state.deps.clock.now();
   }
 
-  /**
-   * Returns why a check point is no longer valid, or undefined. `physicalOffset` is the position of the check point, if
-   * it is stored in the log.
-   */
-  whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
+  /** Returns why a check point is no longer valid, or undefined. `physicalOffset` is its position in the log. */
+  whyDropped(ck: PopCheckPoint, physicalOffset: number): string | undefined {
     return whyDropped(this.#state.deps, ck, physicalOffset, this.#startMs);
   }
 

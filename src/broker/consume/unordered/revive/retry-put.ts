@@ -121,7 +121,7 @@ export class RetryPut {
       reviveOffset: 0,
     };
     const { checkPoints, jobs } = this.#state.deps;
-    if (checkPoints.checkPointInLog(again, reviveQueueId)) {
+    if (checkPoints.checkPointAgain(again, reviveQueueId)) {
       jobs.postponed(ck, messages, new Job(again, reviveQueueId, Place.CHECK_POINT, checkPoints.recordEnd));
       return checkPoints.recordEnd;
     }

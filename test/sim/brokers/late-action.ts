@@ -1,5 +1,5 @@
-// The episode of the set-ups with kvStore. Its rows reach a slave only through the change feed, which is at most 200 ms
-// behind. A storm seldom puts a pop, an action on another job and the master's end into that time.
+// Offsets reach a slave through the change feed, which is at most 200 ms behind, and after an action also through the
+// journal. A storm seldom puts a pop, an action on another job and the master's end into that time.
 
 import { BUSY_MS } from './model/model.ts';
 import type { Episode, Stage } from './stage.ts';
@@ -19,8 +19,8 @@ async function actBeforeFailover({ faults, model, operator, random, time }: Stag
 }
 
 export const ACTION_BEFORE_FAILOVER: Episode = {
-  name: 'with kvStore, an action comes just before a failover',
-  fits: ({ kvStore }) => kvStore !== undefined,
+  name: 'an action comes just before a failover',
+  fits: ({ hasLateAction }) => hasLateAction === true,
   isQuiet: true,
   run: actBeforeFailover,
 };

@@ -1,8 +1,22 @@
 // A corrupt block of RocksDB ends every scan that reaches it, and the error doesn't say which keys the block has. Keys
 // begin with a deadline, so a search over deadlines can find the place at which to resume reading.
 
-import { type Database, type Family, isDamage } from '../../../../io/rocksdb/index.ts';
-import { timeKey } from './pop-row.ts';
+import { viewOf, writeI64 } from '../../../common/index.ts';
+import { type Database, type Family, isDamage } from '../../../io/rocksdb/index.ts';
+
+/** The last time that a Date can hold. */
+export const END_MS = 8.64e15;
+
+/** Returns the smallest key with this deadline. */
+export function timeKey(dueMs: number): Buffer {
+  const key = Buffer.allocUnsafe(8);
+  writeI64(viewOf(key), 0, Math.min(Math.max(0, dueMs), Number.MAX_SAFE_INTEGER));
+  return key;
+}
+
+export function timeOfKey(key: Buffer): number {
+  return key.length < 8 ? 0 : Number(key.readBigUInt64BE());
+}
 
 /**
  * Skips a corrupt block of RocksDB, whose keys are sorted by deadline. Returns the first deadline after `damagedMs` at
