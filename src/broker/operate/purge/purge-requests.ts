@@ -106,7 +106,7 @@ async function purge(context: Context, topic: string, order: PurgeOrder, by: str
   const retriesLeft = await hideDueRetries(context, topic);
   await endPurgedJobs(context, topic);
   await purges.table.saved();
-  // The journal takes the marks to the replicas, but only the change feed takes the bound.
+  // A replica that runs RocketMQ confirms the journal's records, but ignores them, and would deliver the messages.
   if (!(await state.copiedToSlaves())) {
     refuse(
       ResponseCode.SYSTEM_ERROR,

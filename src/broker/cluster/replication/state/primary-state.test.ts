@@ -402,6 +402,21 @@ test('a repeated request is written to the journal again, since its first attemp
   assert.deepEqual(lacking, []);
 });
 
+test('the journal has the bound of a purge beside its marks', async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  const { state, store } = master.internals;
+  await pair.send(master, TOPIC, 2);
+  await pair.current(master, slave);
+  const from = state.journal.end;
+  const { body } = await pair.group.ask(master, RequestCode.GANTRY_PREVIEW_PURGE, { topic: TOPIC }, '');
+  await pair.must(master, 'GANTRY_PURGE_TOPIC', { topic: TOPIC }, Buffer.from(body).toString());
+  await store.whenDispatched(store.watermarks.wrote);
+  const records = await messagesOf(store, await selectLater(store, JOURNAL_TOPIC, 0, from, 32, 1 << 20));
+  const kinds = records.map((record) => JSON.parse(Buffer.from(record.body).toString()).kind);
+  assert.ok(kinds.includes('offsets') && kinds.includes('purges'), kinds.join());
+});
+
 test('a master on a new disk copies every kind back', async (t) => {
   const pair = new Pair(t, ACL);
   const [master, slave] = await pair.start();
