@@ -17,7 +17,7 @@ export const BUILD: Build = {
   version: '0.12.0',
   commit: typeof GANTRY_COMMIT === 'string' ? GANTRY_COMMIT : 'unknown',
   storeFormat: 12,
-  protocol: 12,
+  protocol: 13,
 };
 
 /** Returns what is shown after the version. */

@@ -7,8 +7,8 @@
 //   dead letters   the same                        changes no more of them, and none that was stored later
 //   one message    its offset id                   refuses unless it still waits, or still blocks its queue
 //
-// RocketMQ and Gantry 0.11.0 ignore the field. So an operation whose preview is older than a moment also compares it with a
-// fresh one, on all masters before it changes any.
+// RocketMQ ignores the field. So an operation whose preview is older than a moment also compares it with a fresh one,
+// on all masters before it changes any.
 
 /** This request field has an `Expected` as JSON. A broker that obeys it has the same field in the answer to a reset's preview. */
 export const EXPECTED_FIELD = 'gantryExpected';

@@ -10,7 +10,7 @@ export const KEEP_ATTRIBUTE = 'gantry.keep';
  */
 export const RESERVE_TIME_ATTRIBUTE = 'reserve.time';
 
-/** A member of 0.11.0 reads only this form. */
+/** A member of the previous release reads only this form. */
 export const KEEP_FORMS = 'a whole number from 1 to 999999 with s, m, h or d, as in 30d';
 
 /** Returns the milliseconds of a value of `gantry.keep`, or undefined if the text is not a valid value. */

@@ -268,7 +268,7 @@ test('sources that have moved one by one all come back, and a user that only the
   assert.deepEqual(perms(a, b, c), [6, 0, 6]);
 });
 
-test('a move that 0.6.0 has begun, without a record, is finished and taken back', async (t) => {
+test('a move that has begun, and has no record, is finished and taken back', async (t) => {
   const { a, b, gantry, move } = await shop(t);
   for (const words of ['--perm 2 -b b', '--perm 4 -b a']) await gantry.run(`topics set orders ${words}`);
   assert.match(await move('--back', 1), /no record/);

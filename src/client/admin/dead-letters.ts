@@ -1,9 +1,8 @@
 // Has each broker replay the dead letters of a group, with the action that `gantry jobs retry --state dead` uses.
 
-import { countOf, GantryError, is, parseJson, type Rules } from '../../common/index.ts';
+import { countOf, GantryError, is, type Rules } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { type BrokerJobs, dlqTopic, isRetryTopic, type LetterCopy, retryTopic } from '../../protocol/index.ts';
-import { ResponseCode } from '../../remoting/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { CLIENT_RULES, type ClientOptions, clientOptionsIn } from '../connection/client-options.ts';
 import { checkOptions } from '../connection/closable.ts';
@@ -94,8 +93,9 @@ class Replay {
     const letters = dlqTopic(group);
     if (topic !== undefined && !isRetryTopic(topic)) await this.#expectTopic(topic);
     for (const { address, brokerName } of await this.#mastersOf(letters)) {
-      if (this.#room === 0 || ((await this.#takesTopic(address)) && (await this.#atBroker(address, brokerName))))
-        continue;
+      if (this.#room === 0) break;
+      const canStore = topic === undefined || (await this.#hasTopic(address, topic));
+      if (canStore && (await this.#atBroker(address, brokerName))) continue;
       const replay = {
         instance: this.#instance,
         requests: this.#requests,
@@ -135,7 +135,7 @@ class Replay {
    */
   async #expectTopic(topic: string): Promise<void> {
     for (const { address } of servingBrokers(brokersIn(await this.#admin.clusterInfo()))) {
-      if ((await this.#requests.topicConfig(address, topic)) !== undefined) return;
+      if (await this.#hasTopic(address, topic)) return;
     }
     throw new GantryError('NO_ROUTE', `there is no topic ${topic}`);
   }
@@ -144,14 +144,7 @@ class Replay {
     return Math.max(0, Math.ceil(this.#options.count ?? Number.MAX_SAFE_INTEGER) - this.#sent);
   }
 
-  /** Gantry 0.11.0 would ignore the name of a topic. Its answers lack `copies`. */
-  async #takesTopic(address: string): Promise<boolean> {
-    const { group, topic } = this.#options;
-    if (topic === undefined) return true;
-    const fields = { group, state: 'dead', queueId: 0, queueOffset: 0 };
-    const { body, code } = await this.#requests.ask(address, 'GANTRY_LIST_JOBS', fields, UNLESS_JAVA);
-    if (code !== ResponseCode.SUCCESS) return false;
-    if ((parseJson(body) as unknown as BrokerJobs).letters!.copies === undefined) return false;
+  async #hasTopic(address: string, topic: string): Promise<boolean> {
     return (await this.#requests.topicConfig(address, topic)) !== undefined;
   }
 
@@ -166,7 +159,7 @@ class Replay {
       if (part === undefined) return false;
       this.#sent += part.changed;
       this.#left ??= part.left[0];
-      for (const copy of part.letters!.copies ?? []) await this.#tell(address, brokerName, copy);
+      for (const copy of part.letters!.copies) await this.#tell(address, brokerName, copy);
       resume = part.resume;
     } while (resume !== undefined && this.#room > 0);
     return true;
@@ -186,5 +179,3 @@ class Replay {
     );
   }
 }
-
-const UNLESS_JAVA = { what: 'the replay of dead letters', allowed: [ResponseCode.REQUEST_CODE_NOT_SUPPORTED] };

@@ -96,7 +96,7 @@ async function settledIn(
   address: string,
   queue: MessageQueue,
 ): Promise<SettledLetters> {
-  const fields = { group, origin: queue.topic, queueId: queue.queueId, asRanges: true };
+  const fields = { group, origin: queue.topic, queueId: queue.queueId };
   const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED];
   const { body, code } = await requests.ask(address, 'GANTRY_GET_REPLAY_TARGET', fields, { allowed });
   const { settled = [] }: ReplayTarget = code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};

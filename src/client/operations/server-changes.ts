@@ -45,7 +45,7 @@ export async function unsetSetting(
   const answer = await saveSettings(requests, { address: broker, kind: 'BROKER' }, '', { ...fields, gantryUnset: key });
   if (answer.ext['gantryUnset'] === key) return answer;
   throw refusal(
-    `${broker} cannot unset a setting, since it runs RocketMQ, or Gantry 0.11.0 or earlier. It has changed nothing: remove ${key} from its configuration file and restart it`,
+    `${broker} cannot unset a setting, since it runs RocketMQ or too old a Gantry. It has changed nothing: remove ${key} from its configuration file and restart it`,
   );
 }
 

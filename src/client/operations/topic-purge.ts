@@ -38,7 +38,7 @@ export async function planPurge(
     if (code === ResponseCode.SUCCESS)
       brokers.push({ address, brokerName, ...(parseJson(body) as unknown as PurgePreview) });
     else if (code !== ResponseCode.TOPIC_NOT_EXIST && (await requests.queuesAt(address, topic)).length > 0) {
-      throw new GantryError('RESPONSE', `${brokerName} runs RocketMQ or an earlier Gantry, and cannot purge ${topic}`);
+      throw new GantryError('RESPONSE', `${brokerName} runs RocketMQ, and cannot purge ${topic}`);
     }
   }
   return { topic, brokers };

@@ -285,10 +285,10 @@ test('a follower gets a moment to find its new leader, but not for ever', async 
 test('a broker of too old a release is not taken for one that is down', async () => {
   const cluster = new Scripted(CONTROLLED);
   for (const address of [A, B]) {
-    cluster.reports[address] = () => ({ broker: { build: { version: '0.10.0', storeFormat: 10 } } });
+    cluster.reports[address] = () => ({ broker: { build: { version: '0.11.0', storeFormat: 11 } } });
   }
   const found = diagnoseCluster(await cluster.survey()).flatMap(({ findings }) => findings);
-  const own = found.filter(({ text }) => text.includes('runs Gantry 0.10.0'));
+  const own = found.filter(({ text }) => text.includes('runs Gantry 0.11.0'));
   assert.equal(own.length, 2);
   for (const { advice } of own) assert.match(advice!, /upgrade\.md/);
   assert.ok(!found.some(({ id }) => id === 'no-master' || id === 'member-missing'), JSON.stringify(found));

@@ -140,7 +140,7 @@ function wayBack(saved: MoveRecord, goal: Placement, from: readonly string[]): M
   return isSame ? { ...saved, goal, from } : { ...saved, isBack: true, stage: 'copy', goal, from, ends: {} };
 }
 
-/** Version 0.6.0 kept no record, so only the permissions tell of a move that it has begun or made. */
+/** The name servers may have lost the record. Then only the permissions tell of a move that has begun or is done. */
 function withoutRecord(move: MoveRecord, target: MoveBroker): MoveRecord {
   const { before, from, goal, to } = move;
   const { perm } = target.shape;

@@ -25,7 +25,7 @@ const QUICK: ReadonlySet<PartName> = new Set(['log', 'pulse']);
  * slave.
  */
 const IN_EVERY_COPY: ReadonlySet<PartName> = new Set(['topic', 'messages', 'message', 'body']);
-export const CHANGING: ReadonlySet<string> = new Set(['send', 'resend', 'replay', 'move', 'cancel']);
+export const CHANGING: ReadonlySet<string> = new Set(['send', 'resend', 'move', 'cancel']);
 const NO_PARTS = 'it is RocketMQ, of which the dashboard can only show a single topic or group';
 
 export interface Answer<Value> {

@@ -38,7 +38,6 @@ function joined(answers: Parts, kind: 'delayed' | 'half' | 'parked'): WaitingLis
   return { count, rows: rows.sort((a, b) => a.time - b.time).slice(0, MAX_ROWS) };
 }
 
-/** A broker of 0.11.0 sends the same few rows for every page, and does not say that its list is whole. */
 function timedPage(answers: Parts, after: string): TimedList {
   const ranked = answers
     .flatMap(({ label, name, value }) =>
@@ -52,7 +51,7 @@ function timedPage(answers: Parts, after: string): TimedList {
   return {
     count: sumBy(answers, ({ value }) => value.timed.count),
     rows: ranked.slice(0, MAX_ROWS).map(([, row]) => row),
-    isWhole: answers.every(({ value: { timed } }) => timed.isWhole ?? timed.count === timed.rows.length),
+    isWhole: answers.every(({ value: { timed } }) => timed.isWhole),
     next: ranked.length > MAX_ROWS ? ranked[MAX_ROWS - 1]![0] : undefined,
   };
 }

@@ -7,7 +7,7 @@ import { log, pulse, topic, topics } from './broker-views.ts';
 import { CHANGING } from './brokers.ts';
 import type { Call } from './call.ts';
 import { send } from './changes.ts';
-import { deadLetters, replay, resend } from './dead-letters.ts';
+import { deadLetters, resend } from './dead-letters.ts';
 import { brokerEvents } from './events.ts';
 import { setOrderPart } from './group-order.ts';
 import { type Input, Refusal } from './input.ts';
@@ -15,7 +15,7 @@ import { body, message, trace } from './message-detail.ts';
 import { messages } from './message-search.ts';
 import { messageSourceOf } from './message-source.ts';
 import { cancel, move } from './one-message.ts';
-import { quotasPart, setQuotaPart } from './quotas.ts';
+import { quotasPart } from './quotas.ts';
 import type { RateHistory } from './rate-history.ts';
 import { Snapshots } from './snapshots.ts';
 import type { User } from './user.ts';
@@ -35,12 +35,10 @@ interface Table {
   send: typeof send;
   resend: typeof resend;
   deadLetters: typeof deadLetters;
-  replay: typeof replay;
   move: typeof move;
   cancel: typeof cancel;
   quotas: typeof quotasPart;
   setOrder: typeof setOrderPart;
-  setQuota: typeof setQuotaPart;
 }
 
 export type PartName = keyof Table;
@@ -59,13 +57,11 @@ const TABLE: Table = {
   send,
   resend,
   deadLetters,
-  replay,
   move,
   cancel,
   events: brokerEvents,
   quotas: quotasPart,
   setOrder: setOrderPart,
-  setQuota: setQuotaPart,
 };
 const MAX_RUNNING = 64;
 

@@ -1,14 +1,14 @@
-// Lists and changes quotas: on one broker as a part (parts.ts), and on all masters for the API.
+// Lists the quotas of one broker as a part (parts.ts), and lists and changes those of all masters for the API.
 
 import { brokerQuotas } from '../../../broker/index.ts';
-import { deleteQuota, reviewQuota, saveQuota } from '../../../client/index.ts';
-import { attempt, errorText } from '../../../common/index.ts';
+import { reviewQuota, saveQuota } from '../../../client/index.ts';
+import { errorText } from '../../../common/index.ts';
 import { type BrokerQuotas, QUOTA_LIMITS, type QuotaChange } from '../../../protocol/index.ts';
 import { mergeQuotas, quotaResource } from '../../../protocol/quotas/index.ts';
 import type { QuotaList, Saved } from '../api.ts';
 import { mastersOf, named } from './brokers.ts';
 import type { Call, SiteCall } from './call.ts';
-import { logChange, ownRequests } from './changes.ts';
+import { logChange } from './changes.ts';
 import { mayHaveArrived, refuse, sentence } from './failures.ts';
 import { type Input, Refusal, UNKNOWN } from './input.ts';
 
@@ -23,22 +23,6 @@ export function quotasPart({ context, user }: Call): BrokerQuotas {
     return name === '*' || (kind === 'Topic' || kind === 'Group' ? user.sees(kind, name) : name === user.name);
   };
   return { brokerName, quotas: quotas.filter(isVisible), uses: uses.filter(isVisible) };
-}
-
-/** Replaces all limits of a quota. Only a dashboard of 0.11.0 asks for this. Delete it after the next release. */
-export async function setQuotaPart(call: Call): Promise<object> {
-  const { context, input, user } = call;
-  user.requireChange('Update', 'Cluster', context.config.brokerClusterName);
-  const resource = input.required('resource', 2048);
-  const given = limitsIn(input);
-  if (Object.keys(given).length === 0) await deleteQuota(ownRequests(call), context.brokerAddress, resource);
-  else {
-    const old = context.quotas.table.entry(attempt(() => quotaResource(resource).resource) ?? '') ?? {};
-    const change = { ...Object.fromEntries(Object.keys(old).map((limit) => [limit, null])), ...given };
-    await saveQuota(ownRequests(call), context.brokerAddress, resource, change);
-  }
-  logChange(context.logger, user, `changed the quota of ${JSON.stringify(resource)}`);
-  return {};
 }
 
 function limitsIn(input: Input): QuotaChange {

@@ -10,7 +10,7 @@
 //
 // An entry with `isOfLibrary` is the retention of a `Store` (store/embedded/broker-tables.ts). A program's value wins over it.
 //
-// A setting that was unset has `isUnset`, and its default as `value`. Gantry 0.11.0 takes that for a change to the default.
+// A setting that was unset has `isUnset`, and its default as `value`.
 //
 // The file is `{"table":{"KEY":{"value":"...","atMs":T,"original":"...","isKept":true,"atStart":"...","wasGiven":false,
 // "savedFor":"..."}}}`.
@@ -101,7 +101,7 @@ export class SettingKind implements StateKind {
       if (!this.#atStart.has(key)) this.#atStart.set(key, this.#configured(key));
       if (!isMaster() || MACHINE_SETTINGS.includes(key)) return;
       const earlier = table.entry(key);
-      // Only the time tells an unset from a change to the default, if a member of 0.11.0 has passed it on.
+      // Only the time tells an unset from a change to the default, in an entry that Gantry 0.11.0 has saved.
       const atMs = Math.max(clock.now(), (readInteger(earlier ?? {}, 'atMs') ?? -1) + 1);
       this.#note(key, { value: String(value), isUnset }, atMs);
       // A restore needs the original value, which the configuration file is about to lose. And without a lasting
@@ -177,7 +177,7 @@ export class SettingKind implements StateKind {
       const [wanted, atMs] = [wantedBy(entry), readInteger(entry, 'atMs')];
       const own = this.#deps.table.entry(key);
       const isKnown = own !== undefined && own['atMs'] === atMs && own['value'] === wanted.value;
-      // Gantry 0.11.0 drops `isUnset`, so of two copies of a change, the one that has it is right.
+      // Gantry 0.11.0 has saved entries without `isUnset`, so of two copies of a change, the one that has it is right.
       if (isKnown && (own['isUnset'] === true || !wanted.isUnset)) continue;
       if (this.#change(key, wanted, FROM_MASTER)) this.#note(key, wanted, atMs ?? 0, readText(entry, 'original'));
     }
