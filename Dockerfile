@@ -9,7 +9,8 @@
 FROM node:26-bookworm-slim AS build
 WORKDIR /gantry
 COPY package.json package-lock.json ./
-RUN npm ci --ignore-scripts
+# An image of Node that was pulled long ago may be older than package.json allows. Then build with --pull.
+RUN npm ci --ignore-scripts --engine-strict
 COPY . .
 # The image is built without the history. To let it name its commit: --build-arg GANTRY_COMMIT=$(git rev-parse HEAD)
 ARG GANTRY_COMMIT

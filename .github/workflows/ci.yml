@@ -40,7 +40,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: '26'
+          node-version: '^26.13.1'
           cache: npm
       - run: npm ci
       - run: npm test

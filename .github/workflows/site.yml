@@ -20,7 +20,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: '26'
+          node-version: '^26.13.1'
       - id: pages
         uses: actions/configure-pages@v5
       - run: npm ci --prefix site

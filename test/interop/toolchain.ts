@@ -177,10 +177,10 @@ export function prepareProgram(name: Program): string {
 
 /** The program of Node for Windows, from conda-forge. */
 export function prepareWindowsNode(): string {
-  const folder = join(cacheDir(), 'node-26-win-64');
+  const folder = join(cacheDir(), 'node-26.13-win-64');
   const windows = ['--platform', 'win-64', '--no-deps'];
   once(folder, (part) =>
-    run('micromamba', ['create', '-qy', ...windows, '-p', `${part}/env`, '-c', 'conda-forge', 'nodejs=26'], part),
+    run('micromamba', ['create', '-qy', ...windows, '-p', `${part}/env`, '-c', 'conda-forge', 'nodejs>=26.13.1,<27'], part),
   );
   return join(folder, 'env/node.exe');
 }

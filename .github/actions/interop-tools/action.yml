@@ -5,7 +5,7 @@ runs:
   steps:
     - uses: actions/setup-node@v5
       with:
-        node-version: 26
+        node-version: '^26.13.1'
         cache: npm
     - uses: actions/setup-java@v5
       with:
