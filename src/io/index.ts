@@ -22,7 +22,6 @@ export { MemoryFileSystem } from './memory-file-system.ts';
 export { ANY_NAME, foldName, holdsAnyName, type NameRules, nameFault, whyForbidden } from './name-rules.ts';
 export { makeDirectory, makeDirectorySync } from './node-directory.ts';
 export { nodeFileSystem } from './node-file-system.ts';
-export { removeFileSync, removeTreeSync } from './node-remove.ts';
 export { renameFile } from './node-rename.ts';
 export { copyPermissions, isOpenToOthers, makePrivateDirectory } from './permissions.ts';
 export { isAlive, parentOf, startMark } from './process-identity.ts';

@@ -15,7 +15,6 @@ import { makeDirectorySync } from './node-directory.ts';
 import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
 import { NodeReadThread } from './node-read-thread.ts';
-import { removeFileSync, removeTreeSync } from './node-remove.ts';
 import { renameFileSync } from './node-rename.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { cachedPages } from './page-cache.ts';
@@ -200,7 +199,7 @@ export const nodeFileSystem: FileSystem = {
   },
 
   remove(path) {
-    withIoError('remove', path, () => removeFileSync(path));
+    withIoError('remove', path, () => fs.rmSync(path, { force: true }));
   },
 
   removeLater(path, done) {
@@ -215,7 +214,7 @@ export const nodeFileSystem: FileSystem = {
   },
 
   removeTree(path) {
-    withIoError('remove', path, () => removeTreeSync(path));
+    withIoError('remove', path, () => fs.rmSync(path, { recursive: true, force: true }));
   },
 
   rename(from, to) {

@@ -4,7 +4,6 @@
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';
 import type { NameRules } from './name-rules.ts';
-import { removeFileSync } from './node-remove.ts';
 
 const PROBE = 'gantry-probe';
 /** The error codes that a disk returns for a name that it cannot hold. */
@@ -52,6 +51,6 @@ function withFile(path: string, look: () => boolean): boolean {
   try {
     return look();
   } finally {
-    removeFileSync(path);
+    fs.rmSync(path, { force: true });
   }
 }

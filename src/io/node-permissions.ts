@@ -2,7 +2,6 @@
 
 import * as fs from 'node:fs';
 import type { Permissions } from './file-system.ts';
-import { removeFileSync } from './node-remove.ts';
 
 const GROUP_BITS = 0o070;
 /** The system refuses the change to this user, or the disk has no modes and owners. */
@@ -30,7 +29,7 @@ export function openOrCreate(path: string, flags: number): number {
   const original = SIBLING.test(path) ? originalOf(path.replace(SIBLING, '')) : undefined;
   if (original === undefined) return fs.openSync(path, flags, 0o644);
   // What an interrupted save of a read-only file has left is read-only too, and could not be opened again.
-  if ((original.mode & 0o200) === 0) removeFileSync(path);
+  if ((original.mode & 0o200) === 0) fs.rmSync(path, { force: true });
   // The file starts private, because a descriptor that somebody opens now would outlast a later chmod.
   const fd = fs.openSync(path, flags, 0o600);
   try {

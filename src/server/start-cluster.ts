@@ -5,7 +5,6 @@
 import * as fs from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
 import { type Logger, memoryLimit, systemClock } from '../common/index.ts';
-import { removeTreeSync } from '../io/index.ts';
 import { defaultMetricsConfig, Monitoring } from '../monitoring/metrics/index.ts';
 import { layoutOf } from '../store/tables/index.ts';
 import {
@@ -155,7 +154,7 @@ function makeFolders(
     if (isKept || made.some((folder) => holdsMessages(folder) || fs.existsSync(`${folder}/gantry/pid`))) return;
     if (before === undefined) removeLayout(store);
     else writeLayout(store, before);
-    for (const folder of made) removeTreeSync(folder);
+    for (const folder of made) fs.rmSync(folder, { recursive: true, force: true });
   });
   const added = layout.brokers.slice(before?.brokers.length ?? 1);
   if (added.length > 0 && holdsMessages(store)) {

@@ -2,10 +2,10 @@
 // is written, each configuration is checked with the code that its server uses at a start.
 
 import { randomBytes } from 'node:crypto';
-import { existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { escapeValue, readBrokerSettings, readNamesrvSettings, readProxySettings } from '../../common/config/index.ts';
-import { makeDirectorySync, removeFileSync } from '../../io/index.ts';
+import { makeDirectorySync } from '../../io/index.ts';
 import { formatAddress } from '../../server/advertised-address.ts';
 import type { EnvironmentVariables } from '../../server/server-settings.ts';
 import { CommandFailure, print, printJson, table, usage } from '../../server/terminal/index.ts';
@@ -80,7 +80,7 @@ export function initCluster(options: InitOptions, environment: EnvironmentVariab
     const path = join(folderOf(host), name);
     makeDirectorySync(dirname(path));
     // Remove any old file first, because overwriting it would keep its old permissions.
-    removeFileSync(path);
+    rmSync(path, { force: true });
     writeFileSync(path, text, { mode: spec.secrets === undefined || name.endsWith('.service') ? 0o644 : 0o600 });
   }
   for (const warning of warnings) process.stderr.write(`gantry: ${warning}\n`);

@@ -6,7 +6,6 @@ import * as fs from 'node:fs';
 import { attempt, errorText, GantryError, systemClock } from '../../common/index.ts';
 import { isNoSpace } from '../io-error.ts';
 import { makeDirectorySync } from '../node-directory.ts';
-import { removeFileSync } from '../node-remove.ts';
 import { isAlive, startMark } from '../process-identity.ts';
 import { secondsRunning } from '../processes.ts';
 import { loadRecordLocks, lockHolderInProc, type RecordLocks } from './record-lock.ts';
@@ -46,7 +45,7 @@ export function lockStore(root: string, options: StoreLockOptions = {}): StoreLo
   const before = { folder: fs.existsSync(`${root}/gantry`), lock: fs.existsSync(lockPath) };
   let unlock = (): void => {};
   const giveUp = (undo: boolean): void => {
-    if (undo && !before.lock) removeFileSync(lockPath);
+    if (undo && !before.lock) fs.rmSync(lockPath, { force: true });
     if (undo && !before.folder && isEmptyFolder(`${root}/gantry`)) fs.rmdirSync(`${root}/gantry`);
     unlock();
   };
@@ -78,7 +77,7 @@ export function lockStore(root: string, options: StoreLockOptions = {}): StoreLo
       if (!held) return;
       held = false;
       fs.closeSync(pidFile);
-      removeFileSync(pidPath);
+      fs.rmSync(pidPath, { force: true });
       giveUp(undo);
     },
   };
@@ -177,7 +176,7 @@ function writePidFile(root: string, path: string, kind: StoreLock['kind']): numb
   makeDirectorySync(`${root}/gantry`);
   // Check again: two processes may have found the same stale file, and only one of them creates the new one.
   refuseIfHeld(root, path, kind);
-  removeFileSync(path);
+  fs.rmSync(path, { force: true });
   let fd: number | undefined;
   try {
     fd = fs.openSync(path, 'wx');
@@ -187,7 +186,7 @@ function writePidFile(root: string, path: string, kind: StoreLock['kind']): numb
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') throw locked(root, readPidFile(path)?.pid);
     // On a full disk the file was created, but stays empty.
     if (fd !== undefined) fs.closeSync(fd);
-    removeFileSync(path);
+    fs.rmSync(path, { force: true });
     throw error;
   }
 }

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { authConfigOf, credentialsIn, innerCredentials } from '../../auth/index.ts';
 import type { Override, Settings } from '../../common/config/index.ts';
 import { GantryError, hardMemoryLimit } from '../../common/index.ts';
-import { makeDirectoryDurably, nodeFileSystem, removeTreeSync } from '../../io/index.ts';
+import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
 import { resolveFolders } from '../log-folders.ts';
 import { brokerNames, folderOf, type Layout, readLayout } from './layout.ts';
 import { MIN_PROCESS_BYTES } from './member-settings.ts';
@@ -117,7 +117,7 @@ export function inherit(first: string, folder: string): void {
   // The files are copied into a temporary folder, which is then renamed. If the start is interrupted here, the broker's
   // folder does not exist yet, and the next start copies them again.
   const temporary = `${folder}.new`;
-  removeTreeSync(temporary);
+  fs.rmSync(temporary, { recursive: true, force: true });
   for (const name of names) copyDurably(`${first}/config/${name}`, `${temporary}/config/${name}`);
   nodeFileSystem.rename(temporary, folder);
 }

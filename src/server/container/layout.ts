@@ -10,7 +10,7 @@
 
 import * as fs from 'node:fs';
 import { countOf, errorText, GantryError } from '../../common/index.ts';
-import { makeDirectoryDurably, nodeFileSystem, removeFileSync, writeWhole } from '../../io/index.ts';
+import { makeDirectoryDurably, nodeFileSystem, writeWhole } from '../../io/index.ts';
 
 export interface Layout {
   readonly brokers: readonly string[];
@@ -54,7 +54,7 @@ export function writeLayout(store: string, layout: Layout): void {
 }
 
 export function removeLayout(store: string): void {
-  removeFileSync(layoutPath(store));
+  fs.rmSync(layoutPath(store), { force: true });
 }
 
 /**

@@ -2,7 +2,7 @@
 // controller runs in the supervisor's process: the members end with that process anyway, so a second controller would
 // protect nothing.
 
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { authConfigOf, securityPolicy } from '../../auth/index.ts';
 import { AdminRequests } from '../../client/index.ts';
@@ -16,7 +16,7 @@ import {
   weakenedSettings,
 } from '../../common/config/index.ts';
 import { type FailStop, GantryError, type Logger, silentLogger, systemClock } from '../../common/index.ts';
-import { nodeFileSystem, removeFileSync } from '../../io/index.ts';
+import { nodeFileSystem } from '../../io/index.ts';
 import type { ControllerGroup } from '../../monitoring/survey/index.ts';
 import { MASTER_ID, parseClusterInfo, parseJson, RemotingClient, ResponseCode } from '../../remoting/index.ts';
 import { checkPort } from '../preflight.ts';
@@ -192,7 +192,7 @@ export async function startReplicas(plan: ReplicaPlan, deps: Dependencies): Prom
       // This broker ran without replicas at the last start. Whatever the controller and the broker's own files still
       // say about an earlier group is out of date.
       await watch.forget(first.name);
-      for (const name of MEMBERSHIP_FILES) removeFileSync(fileOf(first, name));
+      for (const name of MEMBERSHIP_FILES) rmSync(fileOf(first, name), { force: true });
     }
     // In a new group, the controller elects the first replica that asks. If one replica has a store already and the
     // others are empty, that one must become the master, so it is started first.
