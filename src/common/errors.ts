@@ -82,6 +82,13 @@ export function errorText(error: unknown): string {
   }
 }
 
+/** Runs all steps of a stack, newest first, and returns their failures in that order instead of throwing them. */
+export function unwind(steps: AsyncDisposableStack): Promise<unknown[]> {
+  const failuresIn = (error: unknown): unknown[] =>
+    error instanceof SuppressedError ? [...failuresIn(error.suppressed), error.error] : [error];
+  return steps.disposeAsync().then(() => [], failuresIn);
+}
+
 /** Returns what `work` returns, or undefined if it throws. For failures that nobody needs to hear of. */
 export function attempt<T>(work: () => T): T | undefined {
   try {

@@ -53,6 +53,7 @@ export {
   GantryError,
   namesDenial,
   unlessFailing,
+  unwind,
   withDetail,
 } from './errors.ts';
 export { eventText, eventTimeText } from './event-text.ts';

@@ -1,6 +1,6 @@
 // Remembers what a start has opened, and closes it again in reverse order.
 
-import { errorText, type Logger } from '../common/index.ts';
+import { errorText, type Logger, unwind } from '../common/index.ts';
 import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
 import { ExitCode } from './terminal/index.ts';
 
@@ -13,7 +13,7 @@ export class Running {
   /** Runs at SIGTERM, while all servers of the process still serve. */
   beforeStop: (() => Promise<void>) | undefined;
   /** Each step closes one thing. They run in reverse order. */
-  readonly steps: Array<() => Promise<void> | void> = [];
+  readonly #steps = new AsyncDisposableStack();
   #progress: (() => StopState) | undefined;
   #ended = 0;
 
@@ -22,21 +22,13 @@ export class Running {
    * the first `progress` is kept, since no process has two such steps.
    */
   push(step: () => Promise<void> | void, progress?: () => StopState): void {
-    this.steps.push(step);
+    this.#steps.defer(() => Promise.try(step).finally(() => this.#ended++));
     this.#progress ??= progress;
   }
 
   /** Runs all steps, even if some fail, and then throws the first failure. */
   async undo(): Promise<void> {
-    const failures: unknown[] = [];
-    for (const step of this.steps.reverse()) {
-      try {
-        await step();
-      } catch (error) {
-        failures.push(error);
-      }
-      this.#ended++;
-    }
+    const failures = await unwind(this.#steps);
     if (failures.length > 0) throw failures[0];
   }
 

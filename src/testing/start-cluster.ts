@@ -56,8 +56,6 @@ const QUICK_FAILOVER: SettingTexts = {
 /** The proxy asks again for topics and groups after this many ms. */
 const REFRESH_MS = 1000;
 
-type Step = () => Promise<unknown>;
-
 /**
  * Starts a cluster; on return every group is ready, and any client can send.
  *
@@ -73,10 +71,8 @@ type Step = () => Promise<unknown>;
 export async function startCluster(given: StartClusterOptions = {}): Promise<TestCluster> {
   const warnings = warningsFor(given?.logger);
   const options = checkClusterOptions(given, warnings.warn);
-  const undo: Step[] = [];
-  const close = async (): Promise<void> => {
-    for (const step of undo.splice(0).reverse()) await step().catch(() => {});
-  };
+  const undo = new AsyncDisposableStack();
+  const close = (): Promise<void> => undo.disposeAsync().catch(() => {});
   try {
     return await open(options, warnings, undo, close);
   } catch (error) {
@@ -88,7 +84,7 @@ export async function startCluster(given: StartClusterOptions = {}): Promise<Tes
 async function open(
   options: StartClusterOptions,
   warnings: Logger,
-  undo: Step[],
+  undo: AsyncDisposableStack,
   close: () => Promise<void>,
 ): Promise<TestCluster> {
   const { brokers = 1, replicas = 1, faults = {} } = options;
@@ -100,13 +96,13 @@ async function open(
   makeDirectoryDurably(deps.fs, MEMORY_DIR);
 
   const nameServer = await startNameServer(options, MEMORY_DIR, deps);
-  undo.push(() => nameServer.stop());
+  undo.defer(() => nameServer.stop());
   const namesrvAddress = nameServer.address;
   const controller = replicas > 1 ? await startController(replicas, deps) : undefined;
-  undo.push(async () => controller?.stop());
+  undo.defer(async () => controller?.stop());
   const members: Member[] = [];
   const board = await Switchboard.start<Member>((caller, port) => wayBetween(members, caller, port));
-  undo.push(() => board.close());
+  undo.defer(() => board.close());
 
   const { config, storeConfig } = settingsOf(options, controller);
   const requests = new Waiter(systemClock);
@@ -140,13 +136,15 @@ async function open(
   }
   // The brokers are killed rather than stopped. Their disks are discarded anyway, and a graceful shutdown is slow,
   // because masters wait for their slaves.
-  const killAll = (): Promise<unknown> => Promise.all(members.map((member) => member.kill('kill')));
-  undo.push(killAll);
+  const killAll = async (): Promise<void> => {
+    await Promise.all(members.map((member) => member.kill('kill')));
+  };
+  undo.defer(killAll);
   // The brokers of a group start one by one, so that the first is the master and their ids are their numbers.
   for (const member of members) await member.start();
 
   const client = new RemotingClient({ clock: systemClock, logger });
-  undo.push(() => client.close());
+  undo.defer(() => client.close());
   const admin = new AdminRequests((...request) => client.invoke(...request));
   const routedMasters = async (): Promise<Map<string, string>> => {
     const routed = (await routesAt(admin, namesrvAddress)).brokers.filter(({ brokerId }) => brokerId === MASTER_ID);
@@ -161,12 +159,12 @@ async function open(
   };
   const forProxy = { clock: systemClock, random, logger };
   const proxy = await startProxy(options, () => clusterBrokers({ ...reach, ...forProxy }), forProxy);
-  undo.push(() => proxy.close());
+  undo.defer(() => proxy.close());
   const publisher = new Publisher(namesrvAddress, warn);
-  undo.push(() => publisher.close());
+  undo.defer(() => publisher.close());
   // The steps run in reverse order, so the brokers are killed first. Otherwise producer and proxy would wait for a
   // paused broker while they close.
-  undo.push(killAll);
+  undo.defer(killAll);
 
   const addresses = { namesrvAddress, grpcAddress: `${HOST}:${proxy.port}`, controllerAddress: controller?.address };
   const cluster = new TestCluster({ ...addresses, groups, clock, warn, publisher, requests, routedMasters, close });

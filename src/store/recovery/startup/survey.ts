@@ -32,7 +32,7 @@ export interface StartDependencies extends DiskDependencies {
   /** The milliseconds after which a long step saves its progress. */
   readonly saveEveryMs: number;
   /** Notes how to close something that was opened, in case the start fails. */
-  readonly onFailure: (close: () => unknown) => void;
+  readonly onFailure: (close: () => Promise<void> | void) => void;
   readonly onDamagedDatabase: () => void;
   /** See `LoadDependencies.repair`. */
   readonly repair: { readonly sources?: FindSources | undefined } | undefined;
