@@ -5,7 +5,7 @@
 
 import { openSync, readSync, writeSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { getOrCreate } from '../../src/common/index.ts';
+import { newList } from '../../src/common/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { LATE_GROUP, QUEUES } from './traffic.ts';
 
@@ -81,7 +81,7 @@ let logEnd = 0;
 let isScheduled = false;
 
 const isRetryTopic = (name: string): boolean => name.startsWith('%');
-const topicOf = (name: string): Topic => getOrCreate(topics, name, () => new Topic(name));
+const topicOf = (name: string): Topic => topics.getOrInsertComputed(name, () => new Topic(name));
 
 function writeFile(): void {
   if (unwritten.length > 0) writeSync(file, Buffer.concat(unwritten.splice(0)));
@@ -111,7 +111,7 @@ function answer({ opaque, socket }: Request, fields = '', bodies: readonly Buffe
   head.writeInt32BE(bodies.reduce((sum, body) => sum + body.length, 4 + header.length));
   head.writeInt32BE(header.length, 4);
   head.write(header, 8, 'latin1');
-  getOrCreate(output, socket, () => []).push(head, ...bodies);
+  output.getOrInsertComputed(socket, newList).push(head, ...bodies);
   endTurnSoon();
 }
 

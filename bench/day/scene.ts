@@ -41,8 +41,7 @@ export class Scene {
   /** Returns where a group pulls next. */
   placeOf(group: string, topic: string, queueId: number): { offset: number } {
     const key = `${group} ${topic} ${queueId}`;
-    if (!this.#places.has(key)) this.#places.set(key, { offset: 0 });
-    return this.#places.get(key)!;
+    return this.#places.getOrInsertComputed(key, () => ({ offset: 0 }));
   }
 
   /** @throws if a connection has failed, or messages stay away. */

@@ -4,6 +4,7 @@
 import { execFileSync } from 'node:child_process';
 import { rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
+import { newList } from '../../src/common/index.ts';
 import type { BrokerOptions, RunningBroker, System, SystemKind } from '../../test/interop/system.ts';
 import { startPair } from '../replicas/replication.ts';
 import type { Target } from '../throughput/workloads.ts';
@@ -88,8 +89,7 @@ export class SharedBrokers {
 
   /** Returns a broker of each system, and starts them if they are not there. */
   async get(setup: Setup): Promise<SharedBroker[]> {
-    const brokers = this.#running.get(setup) ?? [];
-    this.#running.set(setup, brokers);
+    const brokers = this.#running.getOrInsertComputed(setup, newList);
     for (const system of this.#systems.slice(brokers.length)) {
       brokers.push(await startShared(system, setup, join(this.#base, `store-${setup}-${system.kind}`)));
     }

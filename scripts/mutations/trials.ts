@@ -2,6 +2,7 @@
 // together. When a test fails, each mutant that it has reached is tried alone. A mutant counts as noticed only if a test
 // fails with it alone, and passes without it. Two mutants that hide each other can therefore only lower the score.
 
+import { newList } from '../../src/common/index.ts';
 import type { Job } from '../runner/messages.ts';
 import { TestProcess } from '../runner/test-process.ts';
 
@@ -77,7 +78,7 @@ export class Trials {
         if (report.kind === 'begun') running = report.title;
         else if (report.kind === 'ended' && report.verdict === 'failed') failing ??= report.title;
         else if (report.kind === 'reached') {
-          reached.set(running, [...(reached.get(running) ?? []), report.mutant]);
+          reached.getOrInsertComputed(running, newList).push(report.mutant);
           this.reached.add(report.mutant);
         }
       },

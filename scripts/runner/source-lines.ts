@@ -16,8 +16,7 @@ const PLACE = /(file:\/\/\S+?\.js):(\d+):(\d+)/g;
 export function withSourceLines(text: string): string {
   const maps = new Map<string, SourceMap | undefined>();
   return text.replaceAll(PLACE, (place, url: string, line: string, column: string) => {
-    if (!maps.has(url)) maps.set(url, mapOf(url));
-    const entry = maps.get(url)?.findEntry(Number(line) - 1, Number(column) - 1);
+    const entry = maps.getOrInsertComputed(url, mapOf)?.findEntry(Number(line) - 1, Number(column) - 1);
     if (entry === undefined || !('originalSource' in entry)) return place;
     const source = relative(ROOT, resolve(dirname(fileURLToPath(url)), entry.originalSource));
     return `${source.replaceAll(sep, '/')}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;

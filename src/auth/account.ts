@@ -1,5 +1,6 @@
 // Holds a user with its ACL, in a form that allows quick decisions. RocketMQ calls this AclAuthorizationHandler.
 
+import { newList } from '../common/index.ts';
 import { addressMatcher } from '../remoting/index.ts';
 import type { Need, PolicyEntry, User } from './model.ts';
 import { SigningKey } from './signature.ts';
@@ -34,7 +35,7 @@ export class Account {
       const { name, pattern, type } = entry.resource;
       const rule = { ...entry, isFrom: entry.sourceIps.length === 0 ? undefined : addressMatcher(entry.sourceIps) };
       if (pattern !== 'LITERAL' || type === 'Any') this.#wildcards.push(rule);
-      else this.#byName.set(name, [...(this.#byName.get(name) ?? []), rule]);
+      else this.#byName.getOrInsertComputed(name, newList).push(rule);
     }
   }
 

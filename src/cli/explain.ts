@@ -1,6 +1,7 @@
 // `gantry config explain KEY` says what a setting means, what its value is, and where that value comes from.
 
 import { allowedValues, nearestName, parseValue, type Setting, shownValue } from '../common/config/index.ts';
+import { newList } from '../common/index.ts';
 import { brokerSettings, namesrvSettings, printWarnings } from '../server/server-settings.ts';
 import { CommandFailure, failureLine, safeText } from '../server/terminal/index.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';
@@ -32,7 +33,7 @@ async function runningValue(setting: Setting, options: ExplainOptions): Promise<
     await Cluster.use(options, async (cluster) => {
       for (const address of await cluster.addresses()) {
         const text = (await cluster.settings(address)).get(setting.key) ?? '';
-        addressesByValue.set(text, [...(addressesByValue.get(text) ?? []), address]);
+        addressesByValue.getOrInsertComputed(text, newList).push(address);
         const { ext } = await cluster.ask(address, 'GET_BROKER_CONFIG', { gantryOriginOf: setting.key });
         origins.set(address, ext['gantryOrigin'] ?? 'unknown, since this broker does not say');
       }

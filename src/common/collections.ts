@@ -1,14 +1,7 @@
 // Maps of collections, and values that are created at their first use.
-
-/** Returns the value of a key, and first stores what `create` returns if there is none. */
-export function getOrCreate<K, V>(map: Map<K, V>, key: K, create: () => NoInfer<V>): V {
-  let value = map.get(key);
-  if (value === undefined) {
-    value = create();
-    map.set(key, value);
-  }
-  return value;
-}
+//
+// This folder cannot call `getOrInsertComputed` itself, because it is also type-checked with the dashboard's page, against
+// what browsers have.
 
 /** Returns a function that calls `create` at its first use, and then keeps returning that value, even if undefined. */
 export function lazy<T>(create: () => T): () => T {
@@ -19,18 +12,18 @@ export function lazy<T>(create: () => T): () => T {
   };
 }
 
-// The following need no closure, and allocate nothing for a known key. So they may be used on the hot path.
+// The following are for `getOrInsertComputed`. They spare the hot path a closure, and a collection for a known key.
 
-export function innerMap<K, L, V>(map: Map<K, Map<L, V>>, key: K): Map<L, V> {
-  return map.get(key) ?? map.set(key, new Map()).get(key)!;
+export function newMap<K, V>(): Map<K, V> {
+  return new Map();
 }
 
-export function innerList<K, V>(map: Map<K, V[]>, key: K): V[] {
-  return map.get(key) ?? map.set(key, []).get(key)!;
+export function newList<V>(): V[] {
+  return [];
 }
 
-export function innerSet<K, V>(map: Map<K, Set<V>>, key: K): Set<V> {
-  return map.get(key) ?? map.set(key, new Set()).get(key)!;
+export function newSet<V>(): Set<V> {
+  return new Set();
 }
 
 export function sumBy<T>(items: Iterable<T>, value: (item: T) => number): number {
@@ -76,7 +69,7 @@ export function memoizeByNames<T>(make: (first: string, second: string) => T): (
     const made = make(first, second);
     if (first.length + second.length > MAX_MEMOIZED_LENGTH) return made;
     if (++count % MAX_MEMOIZED === 0) known.clear();
-    innerMap(known, first).set(second, made);
+    known.set(first, (known.get(first) ?? new Map<string, T>()).set(second, made));
     return made;
   };
 }

@@ -4,7 +4,6 @@
 // where `gantry doctor`, the metrics and the dashboard take it. Its beginning and end are also events (events.ts).
 
 import type { Clock } from './clock.ts';
-import { innerMap } from './collections.ts';
 import type { NewEvent } from './events.ts';
 import type { Logger } from './logger.ts';
 
@@ -73,7 +72,7 @@ export class StandingFindings implements Findings {
   raise(finding: StandingFinding): void {
     const { id, subject = '', forMs = Number.POSITIVE_INFINITY } = finding;
     const now = this.#clock.monotonic();
-    const subjects = innerMap(this.#byId, id);
+    const subjects = this.#byId.get(id) ?? this.#byId.set(id, new Map()).get(id)!;
     const before = subjects.get(subject);
     if (before === undefined && subjects.size >= MAX_SUBJECTS) {
       this.#dropEnded();

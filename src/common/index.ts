@@ -30,12 +30,11 @@ export {
   withWallTime,
 } from './clock.ts';
 export {
-  getOrCreate,
-  innerList,
-  innerMap,
-  innerSet,
   lazy,
   memoizeByNames,
+  newList,
+  newMap,
+  newSet,
   removeInner,
   sameEntries,
   setNewest,

@@ -4,7 +4,7 @@
 // A file is held twice: `seen` is what programs read, `durable` is what a power failure leaves for certain. The
 // difference between the two is `unsynced`, the list of writes and length changes since the last sync, in order.
 
-import { assert, getOrCreate, type Random } from '../common/index.ts';
+import { assert, type Random } from '../common/index.ts';
 
 const PAGE = 4096;
 /** A disk writes a sector whole, except for the one that it was writing when the power failed. */
@@ -42,7 +42,7 @@ export class SparseBytes {
       const inPage = at % PAGE;
       const n = Math.min(PAGE - inPage, source.length - done);
       const number = (at - inPage) / PAGE;
-      const page = getOrCreate(this.#pages, number, () => new Uint8Array(PAGE));
+      const page = this.#pages.getOrInsertComputed(number, () => new Uint8Array(PAGE));
       page.set(source.subarray(done, done + n), inPage);
       done += n;
     }

@@ -1,6 +1,6 @@
 // Reads the saved progress of consumer groups, and reconstructs as much of it as possible from the log.
 
-import { GantryError, innerMap } from '../common/index.ts';
+import { GantryError, newMap } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
 import { HIDING_MARKS, isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetryPrefix } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
@@ -48,7 +48,7 @@ export function hiddenEnds(
   const ends = new Map<string, Map<number, number>>();
   for (const { group, offset, queueId, topic } of savedOffsets(store)) {
     if (!marks.includes(group)) continue;
-    innerMap(ends, topic).set(queueId, Math.max(offset, ends.get(topic)?.get(queueId) ?? 0));
+    ends.getOrInsertComputed(topic, newMap).set(queueId, Math.max(offset, ends.get(topic)?.get(queueId) ?? 0));
   }
   return (topic, queueId) => ends.get(topic)?.get(queueId) ?? 0;
 }
@@ -60,7 +60,7 @@ function splitReader(key: string): { topic: string; group: string } {
 
 export function queuesByTopic(store: StoreDirectory): Map<string, Map<number, QueueFiles>> {
   const topics = new Map<string, Map<number, QueueFiles>>();
-  for (const queue of store.queues) innerMap(topics, queue.topic).set(queue.queueId, queue);
+  for (const queue of store.queues) topics.getOrInsertComputed(queue.topic, newMap).set(queue.queueId, queue);
   return topics;
 }
 
@@ -87,7 +87,8 @@ export function limitedOffsets(store: StoreDirectory): { offsets: GroupOffset[];
  */
 export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset[]): string {
   const table = new Map<string, Map<number, number>>();
-  for (const { topic, group, queueId, offset } of offsets) innerMap(table, `${topic}@${group}`).set(queueId, offset);
+  for (const { topic, group, queueId, offset } of offsets)
+    table.getOrInsertComputed(`${topic}@${group}`, newMap).set(queueId, offset);
   return withTable(store.tables.json('consumerOffsets'), 'offsetTable', table);
 }
 

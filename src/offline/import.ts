@@ -1,6 +1,6 @@
 // Appends messages to the log of a stopped or new store, then builds its queues and index again.
 
-import { GantryError, getOrCreate, viewOf } from '../common/index.ts';
+import { GantryError, viewOf } from '../common/index.ts';
 import {
   BLANK_BYTES,
   CRC_PROPERTY_NAME,
@@ -163,7 +163,7 @@ class Encoder {
   #take(of: { topic: string; queueId: number; isBatch: boolean }, original: number, count: number): number {
     const key = `${of.queueId} ${of.topic}`;
     const from = this.#ends.get(key) ?? (this.#store.log.files.length === 0 ? original : 0);
-    const queue = getOrCreate(this.queues, key, () => ({ ...of, from, to: from }));
+    const queue = this.queues.getOrInsertComputed(key, () => ({ ...of, from, to: from }));
     queue.isBatch ||= of.isBatch;
     queue.to += count;
     return queue.to - count;

@@ -37,7 +37,7 @@
 // `serverChannelMaxIdleTimeSeconds`. The replication of the log has heartbeats of its own.
 
 import type { Socket } from 'node:net';
-import { durationText, getOrCreate, type Timer } from '../common/index.ts';
+import { durationText, type Timer } from '../common/index.ts';
 import type { SocketChannel } from './channel.ts';
 import { PROBE_MS, type SilenceListener } from './link-watch.ts';
 import { type Dialer, type Open, openConnection } from './open-connection.ts';
@@ -263,7 +263,7 @@ export class PeerLink {
     }
     const blocked = new Map<Sequence, boolean>();
     for (const turn of this.#turns) {
-      const isBlocked = getOrCreate(blocked, turn.sequence, () => this.#isBlocked(turn.sequence));
+      const isBlocked = blocked.getOrInsertComputed(turn.sequence, () => this.#isBlocked(turn.sequence));
       if (isBlocked && now < turn.untilMs) continue;
       this.#turns.delete(turn);
       turn.resolve();

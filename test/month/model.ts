@@ -1,7 +1,7 @@
 // Says which groups must get which messages. A message is owed to each group that has subscribed to its topic, or, if
 // there is none, to the first group that comes.
 
-import { innerSet } from '../../src/common/index.ts';
+import { newSet } from '../../src/common/index.ts';
 
 export class Model {
   readonly #groupsOf = new Map<string, Set<string>>();
@@ -15,16 +15,16 @@ export class Model {
   acknowledgedCount = 0;
 
   subscribed(group: string, topic: string): void {
-    innerSet(this.#groupsOf, topic).add(group);
-    for (const name of this.#unclaimed.get(topic) ?? []) innerSet(this.#owed, group).add(name);
+    this.#groupsOf.getOrInsertComputed(topic, newSet).add(group);
+    for (const name of this.#unclaimed.get(topic) ?? []) this.#owed.getOrInsertComputed(group, newSet).add(name);
     this.#unclaimed.delete(topic);
   }
 
   acknowledged(topic: string, name: string): void {
     this.acknowledgedCount++;
     const groups = this.#groupsOf.get(topic);
-    if (groups === undefined) innerSet(this.#unclaimed, topic).add(name);
-    for (const group of groups ?? []) innerSet(this.#owed, group).add(name);
+    if (groups === undefined) this.#unclaimed.getOrInsertComputed(topic, newSet).add(name);
+    for (const group of groups ?? []) this.#owed.getOrInsertComputed(group, newSet).add(name);
   }
 
   rolledBack(name: string): void {
@@ -33,7 +33,7 @@ export class Model {
 
   handled(group: string, name: string): void {
     if (this.#rolledBack.has(name)) this.wrong.push(`${group} has got ${name}, which was rolled back`);
-    innerSet(this.#handled, group).add(name);
+    this.#handled.getOrInsertComputed(group, newSet).add(name);
   }
 
   owedTo(group: string): string[] {

@@ -63,8 +63,7 @@ class OpenRecords {
 const ofStores = new WeakMap<MessageStore, OpenRecords>();
 
 function openRecordsOf(store: MessageStore): OpenRecords {
-  if (!ofStores.has(store)) ofStores.set(store, new OpenRecords(store));
-  return ofStores.get(store)!;
+  return ofStores.getOrInsertComputed(store, () => new OpenRecords(store));
 }
 
 /** Returns the record at a physical offset. It has no members if no record starts there. */

@@ -131,12 +131,7 @@ export class TrafficSet {
 
   /** Returns the counter for a key. It may be kept while the topic or group exists. */
   of(key: string): TrafficCount {
-    let item = this.#items.get(key);
-    if (item === undefined) {
-      item = new TrafficItem();
-      this.#items.set(key, item);
-    }
-    return item.count;
+    return this.#items.getOrInsertComputed(key, newItem).count;
   }
 
   find(key: string): TrafficCount | undefined {
@@ -406,3 +401,7 @@ function addTo(count: TrafficCount, bytes: number): void {
 }
 
 const joinedKey = memoizeByNames((topic, group) => `${topic}@${group}`);
+
+function newItem(): TrafficItem {
+  return new TrafficItem();
+}

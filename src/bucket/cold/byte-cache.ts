@@ -1,8 +1,6 @@
 // Keeps what was fetched from the bucket, up to a limit in bytes. When it needs room, it first drops the entries that
 // their readers have finished with, and then those that were used longest ago.
 
-import { getOrCreate } from '../../common/index.ts';
-
 /** An entry is charged this much beyond its bytes, so that tiny ones can't pile up. */
 const ENTRY_BYTES = 512;
 /** Finished entries may keep this share of the cache, since another reader may need them soon. */
@@ -82,7 +80,7 @@ export class ByteCache {
 
   /** Runs `work`. If work with the same key is already under way, returns the result of that work instead. */
   once<T>(key: string, work: () => Promise<T>): Promise<T> {
-    return getOrCreate(this.#loading, key, () => work().finally(() => this.#loading.delete(key))) as Promise<T>;
+    return this.#loading.getOrInsertComputed(key, () => work().finally(() => this.#loading.delete(key))) as Promise<T>;
   }
 
   #remove(key: string): void {

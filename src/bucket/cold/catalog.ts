@@ -9,7 +9,7 @@
 // An attempt that fails leaves sections that no catalog names. They are removed when their chain expires past them.
 // Those of a topic without a chain are removed with the next file of the log.
 
-import { crc32, GantryError, innerMap, isRecord } from '../../common/index.ts';
+import { crc32, GantryError, isRecord, newMap } from '../../common/index.ts';
 import type { Limit } from '../../store/index.ts';
 import { BucketDamage, decodeDocument, encodeDocument, getNeeded } from '../format/index.ts';
 import { type Bucket, faultOf, listAll } from '../target/index.ts';
@@ -353,7 +353,7 @@ export class Catalog {
   }
 
   #set(queue: ColdQueue): ColdQueue {
-    innerMap(this.topics, queue.topic).set(queue.queueId, queue);
+    this.topics.getOrInsertComputed(queue.topic, newMap).set(queue.queueId, queue);
     return queue;
   }
 

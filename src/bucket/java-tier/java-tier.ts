@@ -13,9 +13,9 @@ import {
   type Findings,
   GantryError,
   HOUR_MS,
-  innerMap,
   isRecord,
   type JsonObject,
+  newMap,
   reportBroken,
   type Timer,
   toJson,
@@ -105,7 +105,7 @@ export class JavaTier implements OlderMessages {
       const queue = new FlatQueue(reading, listed, this.#all.at(-1)?.placesTo ?? TIER_PLACES_FROM);
       this.#all.push(queue);
       if (this.#deleted.get(listed.topic) === this.#idOf(listed.topic)) continue;
-      innerMap(this.#topics, listed.topic).set(listed.queueId, queue);
+      this.#topics.getOrInsertComputed(listed.topic, newMap).set(listed.queueId, queue);
     }
   }
 
@@ -285,7 +285,8 @@ export class JavaTier implements OlderMessages {
     if (!this.#deletedAlone.includes(topic)) return;
     this.#deleted.delete(topic);
     for (const queue of this.#all) {
-      if (queue.listed.topic === topic) innerMap(this.#topics, topic).set(queue.listed.queueId, queue);
+      if (queue.listed.topic === topic)
+        this.#topics.getOrInsertComputed(topic, newMap).set(queue.listed.queueId, queue);
     }
     this.#saveNote();
   }

@@ -1,7 +1,7 @@
 // Copies the records of topics that are kept longer than the log out of the shared log objects, into sections of their own.
 // The shared log objects can then expire, and only the topics that are kept take up space in the bucket.
 
-import { GantryError, getOrCreate, viewOf } from '../../common/index.ts';
+import { GantryError, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { RecordProperties, topicSeeds } from '../../store/index.ts';
 import {
@@ -121,7 +121,7 @@ export class Repacker {
       if (held <= limit) return;
       held -= builder.byteLength;
       this.#open.delete(topic);
-      const chain = getOrCreate(pending.packs, topic, () =>
+      const chain = pending.packs.getOrInsertComputed(topic, () =>
         emptyChain(packFolder(topic), builder.from, pending.nextPack),
       );
       const steps = builder.finishInSteps(chain, this.#deps.token, to, pending.queuesOf(topic), (q) => q.packedEnd);

@@ -13,6 +13,7 @@ import {
   type SettingTexts,
   weakenedSettings,
 } from '../../common/config/index.ts';
+import { newList } from '../../common/index.ts';
 import { formatAddress, isWildcard } from '../../server/advertised-address.ts';
 import { folderOf } from '../../server/container/layout.ts';
 import { usage } from '../../server/terminal/index.ts';
@@ -179,7 +180,7 @@ export function readersOfSettings(): Map<string, ServerKind[]> {
   const readers = new Map<string, ServerKind[]>();
   for (const kind of ['broker', 'namesrv', 'proxy'] as const) {
     const keys = new Set([...keysOf(kind), ...(kind === 'proxy' ? ['brokerClusterName'] : [])]);
-    for (const key of keys) readers.set(key, [...(readers.get(key) ?? []), kind]);
+    for (const key of keys) readers.getOrInsertComputed(key, newList).push(kind);
   }
   return readers;
 }

@@ -1,7 +1,7 @@
 // Defines the events of clients, and calls their listeners. Node's EventEmitter is not used, because our types must do
 // without Node's, and an error in a listener must not end the program.
 
-import { checkArgument, is, type Logger } from '../../common/index.ts';
+import { checkArgument, is, type Logger, newSet } from '../../common/index.ts';
 import { errorWithStack } from '../error-stack.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
@@ -92,7 +92,7 @@ export class Events {
   on<Name extends EventName>(name: Name, listener: EventListener<Name>): () => void {
     checkArgument('the event', name, is.oneOf(...this.#names));
     checkArgument('the listener', listener, is.function);
-    this.#listeners.set(name, (this.#listeners.get(name) ?? new Set()).add(listener));
+    this.#listeners.getOrInsertComputed(name, newSet).add(listener);
     return () => this.off(name, listener);
   }
 

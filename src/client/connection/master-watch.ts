@@ -12,7 +12,7 @@
 //
 // An idle client asks nothing, and neither does a client of a healthy broker without replicas.
 
-import { type BaseDependencies, errorText, getOrCreate, setNewest, type Timer, Waiter } from '../../common/index.ts';
+import { type BaseDependencies, errorText, setNewest, type Timer, Waiter } from '../../common/index.ts';
 import { MASTER_ID, type TopicRoute } from '../../remoting/index.ts';
 import type { Connections } from './connections.ts';
 import type { NameServers } from './name-servers.ts';
@@ -111,7 +111,7 @@ export class MasterWatch {
   #ask(brokerNames: readonly string[]): void {
     if (this.#stopped) return;
     for (const topic of this.#deps.routes.topicsCovering(brokerNames)) {
-      void getOrCreate(this.#asking, topic, () => this.#check(topic).finally(() => this.#asking.delete(topic)));
+      void this.#asking.getOrInsertComputed(topic, () => this.#check(topic).finally(() => this.#asking.delete(topic)));
     }
   }
 

@@ -1,6 +1,6 @@
 // Finds out whether a client can do its work now, by asking the servers that it needs.
 
-import { errorText, getOrCreate, is, type Rules, within } from '../../common/index.ts';
+import { errorText, is, type Rules, within } from '../../common/index.ts';
 import {
   MASTER_ID,
   parseClusterInfo,
@@ -113,7 +113,7 @@ export class ReadinessCheck {
   }
 
   async #anyAnswers(addresses: readonly string[]): Promise<boolean> {
-    const probes = addresses.map((address) => getOrCreate(this.#probes, address, () => this.#answers(address)));
+    const probes = addresses.map((address) => this.#probes.getOrInsertComputed(address, () => this.#answers(address)));
     return (await Promise.all(probes)).includes(true);
   }
 

@@ -102,7 +102,7 @@ export class SendBack {
     // These two are sent in the header instead.
     properties.delete(PropertyName.RECONSUME_TIME);
     properties.delete(PropertyName.MAX_RECONSUME_TIMES);
-    if (!properties.has(PropertyName.ORIGIN_MESSAGE_ID)) properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.msgId);
+    properties.getOrInsert(PropertyName.ORIGIN_MESSAGE_ID, message.msgId);
     properties.set(PropertyName.RETRY_TOPIC, message.topic);
     properties.set(PropertyName.DELAY, String(delayLevel > 0 ? delayLevel : 3 + message.reconsumeTimes));
     setLastError(properties, plan.lastError);

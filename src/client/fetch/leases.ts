@@ -5,7 +5,7 @@
 // A renewal replaces the receipt handle, so the requests about one message never overlap. Every request is repeated
 // while the lease may still hold, which carries a message through a restart or a failover of its broker.
 
-import { errorText, getOrCreate, type Timer, Waiter } from '../../common/index.ts';
+import { errorText, newList, type Timer, Waiter } from '../../common/index.ts';
 import { isNetworkError, isNobodyServing, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
@@ -94,7 +94,7 @@ export class Leases {
       return;
     }
     if (this.#done.size === 0) this.#client.clock.soon(() => this.#flush());
-    getOrCreate(this.#done, lease.message.queue.brokerName, newList).push(lease);
+    this.#done.getOrInsertComputed(lease.message.queue.brokerName, newList).push(lease);
   }
 
   /** Reports a failed attempt. The broker delivers the message again after `delayMs`. */
@@ -282,8 +282,4 @@ export class Leases {
       request.catch((error) => this.#client.logger.warn(`${this.#group}: ${failure}: ${errorText(error)}`)),
     );
   }
-}
-
-function newList(): Lease[] {
-  return [];
 }

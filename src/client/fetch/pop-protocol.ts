@@ -6,7 +6,7 @@
 //   startOffsetInfo   0 3 120;1 0 7          retry flag, queue id, first offset of the pop
 //   orderCountInfo    0 qo3%121 2;0 0 1      earlier deliveries, of one offset or a whole queue (only for ordered pops)
 
-import { endsWithin, GantryError, getOrCreate, nextTurn } from '../../common/index.ts';
+import { endsWithin, GantryError, nextTurn } from '../../common/index.ts';
 import {
   type BatchAck,
   decodeMessages,
@@ -196,7 +196,7 @@ export class PopProtocol {
     for (const message of messages) {
       const handle = handleOf(message);
       if (handle.queueOffset - handle.startOffset >= BATCH_SPAN) alone.push(message);
-      else getOrCreate(batches, handle.brokerName, newBatch).add(message, handle);
+      else batches.getOrInsertComputed(handle.brokerName, newBatch).add(message, handle);
     }
     await Promise.all([
       ...alone.map((message) => this.ack(message, timeoutMs)),

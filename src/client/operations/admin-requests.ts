@@ -1,7 +1,6 @@
 // Sends RocketMQ's admin requests to one server, Gantry or Java, and returns the answers as plain values. The commands,
 // the dashboard and the public AdminClient all ask through this.
 
-import { getOrCreate } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, BUILT_IN_GROUP } from '../../protocol/index.ts';
 import {
   type ExtFields,
@@ -103,7 +102,7 @@ export class AdminRequests extends ServerRequests {
     const outcomes = new Map<string, Promise<RemotingResponse>>();
     return new AdminRequests((...request) => {
       const key = JSON.stringify(request);
-      return getOrCreate(outcomes, key, () => this.invoke(...request));
+      return outcomes.getOrInsertComputed(key, () => this.invoke(...request));
     }, this.timeoutMs);
   }
 

@@ -1,7 +1,7 @@
 // Chooses a queue for an encoded message, sends it, and tries another broker after a failure. RocketMQ calls this
 // DefaultMQProducerImpl.
 
-import { errorText, GantryError, getOrCreate, pause, withDetail } from '../../common/index.ts';
+import { errorText, GantryError, pause, withDetail } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, DUPLICATE_FIELD, FIRST_ID_FIELD, isRetryTopic } from '../../protocol/index.ts';
 import {
   cappedRoute,
@@ -197,7 +197,7 @@ export class SendProtocol {
   }
 
   #pauseSendsTo(brokerName: string): void {
-    void getOrCreate(this.#pauses, brokerName, async () => {
+    void this.#pauses.getOrInsertComputed(brokerName, async () => {
       await pause(this.#client.clock, RECONNECT_MS);
       this.#pauses.delete(brokerName);
     });

@@ -176,7 +176,7 @@ export class Rebalancer {
     const mine = await this.#share(topic, all);
     if (mine === undefined) return false;
     this.#client.repeated.clear(this.#subject(topic));
-    if (!this.#reported.has(topic)) this.#reported.set(topic, undefined);
+    this.#reported.getOrInsert(topic, undefined);
     return this.#apply(topic, mine);
   }
 

@@ -4,7 +4,7 @@
 // heartbeat before the drop-out, and lasts until TCP next retransmits, which it does only after 0.2, 0.6, 1.4, 3, 6.2
 // and 12.6 s.
 
-import { type Clock, innerMap } from '../../common/index.ts';
+import { type Clock, newMap } from '../../common/index.ts';
 import { losesTo } from './id-ownership.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
 
@@ -62,7 +62,7 @@ export class Liveness {
     const holder = this.holder(brokerName, brokerId, brokerAddress);
     if (holder !== undefined && losesTo(holder, { brokerAddress, gantryRunId }, registered)) return false;
     if (this.#dismissed.has(keyOf(brokerName, brokerId))) return false;
-    const group = innerMap(this.#heard, brokerName);
+    const group = this.#heard.getOrInsertComputed(brokerName, newMap);
     const now = this.#clock.monotonic();
     if (isOutdated(heartbeat, group.get(brokerId)?.heartbeat)) return false;
     const wasAlive = this.isAlive(brokerName, brokerId);

@@ -5,7 +5,7 @@
 // Unlike RocketMQ, after `mqadmin wipeWritePerm`, `addWritePerm` gives each topic its own permission back. RocketMQ
 // opens all of them for reading and writing, which Gantry does only if nothing was wiped.
 
-import { innerMap, innerSet, removeInner } from '../../common/index.ts';
+import { newMap, newSet, removeInner } from '../../common/index.ts';
 import { Perm, SYNC_BROKER_MEMBER_PREFIX, TopicSysFlag } from '../../protocol/index.ts';
 import { MASTER_ID, type QueueData } from '../../remoting/index.ts';
 import {
@@ -144,7 +144,7 @@ export class RouteInfo {
     }
 
     const group = known ?? this.#newGroup(r);
-    innerSet(this.#clusters, r.clusterName).add(r.brokerName);
+    this.#clusters.getOrInsertComputed(r.clusterName, newSet).add(r.brokerName);
     group.enableActingMaster = r.enableActingMaster ?? false;
     group.zoneName = r.zoneName;
     const previousMinimum = group.addrs.size === 0 ? MASTER_ID : minimumId(group);
@@ -449,7 +449,7 @@ export class RouteInfo {
   }
 
   #putQueue(topic: string, queue: QueueData): void {
-    innerMap(this.#topics, topic).set(queue.brokerName, queue);
+    this.#topics.getOrInsertComputed(topic, newMap).set(queue.brokerName, queue);
   }
 
   #removeQueues(topic: string, brokerName: string): void {

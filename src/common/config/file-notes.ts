@@ -1,6 +1,6 @@
 // Collects the warnings about a configuration file: one for each kind of problem, with its line numbers.
 
-import { innerList, listText } from '../index.ts';
+import { listText, newList } from '../index.ts';
 
 const KINDS = {
   unknown: 'unknown settings, ignored',
@@ -28,7 +28,7 @@ export class FileNotes {
   readonly #items = new Map<keyof typeof KINDS, string[]>();
 
   add(kind: keyof typeof KINDS, item: string): void {
-    innerList(this.#items, kind).push(item);
+    this.#items.getOrInsertComputed(kind, newList).push(item);
   }
 
   /** Lists all problems of one kind, formatted for a warning; undefined if there are none. */

@@ -3,7 +3,6 @@
 // longs beyond 2^53. Plain text goes through JSON.parse; the parser in this file is used only for text that JSON.parse
 // refuses or cannot represent.
 
-import { innerMap } from '../collections.ts';
 import { GantryError } from '../errors.ts';
 import { setOwn } from '../own-property.ts';
 import { resolveReferences } from './references.ts';
@@ -36,7 +35,7 @@ export class JsonPlaces {
   readonly #places = new Map<object, Map<string, number>>();
 
   note(object: object, field: string, at: number): void {
-    innerMap(this.#places, object).set(field, at);
+    this.#places.set(object, (this.#places.get(object) ?? new Map<string, number>()).set(field, at));
   }
 
   placeOf(object: object, field: string): number | undefined {

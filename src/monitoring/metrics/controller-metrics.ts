@@ -28,8 +28,8 @@ export class ControllerMetrics implements ControllerEvents {
     const labels = { request_type: REQUEST_TYPES.get(code) ?? String(code) };
     add(this.#requests, { ...labels, request_handle_status: succeeded ? 'success' : 'failed' });
     if (!succeeded) return;
-    if (!this.#requestTimes.has(code)) this.#requestTimes.set(code, [labels, new Buckets(BOUNDS_US)]);
-    this.#requestTimes.get(code)![1].add(1000 * ms);
+    const [, times] = this.#requestTimes.getOrInsertComputed(code, () => [labels, new Buckets(BOUNDS_US)]);
+    times.add(1000 * ms);
   }
 
   appended(succeeded: boolean, ms: number): void {

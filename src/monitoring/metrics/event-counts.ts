@@ -1,7 +1,7 @@
 // Counts the broker's events by topic and group.
 
 import type { BrokerEvents } from '../../broker/index.ts';
-import { type Clock, removeInner } from '../../common/index.ts';
+import { type Clock, newMap, removeInner } from '../../common/index.ts';
 import type { PutMessageStatus, PutResult } from '../../store/index.ts';
 import { Buckets } from './family.ts';
 import { type LeftOut, OVER_THE_LIMIT } from './left-out.ts';
@@ -39,7 +39,7 @@ export class Tally<Value> {
       return value;
     }
     this.#room--;
-    this.#topics.set(topic, (this.#topics.get(topic) ?? new Map()).set(key, value));
+    this.#topics.getOrInsertComputed(topic, newMap).set(key, value);
     return value;
   }
 

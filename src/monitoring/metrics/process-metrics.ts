@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { constants, PerformanceObserver } from 'node:perf_hooks';
-import { attempt, BUILD, type Clock, getOrCreate, openFileLimit, type Timer } from '../../common/index.ts';
+import { attempt, BUILD, type Clock, openFileLimit, type Timer } from '../../common/index.ts';
 import { Buckets, counter, type Family, gauge, histogram, type MetricSource, merged } from './family.ts';
 
 const SAMPLE_MS = 100;
@@ -35,7 +35,7 @@ export class ProcessMetrics {
     this.#observer = new PerformanceObserver((list) => {
       for (const entry of list.getEntries()) {
         const { kind } = (entry as unknown as { detail: { kind: number } }).detail;
-        getOrCreate(this.#collections, kind, () => new Buckets(GC_BOUNDS)).add(entry.duration / 1000);
+        this.#collections.getOrInsertComputed(kind, () => new Buckets(GC_BOUNDS)).add(entry.duration / 1000);
       }
     });
     this.#observer.observe({ entryTypes: ['gc'] });

@@ -1,6 +1,6 @@
 // Compares each record of the log with what queues, index, timer and compaction logs hold of it.
 
-import { ByteTable, getOrCreate, indexOfByte, javaHashUtf8 } from '../../common/index.ts';
+import { ByteTable, indexOfByte, javaHashUtf8 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import {
   isCounted,
@@ -302,7 +302,7 @@ export class RecordCheck {
   }
 
   #topic(name: string): Topic {
-    return getOrCreate(this.#topics, name, () => {
+    return this.#topics.getOrInsertComputed(name, () => {
       const has = (kind: string): boolean =>
         canBeFolder(name) && this.#fs.stat(`${this.#root}/${kind}/${name}`)?.isDirectory === true;
       const isBatch = has('batchconsumequeue') || this.#options.isBatchTopic?.(name) === true;
@@ -323,15 +323,14 @@ export class RecordCheck {
 
   #queueOf({ name, queues }: Topic, queueId: number): QueueCheck | undefined {
     if (queues === undefined) return undefined;
-    return getOrCreate(queues, queueId, () => {
+    return queues.getOrInsertComputed(queueId, () => {
       const extFolder = `${this.#root}/consumequeue_ext/${name}/${queueId}`;
       return new QueueCheck(this.#saved.unitsOf(name, queueId)!, this.#fs, extFolder);
     });
   }
 
   #batchOf({ name }: Topic, batches: Map<number, BatchCheck>, queueId: number): BatchCheck {
-    return getOrCreate(
-      batches,
+    return batches.getOrInsertComputed(
       queueId,
       () => new BatchCheck(this.#fs, this.#root, name, queueId, this.#log.start, this.#damaged),
     );
@@ -340,7 +339,10 @@ export class RecordCheck {
   #copyOf({ name }: Topic, copies: Map<number, CompactionCheck>, queueId: number): CompactionCheck | undefined {
     const compactedTo = this.#compactedTo.get(`${name}/${queueId}`);
     if (compactedTo === undefined) return undefined;
-    return getOrCreate(copies, queueId, () => new CompactionCheck(this.#fs, this.#root, name, queueId, compactedTo));
+    return copies.getOrInsertComputed(
+      queueId,
+      () => new CompactionCheck(this.#fs, this.#root, name, queueId, compactedTo),
+    );
   }
 }
 

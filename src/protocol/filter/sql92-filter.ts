@@ -3,7 +3,7 @@
 //
 // SQL's three-valued logic has a fourth result here: FAIL, for a Java exception. It ends the evaluation with no match.
 
-import { getOrCreate, indexOfByte, sameBytes } from '../../common/index.ts';
+import { indexOfByte, sameBytes } from '../../common/index.ts';
 import { compareDoubles, isInt, javaDouble, plainInteger } from './java-number.ts';
 import { compareValues, equalValues, FAILED, JavaNumber, type JavaValue } from './java-value.ts';
 import { type Order, type Part, refusal } from './sql92-parser.ts';
@@ -45,7 +45,7 @@ class Properties {
   readonly #slots = new Map<string, number>();
 
   slot(name: string): number {
-    return getOrCreate(this.#slots, name, () => this.names.push(Buffer.from(name, 'utf8')) - 1);
+    return this.#slots.getOrInsertComputed(name, () => this.names.push(Buffer.from(name, 'utf8')) - 1);
   }
 
   /** Builds the tables for `scan`. It must be called once, after all names have got their slots. */

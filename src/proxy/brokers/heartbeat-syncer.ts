@@ -13,7 +13,7 @@
 //   RocketMQ Studio find proxies by listing that group.
 // - As with RocketMQ, a proxy in a broker's process does not use that topic.
 
-import { errorText, innerMap, removeInner, type Timer } from '../../common/index.ts';
+import { errorText, newMap, removeInner, type Timer } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import { briefly } from './briefly.ts';
 import { heartbeatIn } from './heartbeat.ts';
@@ -124,7 +124,7 @@ export class HeartbeatSyncer {
         warnings.warn('syncer members', `other proxies name more than ${MAX_MEMBERS} consumers: the rest is ignored`);
         return;
       }
-      innerMap(this.#groups, group).set(channelKey, { clientId, heardMs: storeTimestamp });
+      this.#groups.getOrInsertComputed(group, newMap).set(channelKey, { clientId, heardMs: storeTimestamp });
       this.#members++;
     } catch (error) {
       warnings.warn('syncer message', `message ${queueOffset} of ${topic} is skipped: ${errorText(error)}`);

@@ -2,7 +2,7 @@
 // on which a send could create it, and the client is answered only when the route lists them all. Otherwise the client
 // would keep a route with some of the queues until its next poll.
 
-import { type Clock, getOrCreate, pause } from '../../common/index.ts';
+import { type Clock, pause } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode, writableMasters } from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
@@ -35,7 +35,9 @@ export class NewTopics {
 
   /** Returns whether any broker has the topic now. @throws GantryError or ProxyError if all brokers fail or refuse */
   create(name: string): Promise<boolean> {
-    return getOrCreate(this.#underWay, name, () => this.#create(name).finally(() => this.#underWay.delete(name)));
+    return this.#underWay.getOrInsertComputed(name, () =>
+      this.#create(name).finally(() => this.#underWay.delete(name)),
+    );
   }
 
   async #create(name: string): Promise<boolean> {

@@ -9,7 +9,7 @@ import {
   durationText,
   errorText,
   InTurns,
-  innerMap,
+  newMap,
   RateLimitedWarning,
   setNewest,
   type Timer,
@@ -82,7 +82,7 @@ export class AutoRenewal {
 
   /** Begins to renew a message that has failed `failures` times before. */
   add(session: ClientSession, held: Held, failures: number): void {
-    const messages = innerMap(this.#clients, session);
+    const messages = this.#clients.getOrInsertComputed(session, newMap);
     const entry = { held, failures, since: this.#deps.clock.monotonic(), tries: 0 };
     messages.set(keyOf(held), entry);
   }
@@ -111,8 +111,7 @@ export class AutoRenewal {
   async #extend(session: ClientSession, held: Held, change: (taken: Taken) => Promise<string>): Promise<string> {
     const key = keyOf(held);
     const newest = await change(this.#unrenewed(session, held));
-    const extended = this.#extended.get(session) ?? new Map<string, string>();
-    this.#extended.set(session, extended);
+    const extended = this.#extended.getOrInsertComputed(session, newMap);
     setNewest(extended, key, newest, MAX_EXTENDED);
     return newest;
   }

@@ -3,7 +3,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { errorText } from '../../common/index.ts';
+import { errorText, newList } from '../../common/index.ts';
 import { threadStates } from '../health/index.ts';
 import type { StopState } from '../stop-watch.ts';
 import type {
@@ -114,7 +114,7 @@ export class MemberProcess implements MemberLife {
 
   #ask(type: 'collect' | 'ping'): Promise<MemberMetrics | undefined> {
     if (!this.#open.has(type)) this.#send({ type });
-    return new Promise((resolve) => this.#open.set(type, [...(this.#open.get(type) ?? []), resolve]));
+    return new Promise((resolve) => this.#open.getOrInsertComputed(type, newList).push(resolve));
   }
 
   #answer(type: 'collect' | 'ping', metrics?: MemberMetrics): void {

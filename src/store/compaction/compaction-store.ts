@@ -10,7 +10,7 @@ import {
   errorText,
   type Findings,
   GantryError,
-  innerMap,
+  newMap,
   nextTurn,
   type Random,
   RateLimitedWarning,
@@ -264,7 +264,7 @@ export class CompactionStore implements RetentionFloor {
   }
 
   #queuesOf(topic: string): Map<number, Entry> {
-    return innerMap(this.#topics, topic);
+    return this.#topics.getOrInsertComputed(topic, newMap);
   }
 
   /** A log that is still being opened has no entry yet. It is checked and repaired as a whole by `#open`. */

@@ -4,7 +4,7 @@
 // The system is asked about a whole window of the log, and its answer is used for a minute. Asked at each read, it
 // would call nearly everything warm, because the read-ahead has just loaded it.
 
-import { type BaseDependencies, getOrCreate } from '../../common/index.ts';
+import type { BaseDependencies } from '../../common/index.ts';
 import type { CommitLog } from '../log/commit-log/index.ts';
 import { type SegmentFile, segmentAt } from '../log/segment/index.ts';
 
@@ -37,7 +37,10 @@ export class ColdPages {
     }
     const inWindow = (position - file.base) % WINDOW_BYTES;
     const start = position - inWindow;
-    const window = getOrCreate(this.#windows, start, () => ({ pages: this.#ask(file, start), end: log.committed }));
+    const window = this.#windows.getOrInsertComputed(start, () => ({
+      pages: this.#ask(file, start),
+      end: log.committed,
+    }));
     const { pages, end } = window;
     return pages && position < end && (pages[Math.floor((inWindow * pages.length) / WINDOW_BYTES)]! & 1) === 0;
   }

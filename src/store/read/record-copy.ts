@@ -111,12 +111,7 @@ export class RecordCopy {
   }
 
   #viewOf(target: Uint8Array): DataView {
-    let view = this.#views.get(target);
-    if (view === undefined) {
-      view = viewOf(target);
-      this.#views.set(target, view);
-    }
-    return view;
+    return this.#views.getOrInsertComputed(target, viewOf);
   }
 
   /** Returns why the bytes are not the record that the unit points to. RocketMQ sends the bytes without this check. */

@@ -19,8 +19,8 @@ import {
   crc32On,
   errorText,
   GantryError,
-  innerMap,
   type Logger,
+  newMap,
   TimeSlice,
 } from '../../common/index.ts';
 import {
@@ -208,7 +208,7 @@ export function* eachBound(...tables: BoundsByQueue[]): Generator<[topic: string
 
 /** Adds the bound of a queue, unless the table has a higher one. */
 export function raiseBound(bounds: BoundsByQueue, topic: string, queueId: number, bound: QueueBound): void {
-  const ofTopic = innerMap(bounds, topic);
+  const ofTopic = bounds.getOrInsertComputed(topic, newMap);
   if (bound.bound > (ofTopic.get(queueId)?.bound ?? 0)) ofTopic.set(queueId, bound);
 }
 

@@ -2,7 +2,7 @@
 // read. Whoever learns of such a loss notes it here. The note stays in `<root>/gantry/lost-end` until a master has
 // saved what protects its consumers (broker/state/offset/offset-limits.ts), so a further crash does not forget it.
 
-import { errorText, GantryError, innerMap, type Logger } from '../../common/index.ts';
+import { errorText, GantryError, type Logger, newMap } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, removeDurably, writeWhole } from '../../io/index.ts';
 
 /** Each text completes "Queues may have lost their ends ...". */
@@ -131,7 +131,7 @@ export class TailLoss {
 
   /** Notes that a truncation has removed messages which consumers could read. */
   shortened(topic: string, queueId: number, end: number): void {
-    const ends = innerMap(this.#shortened, topic);
+    const ends = this.#shortened.getOrInsertComputed(topic, newMap);
     ends.set(queueId, Math.min(end, ends.get(queueId) ?? end));
   }
 

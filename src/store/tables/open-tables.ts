@@ -1,7 +1,7 @@
 // Opens, flushes and closes the databases in which a broker keeps its three tables: topics, groups and consumer
 // offsets.
 
-import { errorText, getOrCreate, type JsonObject, silentLogger, type Timer } from '../../common/index.ts';
+import { errorText, type JsonObject, silentLogger, type Timer } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
 import type { Database } from '../../io/rocksdb/index.ts';
 import { exportTable, keepDamaged, openTableDatabase } from './copies.ts';
@@ -82,7 +82,9 @@ export class OpenTables {
   #openTable(layout: RowLayout, name: TableName): OpenTable {
     const { fs, logger } = this.#deps;
     const path = databasePath(this.#root, layout, name);
-    const database = getOrCreate(this.#databases, path, () => openTableDatabase(this.#deps, this.#root, layout, name));
+    const database = this.#databases.getOrInsertComputed(path, () =>
+      openTableDatabase(this.#deps, this.#root, layout, name),
+    );
     const rows = new TableRows(database, layout, name, logger);
     return {
       path,

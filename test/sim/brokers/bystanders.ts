@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import type { Broker } from '../../../src/broker/index.ts';
 import { Producer, PushConsumer } from '../../../src/client/index.ts';
-import { errorText, getOrCreate, LOSS_KINDS } from '../../../src/common/index.ts';
+import { errorText, LOSS_KINDS, newList } from '../../../src/common/index.ts';
 import { gatherEvents } from '../../../src/monitoring/survey/index.ts';
 import { addressOf } from './cluster.ts';
 import { Deployments } from './deployments.ts';
@@ -96,7 +96,7 @@ export class Bystanders {
     const number = this.#sends.length;
     // Under order by key, `doctor` rightly warns of a message without one.
     const key = KEYS[random.int(KEYS.length + 2)] ?? (this.#deployments.order === 'key' ? `own${number}` : '');
-    getOrCreate(this.#owed, key, () => []).push(number);
+    this.#owed.getOrInsertComputed(key, newList).push(number);
     // Random bytes don't shrink by compression.
     const filling = Uint8Array.from({ length: bytes }, () => random.int(256));
     const body = Buffer.concat([Buffer.from(`${key} ${number} `), filling]);
@@ -137,7 +137,7 @@ export class Bystanders {
     assert.ok(at >= 0, `message ${number} arrives twice`);
     assert.ok(at === 0 || key === '', `message ${number} overtakes ${owed[0]}`);
     owed.splice(at, 1);
-    const owner = getOrCreate(this.#owners, queueId, () => consumer);
+    const owner = this.#owners.getOrInsertComputed(queueId, () => consumer);
     assert.ok(owner === consumer, `queue ${queueId} has moved to ${consumer}`);
   }
 }

@@ -9,7 +9,7 @@ import { MessageState } from '../../../src/broker/consume/popped/open-message.ts
 import { decodePopRecord, messagesOf } from '../../../src/broker/consume/unordered/matcher.ts';
 import type { Broker } from '../../../src/broker/index.ts';
 import { Producer } from '../../../src/client/index.ts';
-import { bufferOf, getOrCreate, HOUR_MS, SeededRandom } from '../../../src/common/index.ts';
+import { bufferOf, HOUR_MS, newSet, SeededRandom } from '../../../src/common/index.ts';
 import { seedCount } from '../../../src/common/seeds.test.support.ts';
 import { mergeKey, type PopCheckPoint, parseReceiptHandle, reviveTimeOf } from '../../../src/message/index.ts';
 import { TIMER_TOPIC } from '../../../src/protocol/index.ts';
@@ -302,7 +302,7 @@ class ModelledJobs {
             const record = decodePopRecord(properties.get('TAGS'), bufferOf(body), 0, body.length);
             if ('ck' in record) points.set(mergeKey(record.ck), record.ck);
             if (!('ack' in record)) continue;
-            for (const offset of record.offsets) getOrCreate(acks, mergeKey(record.ack), () => new Set()).add(offset);
+            for (const offset of record.offsets) acks.getOrInsertComputed(mergeKey(record.ack), newSet).add(offset);
           }
         }
       }

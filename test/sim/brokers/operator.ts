@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { Finding, HandoverState } from '../../../src/broker/index.ts';
 import { AdminClient, AdminRequests, ClientInstance, type ClientOptions, routesAt } from '../../../src/client/index.ts';
-import { errorText, GantryError, innerList } from '../../../src/common/index.ts';
+import { errorText, GantryError, newList } from '../../../src/common/index.ts';
 import {
   askControllers,
   diagnoseCluster,
@@ -241,7 +241,7 @@ export class Operator {
 
   /** A finding is no problem of the group if `isCaused` says that the application has really caused it. */
   expect(id: string, isCaused: (finding: Finding) => boolean): void {
-    innerList(this.#confirmations, id).push(isCaused);
+    this.#confirmations.getOrInsertComputed(id, newList).push(isCaused);
   }
 
   /** Returns the errors and warnings of `gantry doctor`. The group is healthy if there is none. */

@@ -1,7 +1,7 @@
 // Holds pulls that found no message, in a line for each queue. A message wakes all pulls whose filter it matches.
 // RocketMQ calls this PullRequestHoldService.
 
-import { type Clock, innerMap, removeInner } from '../../../common/index.ts';
+import { type Clock, newMap, removeInner } from '../../../common/index.ts';
 import type { MessageStore, TagFilter } from '../../../store/index.ts';
 import { type Arrival, Arrivals, type ArrivalWaiter } from './arrivals.ts';
 import type { WaitingRequest } from './waiting-request.ts';
@@ -88,7 +88,7 @@ export class PullRequestHold implements ArrivalWaiter {
   }
 
   #lineOf({ topic, queueId }: Queue): PullLine {
-    const lines = innerMap(this.#topics, topic);
+    const lines = this.#topics.getOrInsertComputed(topic, newMap);
     if (!lines.has(queueId)) lines.set(queueId, new Line({ topic, queueId }));
     this.#arrivals.watch(topic, queueId);
     return lines.get(queueId)!;

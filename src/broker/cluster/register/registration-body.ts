@@ -3,7 +3,7 @@
 // change.
 
 import { deflateSync } from 'node:zlib';
-import { type Clock, crc32, crc32On, GantryError, getOrCreate, TimeSlice } from '../../../common/index.ts';
+import { type Clock, crc32, crc32On, GantryError, TimeSlice } from '../../../common/index.ts';
 import { toJson } from '../../../remoting/index.ts';
 import { infoFields, type TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import { isReadable, isWriteable, type TopicConfig } from '../../state/topic/topic-config.ts';
@@ -100,7 +100,7 @@ export class RegistrationBodies {
     this.#wholeKey = key;
     const isNews = format.partTopics !== undefined && confirmed !== version;
     const variant = `${format.compressed}/${format.partTopics}/${isNews}`;
-    const parts = getOrCreate(this.#wholes, variant, () => this.#buildParts(format, isNews));
+    const parts = this.#wholes.getOrInsertComputed(variant, () => this.#buildParts(format, isNews));
     // A large table is seldom sent whole, so its bodies are shared only while they are built.
     const forget = () => this.#wholes.get(variant) === parts && this.#wholes.delete(variant);
     if (this.isLarge && format.partTopics !== undefined) parts.then(forget, forget);

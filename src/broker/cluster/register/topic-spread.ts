@@ -16,7 +16,7 @@
 // creates a topic only if it is absent. So if the topic is created on a Java broker at the same moment, it can be
 // overwritten there.
 
-import { errorText, getOrCreate, RateLimitedWarning } from '../../../common/index.ts';
+import { errorText, RateLimitedWarning } from '../../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../../protocol/index.ts';
 import { writableMasters } from '../../../remoting/index.ts';
 import { topicRoute } from '../../base/name-servers.ts';
@@ -72,7 +72,10 @@ export class TopicSpread {
       }
       const { select } = this.#options;
       for (const [name, address] of masters) {
-        const peer = getOrCreate(this.#peers, name, () => new SpreadPeer(name, select, this.#deps, this.#warnings));
+        const peer = this.#peers.getOrInsertComputed(
+          name,
+          () => new SpreadPeer(name, select, this.#deps, this.#warnings),
+        );
         peer.address = address;
         peer.add(topics);
       }

@@ -12,7 +12,6 @@ import {
   type Clock,
   endsWithin,
   errorText,
-  getOrCreate,
   type Timer,
   TimeSlice,
 } from '../../../common/index.ts';
@@ -162,7 +161,12 @@ export class InheritedKeys {
         const name = shardingKeyOf(properties);
         const isFinished = offset < (queue.find(name)?.offset ?? to);
         if (!isFinished && queue.deliveredAt(offset) === undefined) continue;
-        const tail = getOrCreate(tails, name, () => ({ first: offset, last: offset, count: 0, hasNewName: false }));
+        const tail = tails.getOrInsertComputed(name, () => ({
+          first: offset,
+          last: offset,
+          count: 0,
+          hasNewName: false,
+        }));
         tail.last = offset;
         tail.count += Number(isFinished);
         tail.hasNewName ||= !properties.has(PropertyName.SHARDING_KEY);
@@ -195,7 +199,7 @@ export class InheritedKeys {
     for await (const batch of batchesFrom(store, topic, queueId, queue.readTo, to)) {
       for (const { properties, queueOffset } of batch) {
         const name = shardingKeyOf(properties);
-        if (!firsts.has(name)) firsts.set(name, queueOffset);
+        firsts.getOrInsert(name, queueOffset);
       }
       if (slice.step(batch.length)) await slice.next();
     }
@@ -216,7 +220,9 @@ export class InheritedKeys {
       return { group, queueId, topic, firsts, readTo, readLimit: readTo + shareOf(length) };
     };
     this.#timer ??= clock.after(ADOPTION_MS, () => this.#dropTables());
-    return getOrCreate(this.#tables, table, () => Array.from({ length }, (_, queueId) => inheritanceOf(queueId)));
+    return this.#tables.getOrInsertComputed(table, () =>
+      Array.from({ length }, (_, queueId) => inheritanceOf(queueId)),
+    );
   }
 
   #dropTables(): void {

@@ -8,10 +8,9 @@
 //   queue resumes at the group's offset.
 
 import {
-  getOrCreate,
-  innerList,
-  innerMap,
   type JsonObject,
+  newList,
+  newMap,
   type PrettyBean,
   type PrettyDocument,
   PrettyTable,
@@ -191,14 +190,14 @@ export class KeyOrders extends KeyedManager {
   }
 
   #add(place: GroupQueue, scanned: number): KeyQueue {
-    const table = getOrCreate(
-      this.#tables,
+    const table = this.#tables.getOrInsertComputed(
       tableId(place),
       () => new KeyTable<KeyQueue>(this.deps.failStop, this.#budget),
     );
     const queue = new KeyQueue(table, place, scanned, this.limits);
     this.#byId.set(queue.id, queue);
-    innerList(innerMap(this.#byName, place.topic), place.group)[place.queueId] = queue;
+    this.#byName.getOrInsertComputed(place.topic, newMap).getOrInsertComputed(place.group, newList)[place.queueId] =
+      queue;
     return queue;
   }
 }

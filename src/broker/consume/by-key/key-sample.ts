@@ -2,7 +2,7 @@
 // lowest hashes. So if producers send the same keys to two brokers, which breaks their order, the two samples overlap
 // and `doctor` can report it.
 
-import { getOrCreate, javaStringHash } from '../../../common/index.ts';
+import { javaStringHash } from '../../../common/index.ts';
 /** A sampled sharding key, with the store times of its first and its latest message. */
 export interface SampledKey {
   readonly key: string;
@@ -24,7 +24,7 @@ export class KeySample {
     // favours no queue.
     const hash = Math.imul(javaStringHash(key), 0x9e3779b1) >>> 2;
     if (hash > this.#highest) return;
-    const sampled = getOrCreate(this.#byHash, hash, () => ({ key, firstMs: storeMs, lastMs: storeMs }));
+    const sampled = this.#byHash.getOrInsertComputed(hash, () => ({ key, firstMs: storeMs, lastMs: storeMs }));
     sampled.lastMs = Math.max(sampled.lastMs, storeMs);
     if (this.#byHash.size <= MAX_KEYS) return;
     this.#byHash.delete(Math.max(...this.#byHash.keys()));

@@ -4,7 +4,6 @@
 //   popped 5 6 7 ─► acked 5 ─► offset 6 ─► acked 7 ─► offset 6 ─► acked 6 ─► offset 8, the queue is free
 
 import type { Clock } from '../../../common/index.ts';
-import { getOrCreate } from '../../../common/index.ts';
 import { popQueueKey } from '../../../message/index.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
@@ -127,7 +126,7 @@ export class QueueTracker implements Tracker<Taken> {
     if (this.#deps.changed === undefined && info.unfinished.length === 0) return this.remove(queue);
     const { group, queueId, topic } = queue;
     const key = keyOf(queue);
-    const { queues } = getOrCreate(this.table, key, () => ({ topic, group, queues: new Map() }));
+    const { queues } = this.table.getOrInsertComputed(key, () => ({ topic, group, queues: new Map() }));
     queues.get(queueId)?.timer?.cancel();
     queues.set(queueId, info);
     this.#deps.changed?.(key);

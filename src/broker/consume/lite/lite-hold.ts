@@ -2,7 +2,7 @@
 // topics has messages to read, its pop with the earliest deadline is woken. RocketMQ calls this
 // PopLiteLongPollingService.
 
-import { type Clock, getOrCreate } from '../../../common/index.ts';
+import type { Clock } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { Polling, PollingLimits, PollingRequest } from '../../base/longpolling/waiting-request.ts';
 import { Line, WaitingRoom } from '../../base/longpolling/waiting-room.ts';
@@ -56,6 +56,6 @@ export class LiteHold {
     // A waiting pop is removed as soon as its connection closes. RocketMQ keeps it until its deadline.
     if (!this.#watched.has(channel)) channel.onClose(() => this.#room.sweep());
     this.#watched.add(channel);
-    return getOrCreate(this.#clients, clientId, () => new Line(clientId));
+    return this.#clients.getOrInsertComputed(clientId, () => new Line(clientId));
   }
 }

@@ -1,7 +1,7 @@
 // Computes how far groups lag behind in their lite topics. The number of messages comes from offsets. The age of the
 // oldest unread message comes from pops that left messages in a queue. RocketMQ calls this LiteConsumerLagCalculator.
 
-import { type Clock, innerMap, removeInner } from '../../../common/index.ts';
+import { type Clock, newMap, removeInner } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
@@ -53,7 +53,7 @@ export class LiteLags {
       removeInner(this.#times, key, queue);
       return;
     }
-    const times = innerMap(this.#times, key).set(queue, time);
+    const times = this.#times.getOrInsertComputed(key, newMap).set(queue, time);
     if (times.size <= this.#options.config.liteLagLatencyTopK) return;
     let newest = queue;
     for (const [name, at] of times) if (at > times.get(newest)!) newest = name;

@@ -4,7 +4,7 @@
 // Unlike RocketMQ's AbstractLiteLifecycleManager, this class loses no message that arrives between the check and the
 // deletion. The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
 
-import { type BaseDependencies, errorText, innerSet, MINUTE_MS, SharedRun, TimeSlice } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, MINUTE_MS, newSet, SharedRun, TimeSlice } from '../../../common/index.ts';
 import { isLightQueue, type MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
@@ -164,10 +164,11 @@ export class LiteLifecycle {
     const readers = new Map<string, Set<string>>();
     await forEachInTurns(clock, offsets.entries(), ({ group, topic }) => {
       const parent = isLightQueue(topic) ? liteParts(topic)?.parent : undefined;
-      if (parent !== undefined) innerSet(readers, parent).add(group);
+      if (parent !== undefined) readers.getOrInsertComputed(parent, newSet).add(group);
     });
     const bound = boundGroups(groups);
-    for (const [parent, names] of bound) for (const group of names) innerSet(readers, parent).add(group);
+    for (const [parent, names] of bound)
+      for (const group of names) readers.getOrInsertComputed(parent, newSet).add(group);
     await store.deleteTopics(wanted, mayDelete, (queue) => {
       const parent = liteParts(queue)?.parent ?? '';
       for (const group of bound.get(parent) ?? []) {

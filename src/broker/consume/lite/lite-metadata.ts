@@ -1,7 +1,7 @@
 // Reads the attributes of topics and groups that concern lite topics. Unlike in RocketMQ's LiteMetadataUtil, a lookup
 // never creates the group.
 
-import { innerSet } from '../../../common/index.ts';
+import { newSet } from '../../../common/index.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import type { SubscriptionGroupManager } from '../../state/subscription/subscription-group-manager.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
@@ -74,7 +74,7 @@ export function boundGroups(groups: SubscriptionGroupManager): Map<string, Set<s
   for (const group of groups.all()) {
     const parent = bindTopicOf(group);
     if (parent === undefined) continue;
-    innerSet(bound, parent).add(group.groupName);
+    bound.getOrInsertComputed(parent, newSet).add(group.groupName);
   }
   return bound;
 }

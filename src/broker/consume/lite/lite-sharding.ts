@@ -2,14 +2,7 @@
 // write queues. Clients send subscriptions to all brokers; each keeps those for its own lite topics, and those for
 // which it has messages. RocketMQ calls this LiteShardingImpl, and takes the hash from Guava.
 
-import {
-  type Clock,
-  errorText,
-  getOrCreate,
-  javaStringHash,
-  type Logger,
-  RateLimitedWarning,
-} from '../../../common/index.ts';
+import { type Clock, errorText, javaStringHash, type Logger, RateLimitedWarning } from '../../../common/index.ts';
 import { consistentHash } from '../../../protocol/index.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';
 
@@ -64,7 +57,7 @@ export class LiteSharding {
    */
   async know(parent: string): Promise<void> {
     if (this.isKnown(parent)) return;
-    await getOrCreate(this.#asked, parent, () => this.#ask(parent).finally(() => this.#asked.delete(parent)));
+    await this.#asked.getOrInsertComputed(parent, () => this.#ask(parent).finally(() => this.#asked.delete(parent)));
   }
 
   async #ask(parent: string): Promise<void> {

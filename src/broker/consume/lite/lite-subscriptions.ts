@@ -6,7 +6,7 @@
 // A wildcard group consumes all lite topics of its parent. Its clients are listed under the made-up queue name
 // <topic>@<group>. RocketMQ calls this class LiteSubscriptionRegistryImpl.
 
-import { type BaseDependencies, innerMap, innerSet, removeInner } from '../../../common/index.ts';
+import { type BaseDependencies, newMap, newSet, removeInner } from '../../../common/index.ts';
 import { type Channel, RequestCode } from '../../../remoting/index.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../../state/subscription/subscription-group-manager.ts';
@@ -173,7 +173,7 @@ export class LiteSubscriptions {
     let wanted = queues;
     if (wildcard) {
       wanted = new Set([wildcardName(topic, group)]);
-      innerSet(this.#wildcards, topic).add(group);
+      this.#wildcards.getOrInsertComputed(topic, newSet).add(group);
     } else {
       wanted = new Set([...queues].filter((queue) => this.#options.isActive(topic, queue)));
     }
@@ -264,14 +264,18 @@ export class LiteSubscriptions {
 
   #subscription(clientId: string, group: string, topic: string): LiteSubscription {
     const now = this.#options.clock.now();
-    const subscription = this.#clients.get(clientId) ?? { group, topic, queues: new Set(), updatedAt: now };
-    this.#clients.set(clientId, subscription);
+    const subscription = this.#clients.getOrInsertComputed(clientId, () => ({
+      group,
+      topic,
+      queues: new Set(),
+      updatedAt: now,
+    }));
     subscription.updatedAt = now;
     return subscription;
   }
 
   #link(client: ClientGroup, queue: string): void {
-    const clients = innerMap(this.#queues, queue);
+    const clients = this.#queues.getOrInsertComputed(queue, newMap);
     if (clients.has(client.clientId)) return;
     clients.set(client.clientId, client);
     this.#count++;

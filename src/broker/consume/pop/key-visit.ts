@@ -7,7 +7,7 @@
 // keys small. A key may have messages in several queues. The horizon is the position up to which all queues have been
 // scanned: below it, a key has no unknown earlier message.
 
-import { type GantryError, guarded, innerList, sumBy } from '../../../common/index.ts';
+import { type GantryError, guarded, newList, sumBy } from '../../../common/index.ts';
 import {
   addItem,
   decodeMessages,
@@ -251,7 +251,7 @@ export class KeyVisit {
     const byQueue = new Map<KeyQueue, QueueKey[]>();
     for (let at = 0; at < keys.length; at++) {
       const key = keys[at]!;
-      const own = innerList(byQueue, key.queue);
+      const own = byQueue.getOrInsertComputed(key.queue, newList);
       if (at < count && isNear(key, own)) own.push(key);
       else this.#table.putBack(key);
     }
@@ -352,7 +352,7 @@ export class KeyVisit {
       delivered.push(key);
       if (attempts > 0) this.#reportAttempts(key, at, size);
       pops.keys.take(key, handout);
-      innerList(this.#taken, queue).push(offset);
+      this.#taken.getOrInsertComputed(queue, newList).push(offset);
       at += size;
     }
     pops.keys.commit(queue);

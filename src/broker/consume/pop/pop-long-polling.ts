@@ -9,7 +9,7 @@
 // next notification only after a pause, so each message wakes one notification. RocketMQ's PopLongPollingService wakes
 // a pop for every message, although most of those pops find nothing. It also checks the filter of only one waiting pop.
 
-import { type Clock, getOrCreate } from '../../../common/index.ts';
+import type { Clock } from '../../../common/index.ts';
 import { popRetryTopics } from '../../../message/index.ts';
 
 import type { TagFilter } from '../../../store/index.ts';
@@ -248,7 +248,7 @@ export class PopLongPolling implements ArrivalWaiter {
   }
 
   #topicOf(topic: string): WaitingTopic {
-    return getOrCreate(this.#topics, topic, () => ({ groups: new Map(), retriesOf: new Set<WaitingGroup>() }));
+    return this.#topics.getOrInsertComputed(topic, () => ({ groups: new Map(), retriesOf: new Set<WaitingGroup>() }));
   }
 
   /**

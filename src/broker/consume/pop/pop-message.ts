@@ -7,7 +7,7 @@
 //
 // This path allocates one object for each pop and each queue visit, and none for a message.
 
-import { isSlaveRole } from '../../../common/index.ts';
+import { isSlaveRole, newMap } from '../../../common/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
 import { isOrderedByKey, isSystemGroup, ORDER_ATTRIBUTE, ownRetryDelays } from '../../../protocol/index.ts';
 import {
@@ -96,7 +96,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   dismiss(channel: Channel, group: string): void {
     const { groups, pop, quotas } = this.context;
     if (!groups.has(group)) return;
-    this.#dismissed.set(channel, (this.#dismissed.get(channel) ?? new Map()).set(group, this.#arrivals));
+    this.#dismissed.getOrInsertComputed(channel, newMap).set(group, this.#arrivals);
     const isDismissed = (request: unknown): boolean => request instanceof Pop && this.#isDismissed(request);
     pop.waiting.release(group, isDismissed);
     quotas.deliveries.answerAll(isDismissed);

@@ -3,7 +3,7 @@
 // immediately from the new offset, which it does. The client's file keeps the old offset until the client has consumed
 // past that offset, and a restart before then would skip messages. A finding warns about that.
 
-import { type Findings, innerMap, removeInner } from '../../../common/index.ts';
+import { type Findings, newMap, removeInner } from '../../../common/index.ts';
 import { type Channel, PeerVersion } from '../../../remoting/index.ts';
 import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
 import { NAMED_MS } from '../../state/offset/limit-rules.ts';
@@ -40,9 +40,8 @@ export class OldBroadcasters {
     if (client?.language !== 'JAVA' || client.version >= PeerVersion.V5_2_0) return false;
     if (target >= offset) return true;
     const subject = subjectOf(channel, wants);
-    const stale = this.#stale.get(channel) ?? new Map<string, Map<number, number>>();
-    this.#stale.set(channel, stale);
-    innerMap(stale, subject).set(queueId, offset);
+    const stale = this.#stale.getOrInsertComputed(channel, newMap);
+    stale.getOrInsertComputed(subject, newMap).set(queueId, offset);
     this.#deps.findings.raise({
       id: FINDING,
       severity: 'warning',

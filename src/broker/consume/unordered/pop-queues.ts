@@ -7,8 +7,8 @@ import {
   type Clock,
   type FailStop,
   InTurns,
-  innerList,
-  innerMap,
+  newList,
+  newMap,
   ownText,
   type Timer,
 } from '../../../common/index.ts';
@@ -98,8 +98,8 @@ export class PopQueues {
   }
 
   of(topic: string, group: string, queueId: number): PopQueue {
-    const groups = innerMap(this.#topics, topic);
-    const queues = innerList(groups, group);
+    const groups = this.#topics.getOrInsertComputed(topic, newMap);
+    const queues = groups.getOrInsertComputed(group, newList);
     let queue = queues[queueId];
     if (queue === undefined) {
       queue = new PopQueue(

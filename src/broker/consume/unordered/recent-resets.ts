@@ -5,7 +5,7 @@
 // its clock does not step back. So a reset is remembered in memory, together with the pop times that were handed out
 // since. A time that may be among those never counts as old, and another master knows of no reset at all.
 
-import { type Clock, innerMap } from '../../../common/index.ts';
+import { type Clock, newMap } from '../../../common/index.ts';
 import { normalTopicOf, type PopCheckPoint, type StoredMessage } from '../../../message/index.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { FIRST_POP_TIME } from '../popped/retry-message.ts';
@@ -75,7 +75,7 @@ export class RecentResets {
   readonly #byGroup = new Map<string, Map<string, Reset>>();
 
   add(group: string, topic: string, reset: Reset): void {
-    innerMap(this.#byGroup, group).set(topic, reset);
+    this.#byGroup.getOrInsertComputed(group, newMap).set(topic, reset);
   }
 
   /** `topic` may also be a retry topic of the topic that was reset. */

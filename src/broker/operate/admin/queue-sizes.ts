@@ -1,7 +1,7 @@
 // Sums the sizes of a queue's records from its units. The sum of each full block of units is remembered, so only the first
 // count of a long queue reads all of them.
 
-import { getOrCreate, innerMap, TimeSlice } from '../../../common/index.ts';
+import { newMap, TimeSlice } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { GetResult, QueueUnits } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -33,7 +33,9 @@ export class QueueSizes {
     const end = store.maxOffsetInQueue(topic, queueId);
     const isShort = end - first < BLOCK_UNITS;
     if (isShort) this.#blocks.get(topic)?.delete(queueId);
-    const blocks = isShort ? new Map() : getOrCreate(innerMap(this.#blocks, topic), queueId, () => new Map());
+    const blocks = isShort
+      ? new Map()
+      : this.#blocks.getOrInsertComputed(topic, newMap).getOrInsertComputed(queueId, newMap);
     for (const start of blocks.keys()) if (start < first) blocks.delete(start);
     const slice = new TimeSlice(clock);
     let bytes = 0;

@@ -3,7 +3,7 @@
 // even if the mapping is refused.
 
 import { AdminRequests, laterMessagesText } from '../../../client/index.ts';
-import { errorText, GantryError, getOrCreate } from '../../../common/index.ts';
+import { errorText, GantryError, newList } from '../../../common/index.ts';
 import { parseJson, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { readObject } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET, refuse } from '../../base/requests/handler-registry.ts';
@@ -46,7 +46,7 @@ function arrivingQueues({ config, mappings }: Context, detail: TopicQueueMapping
     const [old, last] = items.slice(-2);
     if (old === undefined || last?.bname !== config.brokerName || last.logicOffset >= 0) continue;
     const isKnown = mappings.find(detail.topic)?.hostedQueues.get(id)?.at(-1)?.gen === last.gen;
-    if (!isKnown) getOrCreate(arriving, old.bname, () => []).push(old.queueId);
+    if (!isKnown) arriving.getOrInsertComputed(old.bname, newList).push(old.queueId);
   }
   return arriving;
 }

@@ -4,7 +4,7 @@
 // `gantry dead-letters replay` uses the same action, with all letters selected. Only for a Java broker, or for a topic
 // that the letters' broker lacks, does the command send the copies itself.
 
-import { countOf, countText, innerList } from '../../../common/index.ts';
+import { countOf, countText, newList } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import { dlqTopic, type LetterCopy, type LetterRange, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
@@ -131,7 +131,7 @@ export class LetterAction {
   }
 
   #note({ messageId, physicalOffset, queueId, queueOffset }: StoredMessage): void {
-    const ranges = innerList(this.#ranges, queueId);
+    const ranges = this.#ranges.getOrInsertComputed(queueId, newList);
     const first = ranges.at(-1)?.[1] === queueOffset - 1 ? ranges.pop()![0] : queueOffset;
     ranges.push([first, queueOffset, physicalOffset]);
     this.#tally.changed++;

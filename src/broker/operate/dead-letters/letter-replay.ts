@@ -3,7 +3,7 @@
 
 import type { Caller } from '../../../auth/index.ts';
 import { applyReplay, planReplay, ReceivedMessage, sendHeader } from '../../../client/index.ts';
-import { GantryError, getOrCreate } from '../../../common/index.ts';
+import { GantryError } from '../../../common/index.ts';
 import { createOffsetMessageId, type StoredMessage } from '../../../message/index.ts';
 import {
   AUTO_CREATE_TOPIC_KEY_TOPIC,
@@ -66,7 +66,7 @@ export class LetterReplay {
   /** Returns where the copy of a letter goes. It changes nothing. */
   wayOf(letter: StoredMessage): Promise<Way> {
     const origin = originOf(letter, this.#asked.group);
-    return getOrCreate(this.#ways, origin, async () => {
+    return this.#ways.getOrInsertComputed(origin, async () => {
       const way = await this.#plan(letter, origin);
       const isOwn = 'topic' in way && isRetryTopic(way.topic) && this.#asked.targetTopic === undefined;
       if ('topic' in way && !way.isPopped && !isOwn) {
@@ -105,7 +105,7 @@ export class LetterReplay {
       else if (!way.isPopped) stores.push(() => this.#send(letter, way.topic));
       else {
         const prepare = () => preparePopReplay(this.#context, this.#asked.group, way.topic);
-        const topic = await getOrCreate(this.#prepared, way.topic, prepare);
+        const topic = await this.#prepared.getOrInsertComputed(way.topic, prepare);
         stores.push(() => this.#storeForPops(letter, topic));
       }
     }

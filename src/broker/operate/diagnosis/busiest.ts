@@ -1,6 +1,5 @@
 // Names the topics and clients that cause the most traffic, for `gantry top`.
 
-import { getOrCreate } from '../../../common/index.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
@@ -16,7 +15,7 @@ export async function busiest(
   const ratesOf = (key: string) => {
     // Deliveries are counted by `topic@group`.
     const topic = key.split('@', 1)[0]!;
-    return getOrCreate(topics, topic, () => ({ topic, rateIn: 0, rateOut: 0 }));
+    return topics.getOrInsertComputed(topic, () => ({ topic, rateIn: 0, rateOut: 0 }));
   };
   await forEachInTurns(clock, traffic.puts.entries(), ([key]) => (ratesOf(key).rateIn += traffic.puts.tps(key)));
   await forEachInTurns(clock, traffic.gets.entries(), ([key]) => (ratesOf(key).rateOut += traffic.gets.tps(key)));

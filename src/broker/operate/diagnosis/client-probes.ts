@@ -1,7 +1,7 @@
 // Asks a consumer what it is doing with a queue that stands still. A broker can't see whether a listener hangs, fails in
 // place, or has finished without a commit, but RocketMQ's clients answer GET_CONSUMER_RUNNING_INFO.
 
-import { attempt, type Clock, isJsonObject, type JsonObject, parseJson } from '../../../common/index.ts';
+import { attempt, type Clock, isJsonObject, type JsonObject, newMap, parseJson } from '../../../common/index.ts';
 import { type Channel, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { Patience } from './patience.ts';
 
@@ -42,8 +42,7 @@ export class ClientProbes {
     consumerGroup: string,
     queue: { topic: string; brokerName: string; queueId: number },
   ): Promise<QueueReport | 'silent' | undefined> {
-    const probes = this.#asked.get(channel) ?? new Map<string, Probe>();
-    this.#asked.set(channel, probes);
+    const probes = this.#asked.getOrInsertComputed(channel, newMap);
     let probe = probes.get(consumerGroup);
     if (probe === undefined || this.#clock.monotonic() - probe.atMs >= PROBE_MS) {
       const fields = { consumerGroup, clientId, jstackEnable: false };

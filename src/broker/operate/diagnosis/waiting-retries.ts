@@ -1,7 +1,7 @@
 // Counts the pulled messages whose copies wait in a delay level or in the timer for their retry. It reads
 // the delay levels only when a snapshot asks, and each record only once, so sends and pulls pay nothing for it.
 
-import { type Clock, innerList, nextTurn, SharedRun, within } from '../../../common/index.ts';
+import { type Clock, newList, nextTurn, SharedRun, within } from '../../../common/index.ts';
 import { PropertyBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { isRetryTopic, SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES } from '../../../protocol/index.ts';
@@ -94,7 +94,7 @@ export class WaitingRetries {
         }
         offsets.splice(0, delivered);
         byQueue.set(key, (byQueue.get(key) ?? 0) + offsets.length);
-        innerList(heads, key).push({ queueId: id, offset: offsets[0]! });
+        heads.getOrInsertComputed(key, newList).push({ queueId: id, offset: offsets[0]! });
       }
     }
     return { byQueue, heads, isComplete };
@@ -130,7 +130,7 @@ export class WaitingRetries {
       if (result.nextBeginOffset <= level.readTo) break;
       for (const { properties: named, queueOffset } of await messagesOf(store, result)) {
         const key = retryKey(named.get(PropertyName.REAL_TOPIC)!, named.get(PropertyName.REAL_QID) ?? 0);
-        innerList(level.offsets, key).push(queueOffset);
+        level.offsets.getOrInsertComputed(key, newList).push(queueOffset);
       }
       level.readTo = result.nextBeginOffset;
       if (level.readTo < end) await nextTurn(this.#clock);

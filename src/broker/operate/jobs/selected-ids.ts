@@ -4,7 +4,7 @@
 //
 // A selection may have 10,000 offset ids, each of a large record or of a batch. So only a few numbers are kept for each.
 
-import { type Clock, innerList, ownText, TimeSlice } from '../../../common/index.ts';
+import { type Clock, newList, ownText, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
@@ -38,7 +38,7 @@ export class SelectedIds {
 
   constructor(store: MessageStore, ids: readonly string[]) {
     this.#store = store;
-    for (const id of new Set(ids)) innerList(this.#given, comparableId(id)).push(id);
+    for (const id of new Set(ids)) this.#given.getOrInsertComputed(comparableId(id), newList).push(id);
   }
 
   get isEmpty(): boolean {
@@ -60,8 +60,12 @@ export class SelectedIds {
       const first = copyIn(membersIn(bytes, { offset: 0, maxMessages: 1 })[0]!);
       const { bornTimestamp, messageId, physicalOffset, topic } = first;
       const record = { offsetId, bornTimestamp, physicalOffset, topic, sentTo: ownText(first.sentTo) };
-      if (isBatchAt(bytes, 0)) innerList(this.#batches, bornTimestamp).push({ ...record, identity: undefined });
-      else innerList(this.#singles, ownText(comparableId(messageId))).push({ ...record, identity: identityOf(first) });
+      if (isBatchAt(bytes, 0))
+        this.#batches.getOrInsertComputed(bornTimestamp, newList).push({ ...record, identity: undefined });
+      else
+        this.#singles
+          .getOrInsertComputed(ownText(comparableId(messageId)), newList)
+          .push({ ...record, identity: identityOf(first) });
     }
     for (const id of [...this.#given.keys(), ...this.#singles.keys()]) this.#idHashes.add(idHashOf(id));
   }

@@ -17,7 +17,7 @@ export function deadLetterOf(
   const own = { topic: dlqTopic(group), queueId: 0, reconsumeTimes: message.reconsumeTimes + attempts };
   const copy = { ...copyOf(message), ...own, preparedTransactionOffset: 0 };
   const { properties } = copy;
-  if (!properties.has(PropertyName.RETRY_TOPIC)) properties.set(PropertyName.RETRY_TOPIC, message.topic);
+  properties.getOrInsert(PropertyName.RETRY_TOPIC, message.topic);
   if (!properties.get(PropertyName.ORIGIN_MESSAGE_ID)?.trim()) {
     properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
   }

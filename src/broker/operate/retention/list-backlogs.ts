@@ -1,6 +1,6 @@
 // Finds the backlogs of all groups, topics and dead-letter queues, and where each begins in the log.
 
-import { getOrCreate, TimeSlice } from '../../../common/index.ts';
+import { TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
@@ -64,7 +64,7 @@ export class BacklogList {
         if (place === NOWHERE) continue;
         const topic = parent ?? normalTopicOf(storedIn, group);
         const create = (): Backlog => ({ kind, group, topic, queues: [], count: 0, ...place });
-        const backlog = getOrCreate(found, `${topic}@${group}`, create);
+        const backlog = found.getOrInsertComputed(`${topic}@${group}`, create);
         backlog.queues[isRetryTopic(storedIn) ? 'unshift' : 'push']({ topic: storedIn, queueId, ...place });
         backlog.count += count;
         if (place.position < backlog.position) Object.assign(backlog, place);

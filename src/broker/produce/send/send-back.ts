@@ -203,7 +203,7 @@ function noteFailure({ failing, pop }: Context, group: string, message: StoredMe
 function makeCopy(context: Context, message: StoredMessage, spec: Spec, queueId: number): InternalMessage {
   const copy = copyOf(message);
   const { properties } = copy;
-  if (!properties.has(PropertyName.RETRY_TOPIC)) properties.set(PropertyName.RETRY_TOPIC, message.topic);
+  properties.getOrInsert(PropertyName.RETRY_TOPIC, message.topic);
   properties.set(PropertyName.WAIT, 'false');
   setLastError(properties, spec.lastError);
   const dead = message.reconsumeTimes >= spec.maxReconsumeTimes || spec.delayLevel < 0;

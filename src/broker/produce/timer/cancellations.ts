@@ -3,7 +3,7 @@
 // timer wheel. The cancellation is also noted here in memory, so that it takes effect even before the timer has read
 // that record.
 
-import { innerMap } from '../../../common/index.ts';
+import { newMap } from '../../../common/index.ts';
 import { PropertyBytes } from '../../../message/index.ts';
 import { TimerMagic } from '../../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
@@ -54,8 +54,8 @@ export class Cancellations {
    * in the log before the physical offset `logEnd`.
    */
   note(slotMs: number, key: string, logEnd: number): void {
-    const keys = innerMap(this.#cancelled, this.#state.tick(slotMs));
-    if (!keys.has(key)) keys.set(key, logEnd);
+    const keys = this.#cancelled.getOrInsertComputed(this.#state.tick(slotMs), newMap);
+    keys.getOrInsert(key, logEnd);
   }
 
   /** Forgets the cancellations whose records were removed by a truncation of the log. */

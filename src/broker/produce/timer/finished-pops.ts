@@ -11,7 +11,7 @@
 // a check point without its acknowledgements. At worst it gets acknowledgements without their check point, which is
 // harmless.
 
-import { getOrCreate } from '../../../common/index.ts';
+import { newSet } from '../../../common/index.ts';
 import { ACK_TIME_INTERVAL_MS } from '../../../message/index.ts';
 import type { BrokerEvents, OfPop } from '../../base/broker-events.ts';
 import type { DueUnits } from './due-units.ts';
@@ -76,7 +76,7 @@ export class FinishedPops {
   ): void {
     if (slotMs < openFromMs || slotMs <= this.#begunMs || slotMs > openFromMs + MAX_WAIT_MS) return;
     if (checkPointEnd <= this.#intactFrom || this.#numbers >= MAX_NUMBERS) return;
-    const { numbers, owners } = getOrCreate(this.#waiting, slotMs, noPops);
+    const { numbers, owners } = this.#waiting.getOrInsertComputed(slotMs, noPops);
     owners.push(owner);
     numbers.push(checkPointEnd, reviveQueueId, ackEnds.length);
     for (const end of ackEnds) numbers.push(end);
@@ -142,9 +142,7 @@ export class FinishedPops {
   }
 
   #droppedIn(slotMs: number): Set<number> {
-    const ends = this.#dropped.get(slotMs) ?? new Set();
-    this.#dropped.set(slotMs, ends);
-    return ends;
+    return this.#dropped.getOrInsertComputed(slotMs, newSet);
   }
 }
 

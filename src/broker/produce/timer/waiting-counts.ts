@@ -1,7 +1,7 @@
 // Counts the messages that wait in the timer, for decisions that must lose none, such as the end of a drain. The timer's
 // statistics don't suffice for that: they can be too low after a crash, or after a recall that names no message.
 
-import { getOrCreate, sumBy } from '../../../common/index.ts';
+import { sumBy } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { isOfDeletedTopic } from '../../base/deleted-topics.ts';
 import type { SlotDependencies } from './slot-delivery.ts';
@@ -49,8 +49,8 @@ export async function waitingCounts(
       if (properties.has(PropertyName.TIMER_DEL_UNIQKEY)) {
         if (!waiting.delete(key)) cancelled.add(key);
       } else if (isForQueue && !cancelled.has(key) && !isOfDeletedTopic(store, topic, physicalOffset)) {
-        const ofTopic = getOrCreate(counts, topic, () => ({ count: 0, lastDueMs: 0 }));
-        getOrCreate(waiting, key, () => ({ ofTopic, dueMs, count: 0 })).count++;
+        const ofTopic = counts.getOrInsertComputed(topic, () => ({ count: 0, lastDueMs: 0 }));
+        waiting.getOrInsertComputed(key, () => ({ ofTopic, dueMs, count: 0 })).count++;
       }
     }
   }

@@ -1,7 +1,7 @@
 // Records whether a group pulls or pops a topic, as an administrator has set it (config/messageRequestMode.json).
 // RocketMQ calls this MessageRequestModeManager.
 
-import { innerMap, type JsonObject, type PrettyDocument, removeInner } from '../../../common/index.ts';
+import { type JsonObject, newMap, type PrettyDocument, removeInner } from '../../../common/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { KeyedManager } from '../../base/entry-table.ts';
 import { readInt32, readObject, readTable, readText } from '../../base/json-fields.ts';
@@ -76,7 +76,7 @@ export class MessageRequestModeManager extends KeyedManager {
   }
 
   #put(topic: string, group: string, setting: RequestModeSetting): void {
-    innerMap(this.#modes, topic).set(group, setting);
+    this.#modes.getOrInsertComputed(topic, newMap).set(group, setting);
   }
 }
 

@@ -2,7 +2,7 @@
 // asks for its share of the queues, and then every `loadBalancePollNameServerInterval` ms while clients keep asking.
 // RocketMQ calls this TopicRouteInfoManager.
 
-import { type BaseDependencies, errorText, getOrCreate, RateLimitedWarning, Rounds } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, RateLimitedWarning, Rounds } from '../../../common/index.ts';
 import { isRetryTopic, type MessageQueue } from '../../../protocol/index.ts';
 import { subscribeQueues } from '../../../remoting/index.ts';
 import { type NameServers, topicRoute } from '../../base/name-servers.ts';
@@ -53,7 +53,7 @@ export class TopicRoutes {
   }
 
   #ask(topic: string): Promise<readonly MessageQueue[] | undefined> {
-    return getOrCreate(this.#asking, topic, () => this.#fetch(topic).finally(() => this.#asking.delete(topic)));
+    return this.#asking.getOrInsertComputed(topic, () => this.#fetch(topic).finally(() => this.#asking.delete(topic)));
   }
 
   async #fetch(topic: string): Promise<readonly MessageQueue[] | undefined> {

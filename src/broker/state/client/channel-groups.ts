@@ -2,7 +2,7 @@
 // table and the producer table each have their own instance. RocketMQ has this in ConsumerManager#doChannelCloseEvent
 // and ProducerManager#doChannelCloseEvent.
 
-import { innerSet, type Logger } from '../../../common/index.ts';
+import { type Logger, newSet } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 
 /** The broker looks this often for clients without a heartbeat. */
@@ -37,7 +37,7 @@ export class ChannelGroups {
 
   add(channel: Channel, group: string): void {
     const isNew = !this.#groups.has(channel);
-    innerSet(this.#groups, channel).add(group);
+    this.#groups.getOrInsertComputed(channel, newSet).add(group);
     if (isNew) channel.onClose(() => this.#closed(channel));
   }
 

@@ -7,7 +7,6 @@
 import {
   type Clock,
   type Findings,
-  getOrCreate,
   InTurns,
   type Logger,
   type RecordEvent,
@@ -152,8 +151,7 @@ export class ConsumerManager {
     subscriptions: readonly SubscriptionData[] | undefined,
     notify: boolean,
   ): boolean {
-    const info = getOrCreate(
-      this.#groups,
+    const info = this.#groups.getOrInsertComputed(
       group,
       () => new ConsumerGroupInfo(group, behaviour, this.#logger, this.#findings),
     );

@@ -1,7 +1,7 @@
 // Keeps the connected producers, by group. Transaction checks, replies and tools find their connections here. The name
 // is RocketMQ's.
 
-import { type Clock, InTurns, innerMap, type Logger, removeInner, type Timer } from '../../../common/index.ts';
+import { type Clock, InTurns, type Logger, newMap, removeInner, type Timer } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { Rights } from '../../base/rights.ts';
 import { type ChannelGroupSettings, ChannelGroups, CLIENT_SCAN_INTERVAL_MS } from './channel-groups.ts';
@@ -90,7 +90,7 @@ export class ProducerManager {
 
   /** Records one group of a heartbeat. */
   register(group: string, client: ClientChannelInfo): void {
-    const channels = innerMap(this.#groups, group);
+    const channels = this.#groups.getOrInsertComputed(group, newMap);
     const known = channels.get(client.channel);
     if (client.caller !== undefined) this.replies.register(client.clientId, client.channel, client.caller);
     if (known !== undefined) {

@@ -8,7 +8,7 @@
 //
 // Unlike in RocketMQ, only a master or an acting master grants queue locks to clients.
 
-import { type Clock, innerMap, type Logger } from '../../../common/index.ts';
+import { type Clock, type Logger, newMap } from '../../../common/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
 
 interface Lock {
@@ -47,7 +47,7 @@ export class RebalanceLockManager {
   tryLockBatch(group: string, queues: readonly MessageQueue[], clientId: string): MessageQueue[] {
     if (queues.length === 0) return [];
     if (this.#count > this.#sweepAt) this.sweep();
-    const locks = innerMap(this.#groups, group);
+    const locks = this.#groups.getOrInsertComputed(group, newMap);
     const held: MessageQueue[] = [];
     const now = this.#clock.monotonic();
     for (const queue of queues) {
@@ -120,7 +120,7 @@ export class RebalanceLockManager {
     const now = this.#clock.monotonic();
     this.#groups.clear();
     for (const { ageMs, clientId, group, queue } of held) {
-      innerMap(this.#groups, group).set(queue, { clientId, renewedMs: now - ageMs });
+      this.#groups.getOrInsertComputed(group, newMap).set(queue, { clientId, renewedMs: now - ageMs });
     }
     this.#count = held.length;
   }

@@ -2,7 +2,7 @@
 // use, and the correlation id of its request, which only those know who have read the request.
 
 import type { Caller } from '../../../auth/index.ts';
-import { innerMap, removeInner } from '../../../common/index.ts';
+import { newMap, removeInner } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { Rights } from '../../base/rights.ts';
 
@@ -23,7 +23,7 @@ export class ReplyOwners {
     const ids = this.#idsOf.get(channel) ?? this.#watch(channel);
     if (!ids.includes(clientId) && ids.push(clientId) > MAX_CLIENT_IDS)
       removeInner(this.#owners, ids.shift()!, channel);
-    innerMap(this.#owners, clientId).set(channel, caller);
+    this.#owners.getOrInsertComputed(clientId, newMap).set(channel, caller);
   }
 
   /** The first request with a correlation id counts, since its consumers learn that id. */

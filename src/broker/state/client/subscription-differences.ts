@@ -8,6 +8,7 @@ import {
   countOf,
   durationText,
   type Findings,
+  newMap,
   type RecordEvent,
   removeInner,
   shellWord,
@@ -140,7 +141,7 @@ export class SubscriptionDifferences {
   #add(group: string, topic: string): SubscriptionDifference {
     const difference = new SubscriptionDifference(group, topic, this.#clock.monotonic(), this.#clock, this.#config);
     difference.beforeSkip = () => this.#compared?.(topic, group);
-    this.#groups.set(group, (this.#groups.get(group) ?? new Map()).set(topic, difference));
+    this.#groups.getOrInsertComputed(group, newMap).set(topic, difference);
     return difference;
   }
 

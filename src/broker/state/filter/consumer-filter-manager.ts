@@ -10,8 +10,8 @@
 
 import {
   errorText,
-  innerMap,
   type JsonObject,
+  newMap,
   type PrettyBean,
   type PrettyDocument,
   PrettyTable,
@@ -194,7 +194,7 @@ export class ConsumerFilterManager extends ConfigManager {
       if (old !== undefined && this.#topics.get(topic)!.delete(group)) this.markChanged();
       return;
     }
-    const groups = innerMap(this.#topics, topic);
+    const groups = this.#topics.getOrInsertComputed(topic, newMap);
     const bornTime = Math.max(clock.now(), this.#newestMs);
     groups.set(group, {
       consumerGroup: group,

@@ -26,7 +26,7 @@
 //   the broker recognizes it only after its heartbeat, so create the topic before such consumers start.
 //   `gantryYoungQueueFromZero=false` turns this rule off.
 
-import { type BaseDependencies, errorText, getOrCreate, RateLimitedWarning } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, RateLimitedWarning } from '../../../common/index.ts';
 import {
   BEGAN_MS_AGO,
   BUILT_IN_GROUP,
@@ -159,7 +159,7 @@ export class Beginnings {
     const key = `${topic}@${group}`;
     const { starts } = this.#deps.offsets;
     const deletedMs = starts.deletedMs(group);
-    return getOrCreate(this.#asking, key, () =>
+    return this.#asking.getOrInsertComputed(key, () =>
       this.#earliestElsewhere(group, topic).then((sinceMs) => {
         this.#asking.delete(key);
         const isNoted = starts.sinceMs(group, topic) !== undefined && starts.deletedMs(group) === deletedMs;

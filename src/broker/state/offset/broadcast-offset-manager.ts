@@ -3,7 +3,7 @@
 // client behind a proxy starts at the offset of the slowest client. Every five seconds the lowest offset of a group's
 // live clients is committed for the group `GROUP@broadcast`. RocketMQ calls this BroadcastOffsetManager.
 
-import { type Clock, getOrCreate, type Timer } from '../../../common/index.ts';
+import type { Clock, Timer } from '../../../common/index.ts';
 import { broadcastGroup } from '../../../protocol/index.ts';
 import { MASTER_ID } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
@@ -64,7 +64,7 @@ export class BroadcastOffsetManager {
   /** Records the offset of a client's pull. */
   update(topic: string, group: string, queueId: number, offset: number, clientId: string, fromProxy: boolean): void {
     const key = `${topic}@${group}`;
-    const known = getOrCreate(this.#groups, key, () => ({ topic, group, clients: new Map() }));
+    const known = this.#groups.getOrInsertComputed(key, () => ({ topic, group, clients: new Map() }));
     const client = clientOf(known, clientId, fromProxy, this.#clock.now());
     client.lastPullMs = this.#clock.now();
     client.fromProxy = fromProxy;
@@ -135,5 +135,5 @@ export class BroadcastOffsetManager {
 }
 
 function clientOf(group: BroadcastGroup, clientId: string, fromProxy: boolean, now: number): ClientOffsets {
-  return getOrCreate(group.clients, clientId, () => ({ lastPullMs: now, fromProxy, offsets: new Map() }));
+  return group.clients.getOrInsertComputed(clientId, () => ({ lastPullMs: now, fromProxy, offsets: new Map() }));
 }

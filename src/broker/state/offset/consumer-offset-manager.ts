@@ -17,10 +17,10 @@
 
 import {
   type GantryError,
-  innerList,
-  innerMap,
   type JsonObject,
   listText,
+  newList,
+  newMap,
   type PrettyDocument,
   PrettyTable,
   toJson,
@@ -139,12 +139,12 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Does the same as `find`, but creates the entry if it is missing. */
   of(group: string, topic: string): GroupOffsets {
-    const topics = innerMap(this.#byGroup, group);
+    const topics = this.#byGroup.getOrInsertComputed(group, newMap);
     let offsets = topics.get(topic);
     if (offsets === undefined) {
       offsets = new GroupOffsets(topic, group);
       topics.set(topic, offsets);
-      if (!MARKS.includes(group)) innerList(this.#byTopic, topic).push(offsets);
+      if (!MARKS.includes(group)) this.#byTopic.getOrInsertComputed(topic, newList).push(offsets);
     }
     return offsets;
   }

@@ -14,13 +14,7 @@
 // The time of a group's deletion is remembered for 30 days, to tell the old group's pops from those of a new group with
 // the same name.
 
-import {
-  getOrCreate,
-  type JsonObject,
-  type PrettyBean,
-  type PrettyDocument,
-  PrettyTable,
-} from '../../../common/index.ts';
+import { type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
 import { broadcastGroup, isBroadcast } from '../../../protocol/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
@@ -75,7 +69,7 @@ export class GroupStarts extends KeyedManager {
   /** Notes when a group began. If a time is already noted, the earlier of the two is kept. */
   began(group: string, topic: string, sinceMs: number): void {
     if ((this.sinceMs(group, topic) ?? Infinity) <= sinceMs) return;
-    getOrCreate(this.#of(group).topics, topic, () => ({ sinceMs })).sinceMs = sinceMs;
+    this.#of(group).topics.getOrInsertComputed(topic, () => ({ sinceMs })).sinceMs = sinceMs;
     this.groupChanged(group);
   }
 
@@ -258,11 +252,11 @@ export class GroupStarts extends KeyedManager {
   }
 
   #of(group: string): GroupStart {
-    return getOrCreate(this.#table, group, () => ({ deletedMs: undefined, topics: new Map() }));
+    return this.#table.getOrInsertComputed(group, () => ({ deletedMs: undefined, topics: new Map() }));
   }
 
   #startOf(group: string, topic: string): TopicStart {
-    return getOrCreate(this.#of(group).topics, topic, (): TopicStart => ({ sinceMs: 0 }));
+    return this.#of(group).topics.getOrInsertComputed(topic, (): TopicStart => ({ sinceMs: 0 }));
   }
 
   /**

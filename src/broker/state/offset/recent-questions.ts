@@ -2,6 +2,7 @@
 // first. One that runs on from before a loss doesn't, and that tells the two apart.
 
 import type { Clock } from '../../../common/index.ts';
+import { newMap } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import { MEMBERS_RETURN_MS } from './limit-rules.ts';
 
@@ -18,8 +19,7 @@ export class RecentQuestions {
 
   /** `group` is empty for a question that names none. */
   note(channel: Channel, group: string, topic: string, queueId: number): void {
-    const asked = this.#byChannel.get(channel) ?? new Map<string, number>();
-    this.#byChannel.set(channel, asked);
+    const asked = this.#byChannel.getOrInsertComputed(channel, newMap);
     const key = `${topic}@${group}@${queueId}`;
     asked.delete(key);
     asked.set(key, this.#clock.now());

@@ -97,8 +97,7 @@ export class ReplayedLetters extends EntryTable {
   }
 
   #rangesOf(entry: JsonObject): readonly LetterRange[] {
-    const ranges = this.#parsed.get(entry) ?? rangesIn(entry);
-    this.#parsed.set(entry, ranges);
+    const ranges = this.#parsed.getOrInsertComputed(entry, rangesIn);
     return ranges;
   }
 

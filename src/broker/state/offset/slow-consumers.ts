@@ -1,7 +1,7 @@
 // Suspends groups (consumeEnable=false) that lag too far behind the end of the log, if
 // `disableConsumeIfConsumerReadSlowly` is on. An administrator has to resume them. RocketMQ calls this protectBroker.
 
-import { type Clock, innerMap, type Logger, type Timer } from '../../../common/index.ts';
+import { type Clock, type Logger, newMap, type Timer } from '../../../common/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 
@@ -34,7 +34,7 @@ export class SlowConsumers {
 
   /** Records a pull. Called only while the setting is on. */
   note(group: string, topic: string, queueId: number, bytes: number): void {
-    innerMap(this.#behind, group).set(`${topic}@${queueId}`, bytes);
+    this.#behind.getOrInsertComputed(group, newMap).set(`${topic}@${queueId}`, bytes);
   }
 
   #check(): void {

@@ -14,7 +14,7 @@ import {
   countOf,
   countText,
   type Findings,
-  innerMap,
+  newMap,
   removeInner,
   type StandingFinding,
   sumBy,
@@ -252,7 +252,7 @@ export class FailingGroups {
   }
 
   #of(topic: string, group: string, sinceMs: number, how: Failure): Failures {
-    const topics = innerMap(this.#groups, group);
+    const topics = this.#groups.getOrInsertComputed(group, newMap);
     const counts = { lastMs: 0, judgedMs: 0, acknowledgedMs: 0, totalAtLast: 0, messages: 0 };
     const failures = topics.get(topic) ?? { ...counts, sinceMs, how, leavers: new Set(), buckets: [] };
     topics.set(topic, failures);

@@ -3,6 +3,7 @@
 // nothing from having more queues, more requests under way or larger batches than the others.
 
 import type { Clock, Timer } from '../../../common/index.ts';
+import { newSet } from '../../../common/index.ts';
 import { Meter } from './meter.ts';
 
 /** A request gets the messages of at most this much time, so that consumers take turns many times a second. */
@@ -64,7 +65,7 @@ export class FairMeter extends Meter {
     }
     this.delayed++;
     this.limitedAtMs = nowMs;
-    this.#waiting.set(turn.member, (this.#waiting.get(turn.member) ?? new Set()).add(turn));
+    this.#waiting.getOrInsertComputed(turn.member, newSet).add(turn);
     if (this.#timer === undefined) this.reschedule();
     return false;
   }

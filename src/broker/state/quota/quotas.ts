@@ -1,7 +1,7 @@
 // A broker's quotas: their table, and the limiters that enforce them (docs/operate/administration.md).
 
 import type { AccessControl } from '../../../auth/index.ts';
-import { type Clock, getOrCreate, type JsonObject } from '../../../common/index.ts';
+import type { Clock, JsonObject } from '../../../common/index.ts';
 import {
   BUILT_IN_GROUP,
   isRetryOrDeadLetterTopic,
@@ -130,7 +130,7 @@ export class Quotas {
   }
 
   #connectionRefused(username: string): void {
-    const meter = getOrCreate(this.#connections, username, () => new Meter(`User:${username}`, 'connect'));
+    const meter = this.#connections.getOrInsertComputed(username, () => new Meter(`User:${username}`, 'connect'));
     meter.text = `${meter.resource} (at most ${this.table.limitOf('User', username, 'connections')} connections)`;
     meter.refused++;
     meter.limitedAtMs = this.#deps.peerClock.monotonic();

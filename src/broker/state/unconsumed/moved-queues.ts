@@ -3,7 +3,7 @@
 // would undo the move at their next start. So a member's commit is accepted only if it lies within the range that was
 // pulled since the move. The rule ends with the first accepted commit that advances the offset.
 
-import { getOrCreate } from '../../../common/index.ts';
+import { newMap } from '../../../common/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
@@ -96,7 +96,7 @@ export class MovedQueues {
   /** Records that a pull, which was not redirected, has read from the offset `from` up to `to`. */
   pulled(group: string, topic: string, queueId: number, from: number, to: number): void {
     if (!this.#isMoved(group, topic, queueId) || from > this.#deps.store.maxOffsetInQueue(topic, queueId)) return;
-    const stretch = getOrCreate(this.#stretchesOf(group, topic), queueId, () => ({ from, to }));
+    const stretch = this.#stretchesOf(group, topic).getOrInsertComputed(queueId, () => ({ from, to }));
     stretch.from = Math.min(stretch.from, from);
     stretch.to = Math.max(stretch.to, to);
   }
@@ -144,7 +144,6 @@ export class MovedQueues {
 
   #stretchesOf(group: string, topic: string): Map<number, Stretch> {
     const entry = this.#deps.offsets.of(group, topic);
-    if (!this.#pulled.has(entry)) this.#pulled.set(entry, new Map());
-    return this.#pulled.get(entry)!;
+    return this.#pulled.getOrInsertComputed(entry, newMap);
   }
 }

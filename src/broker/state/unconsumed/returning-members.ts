@@ -2,7 +2,7 @@
 // member to reconnect would be treated as the whole group. It would take over queues that the other members are still
 // working on, and would skip messages that only their filters accept.
 
-import { attempt, type Clock, getOrCreate, type Timer } from '../../../common/index.ts';
+import { attempt, type Clock, type Timer } from '../../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../../protocol/filter/index.ts';
 import { BUILT_IN_GROUP } from '../../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
@@ -129,7 +129,7 @@ export class ReturningMembers {
     if (awaited?.ids.size === 0) this.#awaited.delete(group);
     const isSmall = (consumers.find(group)?.channels.size ?? 0) <= MAX_SMALL_GROUP;
     if (isSmall && !mayReconnect) return this.#save(group);
-    getOrCreate(this.#saves, group, () =>
+    this.#saves.getOrInsertComputed(group, () =>
       peerClock.after(mayReconnect ? RECONNECT_MS : LARGE_GROUP_MS, () => {
         this.#saves.delete(group);
         this.#save(group);
@@ -184,7 +184,7 @@ export class ReturningMembers {
     const awaited = this.#awaited.get(group);
     if (awaited === undefined) return [];
     const [clientId = ''] = awaited.ids;
-    const filters = getOrCreate(awaited.filters, topic, () =>
+    const filters = awaited.filters.getOrInsertComputed(topic, () =>
       offsets.history
         .filtersOf(`${topic}@${group}`)
         .flatMap((one) => attempt(() => buildSubscription(topic, one.subString, one.expressionType)) ?? []),

@@ -3,7 +3,7 @@
 // unsubscribe`, or with the deletion of the group or the topic. Its filters are not stored here, but in the newest
 // entry of the group's history. RocketMQ knows only the subscriptions of connected clients.
 
-import { innerMap, innerSet, isSlaveRole, type JsonObject, removeInner } from '../../../common/index.ts';
+import { isSlaveRole, type JsonObject, newMap, newSet, removeInner } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { BUILT_IN_GROUP, isLightQueue, isRetryTopic, retryTopic } from '../../../protocol/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
@@ -228,8 +228,10 @@ export class Subscriptions extends EntryTable {
       removeInner(this.#groupsByTopic, topic, group);
       return;
     }
-    innerMap(this.#byGroup, group).set(topic, { saved: savedIn(json), seenMs: this.deps.clock.monotonic() });
-    innerSet(this.#groupsByTopic, topic).add(group);
+    this.#byGroup
+      .getOrInsertComputed(group, newMap)
+      .set(topic, { saved: savedIn(json), seenMs: this.deps.clock.monotonic() });
+    this.#groupsByTopic.getOrInsertComputed(topic, newSet).add(group);
   }
 }
 

@@ -1,7 +1,7 @@
 // Counts a group's unconsumed messages in a queue: the messages that match its subscription and that it has not
 // finished. Lag, findings, metrics, drains and the record of losses all use this class.
 
-import { attempt, type Clock, getOrCreate } from '../../../common/index.ts';
+import { attempt, type Clock } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { dlqTopic, isLightQueue, isRetryTopic, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
 import type { MessageStore, TagFilter } from '../../../store/index.ts';
@@ -160,7 +160,7 @@ export class UnconsumedMessages {
       this.#scans.set(entry, scans);
     }
     const { byQueue, filter } = scans;
-    return matchesAll(filter) ? undefined : getOrCreate(byQueue, queueId, () => new FilterScan(filter));
+    return matchesAll(filter) ? undefined : byQueue.getOrInsertComputed(queueId, () => new FilterScan(filter));
   }
 
   #expressionsOf(group: string, topic: string): readonly Subscription[] {

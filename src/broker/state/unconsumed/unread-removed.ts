@@ -4,7 +4,6 @@
 
 import {
   type BaseDependencies,
-  getOrCreate,
   InTurns,
   isSlaveRole,
   type OffsetRange,
@@ -156,7 +155,10 @@ export class UnreadRemoved implements RetentionFloor {
       const readers = this.#deps.offsets.inTopic(topic).filter(({ committed }) => committed.has(queueId));
       for (const [group, { count, first }] of this.#unconsumedOf(move, readers)) {
         if (count === 0) continue;
-        const sum = getOrCreate(unread, `${topic}@${group}`, (): Unread => ({ group, topic, ranges: [], count: 0 }));
+        const sum = unread.getOrInsertComputed(
+          `${topic}@${group}`,
+          (): Unread => ({ group, topic, ranges: [], count: 0 }),
+        );
         sum.ranges.push({ queueId, from: first, to });
         sum.count += count;
       }

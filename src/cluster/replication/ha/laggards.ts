@@ -6,7 +6,7 @@
 // has had none for five times that setting. A slow slave returns when it has kept up for as long, or at once if it is
 // needed. That time doubles with each relapse, up to 16-fold.
 
-import { durationText, getOrCreate, type Logger } from '../../../common/index.ts';
+import { durationText, type Logger } from '../../../common/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 
 /** A slave is a laggard once it has stalled this often, each time soon after the last. */
@@ -62,7 +62,7 @@ export class Laggards {
 
   /** Notes that each recent acknowledgement of a slave has taken `ms`, while enough others were far faster. */
   noteSlow(id: number, ms: number, now: number): void {
-    const slow = getOrCreate(this.#slow, id, () => ({ factor: 1, untilMs: Number.NEGATIVE_INFINITY }));
+    const slow = this.#slow.getOrInsertComputed(id, () => ({ factor: 1, untilMs: Number.NEGATIVE_INFINITY }));
     if (now >= slow.untilMs) {
       const isRelapse = now - slow.untilMs < MAX_RELAPSE_FACTOR * this.#memoryMs;
       slow.factor = isRelapse ? Math.min(MAX_RELAPSE_FACTOR, 2 * slow.factor) : 1;

@@ -4,7 +4,6 @@
 
 import type { AdminRequests, QueueRange } from '../../../client/index.ts';
 import { askForTrace, newestWithKey } from '../../../client/index.ts';
-import { getOrCreate } from '../../../common/index.ts';
 import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { type Input, Refusal } from './input.ts';
@@ -60,7 +59,7 @@ async function topic({ address, requests }: JavaBroker, name: string, user: User
 function messageSourceAt({ address, copies, requests }: JavaBroker): MessageSource {
   const ranges = new Map<string, Promise<QueueRange[]>>();
   const queuesOf = (topic: string): Promise<QueueRange[]> =>
-    getOrCreate(ranges, topic, () => requests.queuesAt(address, topic));
+    ranges.getOrInsertComputed(topic, () => requests.queuesAt(address, topic));
   return {
     async endsOf(topic) {
       const queues = await queuesOf(topic);

@@ -1,7 +1,7 @@
 // Builds RocketMQ's metrics of producers and consumers.
 
 import { type Lag, topicNames } from '../../../broker/index.ts';
-import { getOrCreate, isSlaveRole, TimeSlice } from '../../../common/index.ts';
+import { isSlaveRole, TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { type Buckets, counter, type Family, gauge, histogram, type Labels, type Point, Sums } from '../family.ts';
 import { subscriptions } from '../start-counters.ts';
@@ -43,7 +43,10 @@ export async function trafficMetrics(reading: Reading): Promise<Family[]> {
   const ins = new Map<string, Traffic>();
   const outs = new Map<string, Traffic>();
   const add = (sums: Map<string, Traffic>, labels: Labels, { messages, bytes }: Traffic['counts']): void => {
-    const { counts } = getOrCreate(sums, Object.values(labels).join('\n'), () => ({ labels, counts: { ...NOTHING } }));
+    const { counts } = sums.getOrInsertComputed(Object.values(labels).join('\n'), () => ({
+      labels,
+      counts: { ...NOTHING },
+    }));
     counts.messages += messages;
     counts.bytes += bytes;
   };

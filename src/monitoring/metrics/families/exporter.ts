@@ -2,7 +2,7 @@
 // rocketmq-exporter fetches from clients (rocketmq_client_*) are left out.
 
 import { runtimeTable, type TopicSnapshot, topicNames, topicSnapshots } from '../../../broker/index.ts';
-import { innerList, isSlaveRole } from '../../../common/index.ts';
+import { isSlaveRole, newList } from '../../../common/index.ts';
 import { type Family, gauge, type Labels, type Point } from '../family.ts';
 import type { Reading } from './reading.ts';
 
@@ -43,7 +43,7 @@ const PUT_TIMES =
 export async function exporterMetrics(reading: Reading): Promise<Family[]> {
   const families = new Map<string, Point[]>();
   const add: Add = (name, labels, value) => {
-    innerList(families, name).push([labels, value]);
+    families.getOrInsertComputed(name, newList).push([labels, value]);
   };
   addRuntime(reading, add);
   if (!isSlaveRole(reading.broker.replication.role)) {

@@ -12,7 +12,7 @@
 // A record with several messages takes one entry in the queue. A single message that is sent to such a topic is
 // delivered too. RocketMQ stores that message and never delivers it.
 
-import { firstReached, innerList, type Logger, peekI64, viewOf, writeI64 } from '../../../common/index.ts';
+import { firstReached, type Logger, newList, peekI64, viewOf, writeI64 } from '../../../common/index.ts';
 import type { ReadWindow, Steps } from '../../log/segment/index.ts';
 import { existing, walkable } from './by-queue-id.ts';
 import { UnitPut } from './consume-queue.ts';
@@ -121,7 +121,7 @@ export class BatchQueueStore {
   }
 
   findOrCreate(topic: string, queueId: number): BatchQueue {
-    const queues = innerList(this.#topics, topic);
+    const queues = this.#topics.getOrInsertComputed(topic, newList);
     queues[queueId] ??= new BatchQueue(this.#streams.findOrCreate(topic, queueId));
     return queues[queueId];
   }

@@ -13,7 +13,7 @@
 //
 // Invariants: written <= end; tailStart <= written; the files have no gaps and hold [start, written).
 
-import { type Clock, GantryError, innerList } from '../../../common/index.ts';
+import { type Clock, GantryError, newList } from '../../../common/index.ts';
 import {
   type RangeReader,
   type ReadWindow,
@@ -122,7 +122,7 @@ export class SegmentedFileStore {
   }
 
   findOrCreate(topic: string, queueId: number): SegmentedFile {
-    const streams = innerList(this.#topics, topic);
+    const streams = this.#topics.getOrInsertComputed(topic, newList);
     streams[queueId] ??= new SegmentedFile(topic, queueId, `${this.#options.root}/${topic}/${queueId}`);
     return streams[queueId];
   }

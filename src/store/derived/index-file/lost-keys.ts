@@ -5,7 +5,7 @@
 // finds damaged units, but not a damaged slot or link, which hides intact units from a look-up. So one sample key is
 // also looked up through its slot. If the sample is not found, all keys are looked up.
 
-import { firstReachedAsync, innerList, peekI64, promised, viewOf } from '../../../common/index.ts';
+import { firstReachedAsync, newList, peekI64, promised, viewOf } from '../../../common/index.ts';
 import type { FileHandle } from '../../../io/index.ts';
 import { type ChainDependencies, ChainWalk, type IndexFile, type IndexUnit } from './index-file.ts';
 import { UNIT_BYTES } from './index-format.ts';
@@ -46,7 +46,7 @@ export class LostKeys {
   add(key: ExpectedKey): boolean {
     if (this.isFull) return false;
     this.#count++;
-    innerList(this.#byHash, key.hash).push(key);
+    this.#byHash.getOrInsertComputed(key.hash, newList).push(key);
     return true;
   }
 }

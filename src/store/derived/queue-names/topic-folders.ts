@@ -12,7 +12,6 @@
 //
 // Nothing else is saved: the folder names hold all the information.
 
-import { getOrCreate } from '../../../common/index.ts';
 import { ANY_NAME, type FileSystem, foldName, holdsAnyName, type NameRules, whyForbidden } from '../../../io/index.ts';
 import { canBeFolder } from '../consume-queue/index.ts';
 
@@ -166,7 +165,7 @@ export class TopicFolders implements FileSystem {
   }
 
   #parent(folder: string): Parent {
-    return getOrCreate(this.#parents, folder, () => this.#parentOf(this.#fs.list(folder)));
+    return this.#parents.getOrInsertComputed(folder, () => this.#parentOf(this.#fs.list(folder)));
   }
 
   #parentOf(names: readonly string[]): Parent {

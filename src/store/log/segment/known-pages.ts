@@ -4,7 +4,7 @@
 //
 // The system may have evicted a page all the same. So each read is timed, and slow ones send all to the threads.
 
-import { type Clock, GantryError } from '../../../common/index.ts';
+import { type Clock, GantryError, newMap } from '../../../common/index.ts';
 import type { FileHandle } from '../../../io/index.ts';
 
 const PAGE_BYTES = 4096;
@@ -47,8 +47,7 @@ export class KnownPages {
       this.#pages = 0;
       this.#knownUntilMs = now + KNOWN_MS;
     }
-    const masks = this.#files.get(path) ?? new Map<number, number>();
-    this.#files.set(path, masks);
+    const masks = this.#files.getOrInsertComputed(path, newMap);
     for (let i = 0; i < ranges.length; i += 2) {
       const end = ranges[i]! + ranges[i + 1]!;
       for (let page = Math.floor(ranges[i]! / PAGE_BYTES); page * PAGE_BYTES < end; page++) {

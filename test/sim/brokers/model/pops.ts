@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { type ReceivedMessage, SimpleConsumer } from '../../../../src/client/index.ts';
-import { type GantryError, getOrCreate } from '../../../../src/common/index.ts';
+import type { GantryError } from '../../../../src/common/index.ts';
 import { ResponseCode } from '../../../../src/remoting/index.ts';
 import { attempt } from '../operator.ts';
 import { RawPops } from '../raw-pops.ts';
@@ -248,7 +248,7 @@ export class OrderedPops implements Feature {
     const { name, sentAt } = state.open[0]!;
     if (mayHaveExpired(this.#world, sentAt)) return;
     const action = this.#actions.draw();
-    const job = getOrCreate(state.treated, name, () => ({}));
+    const job = state.treated.getOrInsertComputed(name, () => ({}));
     const outcome = await this.#actions.runUntilAnswered(action, { topic: 'steps' }, name, job);
     assert.notEqual(outcome, 'unchanged', `${action} does not find ${name}, which holds its queue`);
     if (action !== 'retry') state.open.shift();

@@ -1,6 +1,6 @@
 // Sends a message from an acting master to the master of another broker group. RocketMQ calls this EscapeBridge.
 
-import { GantryError, getOrCreate, javaStringHash } from '../../../../common/index.ts';
+import { GantryError, javaStringHash } from '../../../../common/index.ts';
 import {
   normalTopicOf,
   PropertyName,
@@ -140,7 +140,7 @@ export class EscapeSender {
       this.#routesUntil = peerClock.monotonic() + ROUTE_KEPT_MS;
     }
     const find = async (): Promise<Target[]> => mastersIn(await topicRoute(reach, topic), config.brokerName);
-    return getOrCreate(this.#routes, topic, find);
+    return this.#routes.getOrInsertComputed(topic, find);
   }
 }
 

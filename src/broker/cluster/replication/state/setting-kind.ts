@@ -98,7 +98,7 @@ export class SettingKind implements StateKind {
       whenChanged: (listener) => table.whenChanged(listener),
     };
     settings.beforeChange(({ isUnset = false, key, value }) => {
-      if (!this.#atStart.has(key)) this.#atStart.set(key, this.#configured(key));
+      this.#atStart.getOrInsertComputed(key, () => this.#configured(key));
       if (!isMaster() || MACHINE_SETTINGS.includes(key)) return;
       const earlier = table.entry(key);
       // Only the time tells an unset from a change to the default, in an entry that Gantry 0.11.0 has saved.

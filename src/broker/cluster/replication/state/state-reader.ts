@@ -120,8 +120,7 @@ export class StateReader {
   }
 
   async #fetch(kind: StateKind, parts: Pass['parts']): Promise<void> {
-    const seen = this.#seen.get(kind) ?? {};
-    this.#seen.set(kind, seen);
+    const seen = this.#seen.getOrInsertComputed(kind, () => ({}));
     const part = await kind.fetch?.(this.#peer, seen);
     if (part !== undefined) parts.set(kind, part);
   }
