@@ -14,6 +14,7 @@ import {
   type RemotingResponse,
   RequestCode,
 } from '../../src/remoting/index.ts';
+import { PROTOCOL_FIELDS } from '../../src/remoting/peer-protocol.ts';
 import { Run } from './process.ts';
 import type { Package } from './releases.ts';
 
@@ -155,7 +156,7 @@ export class Deployment {
   ): Promise<RemotingResponse> {
     const bytes = body === undefined ? null : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body));
     const channel = await this.#client.connect(address);
-    return await channel.invoke(RequestCode[code], ext, bytes, 30_000);
+    return await channel.invoke(RequestCode[code], { ...ext, ...PROTOCOL_FIELDS }, bytes, 30_000);
   }
 
   /** Works like `request`, and throws if the server refuses. */

@@ -33,7 +33,7 @@ function sectionsOf(released: Package): Map<string, string> {
 }
 
 function mainNamesOf(released: Package): string[] {
-  const rows = released.read('docs/reference/library.md').match(/^\| `gantry.*/gm) ?? [];
+  const rows = released.read('docs/develop/library.md').match(/^\| `gantry.*/gm) ?? [];
   return rows.flatMap((row) => row.split('|')[3]!.match(/\w+/g) ?? []);
 }
 
