@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ExtFields, FrameWriter, RequestCode, type RequestName, ResponseCode } from '../../src/remoting/index.ts';
+import { isOwnRequest, PROTOCOL_FIELDS } from '../../src/remoting/peer-protocol.ts';
 
 export interface Answer {
   readonly code: number;
@@ -49,7 +50,7 @@ export class Peer {
     if (socket.destroyed) return Promise.resolve(CLOSED);
     const writer = new FrameWriter();
     writer.begin(RequestCode[name], ++this.#opaque, 0);
-    writer.fields(ext);
+    writer.fields(isOwnRequest(RequestCode[name]) ? { ...ext, ...PROTOCOL_FIELDS } : ext);
     writer.endHeader();
     writer.body(
       body instanceof Uint8Array ? body : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body)),

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { CHECKOUT } from '../../src/common/checkout.test.support.ts';
 import { CollectingLogger } from '../../src/common/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import { PROTOCOL_FIELDS } from '../../src/remoting/peer-protocol.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { askAll, badRequests, prepare, type RecordedAnswer, SOUND, UNKNOWN_TO_JAVA } from './bad-fields.ts';
 import { WirePeer } from './wire-peer.ts';
@@ -25,7 +26,7 @@ test('no request is served that the table of broken requests does not know', asy
     for (const [name, code] of Object.entries(RequestCode)) {
       const known = { ...SOUND, ...UNKNOWN_TO_JAVA }[name as keyof typeof RequestCode];
       if (known?.at === at) continue;
-      const { code: answer } = await peer.call(code, opaque++);
+      const { code: answer } = await peer.call(code, opaque++, PROTOCOL_FIELDS);
       // What a broker asks of clients is in no table here; neither are requests that both serve, and are asked of one.
       if (answer !== NOT_SUPPORTED && known === undefined) unknown.push(`${name} at the ${at}`);
     }
@@ -73,6 +74,7 @@ test('broken forms of the requests that Java 5.5.0 does not know are refused wit
   const answers = await askAll({ broker: server.address, namesrv: server.namesrvAddress }, 20_000, broken);
   await server.stop();
   assert.ok(answers.size > 0);
+  assert.ok(![...answers.values()].some(({ code }) => code === ResponseCode.VERSION_NOT_SUPPORTED));
   assert.deepEqual(
     [...answers].filter(([, { code, remark }]) => code === ResponseCode.SUCCESS || remark === null),
     [],

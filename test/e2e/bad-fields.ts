@@ -4,6 +4,7 @@
 
 import { encodeBatch } from '../../src/message/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
+import { isOwnRequest, PROTOCOL_FIELDS } from '../../src/remoting/peer-protocol.ts';
 import { type Fields, WirePeer } from './wire-peer.ts';
 
 /** i: 32 bits, l: 64 bits, t: text, b: true or false. */
@@ -404,8 +405,10 @@ export function badRequests(table: typeof SOUND = SOUND): BadRequest[] {
     const code = RequestCode[name as keyof typeof RequestCode];
     const sound = Object.fromEntries(Object.entries(fields).map(([field, [, value]]) => [field, value]));
     const bytes = Buffer.from(body ?? '');
+    // Without its number, one of Gantry's own requests would not reach its handler.
+    const number = isOwnRequest(code) && PROTOCOL_FIELDS;
     const add = (what: string, changed: Fields, changedBody: Buffer = bytes): void => {
-      all.push({ name: `${name} ${what}`, at, code, fields: changed, body: changedBody });
+      all.push({ name: `${name} ${what}`, at, code, fields: { ...changed, ...number }, body: changedBody });
     };
     add('without fields', {});
     for (const [field, [kind]] of Object.entries(fields)) {

@@ -6,6 +6,7 @@ import { CHECKOUT } from '../../src/common/checkout.test.support.ts';
 import type { Random } from '../../src/common/index.ts';
 import { encodeBatch } from '../../src/message/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
+import { isOwnRequest, PROTOCOL_FIELDS } from '../../src/remoting/peer-protocol.ts';
 import { SOUND } from './bad-fields.ts';
 import {
   BODIES,
@@ -220,6 +221,7 @@ export class HostileFrames {
     }
     // Longer ones end the connection where they are not written as clients write them; a test of its own shows that.
     const fields = JSON.stringify(ext).length > 100_000 ? {} : shortHold(ext);
+    if (isOwnRequest(code)) Object.assign(fields, PROTOCOL_FIELDS);
     return this.#encoded(code, opaque, fields, Buffer.from(this.#pick(BODIES)), 'random header');
   }
 

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test';
 import { until } from '../../src/common/until.test.support.ts';
 import { encodeBatch, SysFlag } from '../../src/message/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import { PROTOCOL_FIELDS } from '../../src/remoting/peer-protocol.ts';
 import { FakeClock, type StartBrokerOptions, startBroker, type TestBroker } from '../../src/testing/index.ts';
 import { type Fields, type Frame, jsonRequest, ONEWAY, sendFields, WirePeer } from './wire-peer.ts';
 
@@ -286,7 +287,7 @@ describe('a message that is sent twice', () => {
 describe('a message that will not be delivered answers no later send', () => {
   const ok = ({ code, remark }: Frame): void => assert.equal(code, 0, remark);
   const cancel = (sender: Sender): Promise<Frame> =>
-    sender.ask(RequestCode.GANTRY_CANCEL_MESSAGE, { topic: 'T', msgId: 'A1', apply: 'true' });
+    sender.ask(RequestCode.GANTRY_CANCEL_MESSAGE, { ...PROTOCOL_FIELDS, topic: 'T', msgId: 'A1', apply: 'true' });
   const dueMs = 4_000_000_000_500;
   const TIMED = { TIMER_DELIVER_MS: String(dueMs) };
   const ways: Array<[string, Record<string, string>, (sender: Sender, first: Frame) => Promise<Frame>]> = [
