@@ -4,6 +4,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Topics, topicNames } from '../../src/cli/bench/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
+import { PROTOCOL_FIELDS } from '../../src/remoting/peer-protocol.ts';
 import { call, RawConnection } from '../../test/interop/probe.ts';
 import type { RunningBroker, System } from '../../test/interop/system.ts';
 
@@ -81,7 +82,12 @@ export async function createTopic(addr: string, topic: string, queues: number, a
 }
 
 export async function setQuota(addr: string, resource: string, limits: Record<string, number | null>): Promise<void> {
-  const answer = await call(addr, RequestCode.GANTRY_SET_QUOTA, { resource }, Buffer.from(JSON.stringify(limits)));
+  const answer = await call(
+    addr,
+    RequestCode.GANTRY_SET_QUOTA,
+    { ...PROTOCOL_FIELDS, resource },
+    Buffer.from(JSON.stringify(limits)),
+  );
   if (answer.code !== 0) throw new Error(`the quota of ${resource} was not set: ${answer.remark ?? answer.code}`);
 }
 
