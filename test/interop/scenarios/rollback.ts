@@ -334,7 +334,7 @@ async function withLongRetries(env: Env, shop: Shop, namesrvAddr: string, to: 'r
   await stopWithoutErrors(older);
 }
 
-/** The older broker knows neither purges, ids nor commits, and must leave them as they are. */
+/** RocketMQ knows neither purges, ids nor commits. It must leave them as they are, and so must the release. */
 async function withPurgesAndIds(env: Env, shop: Shop, namesrvAddr: string, to: 'release' | 'java'): Promise<void> {
   const { gantry } = shop;
   const options: BrokerOptions = { namesrvAddr, storeDir: join(env.dir, 'store'), smallFiles: true, conf: CONF };
