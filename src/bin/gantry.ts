@@ -12,7 +12,8 @@ if (process.pid === 1) {
 // Node 12 must be able to parse this file, in order to be told that it is too old. So there is no top-level await.
 // Before 26.3.1, Node's errors contain the password of HTTPS_PROXY.
 const OLDEST_NODE = '26.13.1';
-const rankOf = (version: string): number => version.split('.', 3).reduce((sum, n) => 1000 * sum + Number.parseInt(n, 10), 0);
+const rankOf = (version: string): number =>
+  version.split('.', 3).reduce((sum, n) => 1000 * sum + Number.parseInt(n, 10), 0);
 if (rankOf(process.versions.node) < rankOf(OLDEST_NODE)) {
   process.stderr.write(`gantry: Node ${process.versions.node} is too old; install Node ${OLDEST_NODE} or later\n`);
   process.exit(1);

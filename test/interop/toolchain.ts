@@ -180,7 +180,11 @@ export function prepareWindowsNode(): string {
   const folder = join(cacheDir(), 'node-26.13-win-64');
   const windows = ['--platform', 'win-64', '--no-deps'];
   once(folder, (part) =>
-    run('micromamba', ['create', '-qy', ...windows, '-p', `${part}/env`, '-c', 'conda-forge', 'nodejs>=26.13.1,<27'], part),
+    run(
+      'micromamba',
+      ['create', '-qy', ...windows, '-p', `${part}/env`, '-c', 'conda-forge', 'nodejs>=26.13.1,<27'],
+      part,
+    ),
   );
   return join(folder, 'env/node.exe');
 }
