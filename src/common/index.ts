@@ -30,12 +30,11 @@ export {
   withWallTime,
 } from './clock.ts';
 export {
-  getOrCreate,
-  innerList,
-  innerMap,
-  innerSet,
   lazy,
   memoizeByNames,
+  newList,
+  newMap,
+  newSet,
   removeInner,
   sameEntries,
   setNewest,
@@ -53,6 +52,7 @@ export {
   GantryError,
   namesDenial,
   unlessFailing,
+  unwind,
   withDetail,
 } from './errors.ts';
 export { eventText, eventTimeText } from './event-text.ts';
