@@ -18,7 +18,6 @@ import {
 import type { DiskDependencies } from '../io/index.ts';
 import { hostText } from '../message/index.ts';
 import { type IsGiven, isConfirmedByOthers, type MessageStore } from '../store/index.ts';
-import type { OpenTables } from '../store/tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
 import { BrokerStats } from './base/broker-stats.ts';
 import type { ConfigDependencies } from './base/config-manager.ts';
@@ -193,8 +192,6 @@ export interface BrokerContextOptions extends DiskDependencies {
   /** The store must be open. Its root directory contains the folder `config`. */
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
-  /** Where topics, groups and offsets are stored. Default: in JSON files. */
-  readonly tables?: OpenTables;
   /** The store writes filter bits from these filters. By default the context makes a table of its own. */
   readonly filters?: ConsumerFilterManager;
   /** The broker was started with these settings. RocketMQ's defaults apply without them. */
@@ -227,7 +224,7 @@ const NOBODY: NameServers = {
 
 /** Creates all tables and services. Files are not read yet, and nothing runs. */
 export function createBrokerContext(options: BrokerContextOptions): BrokerContext {
-  const { config, fs, clock, random, logger, findings, failStop, recordEvent, store, storeHost, tables } = options;
+  const { config, fs, clock, random, logger, findings, failStop, recordEvent, store, storeHost } = options;
   const { peerClock = clock, reach = NOBODY, announce = async () => {}, isFollowing = () => true } = options;
   const { enableLmq } = store.config;
   const deps: ConfigDependencies = {
@@ -237,7 +234,6 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     findings,
     failStop,
     recordEvent,
-    tables,
     folder: `${store.config.storePathRootDir}/config`,
     enableLmq,
     nameRules: store.names.rules,
@@ -250,7 +246,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const mappings = new TopicQueueMappingManager(deps, config.brokerName, () => topics.version++);
   const peers = new BrokerPeers({ clock, ...reach });
   const groups = new SubscriptionGroupManager(deps, config);
-  const offsets = new ConsumerOffsetManager({ ...deps, log: store }, config, enableLmq);
+  const offsets = new ConsumerOffsetManager({ ...deps, log: store }, config, enableLmq, store.config.storeType);
   const filters = options.filters ?? new ConsumerFilterManager(deps, config);
   const jobBudget = new JobBudget(jobBytesFor(heapLimit(), memoryLimit()));
   const orderTables: OrderTables = {

@@ -2,7 +2,7 @@
 
 import { BROKER_SETTINGS, checkConfig, STORE_SETTINGS } from '../common/config/index.ts';
 import { onlyLogging, silentLogger, warningLogger } from '../common/index.ts';
-import type { FileSystem } from '../io/index.ts';
+import type { DiskDependencies, FileSystem } from '../io/index.ts';
 import {
   checkStoreConfig,
   checkTimerFiles,
@@ -14,7 +14,16 @@ import {
   saveBrokerName,
   savedBrokerName,
 } from '../store/index.ts';
-import { layoutOf, OpenTables } from '../store/tables/index.ts';
+import {
+  databasesIn,
+  importTables,
+  layoutOf,
+  leaveLightFile,
+  readTable,
+  type TableName,
+  type TableSettings,
+  usesLightFile,
+} from '../store/tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
 import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts';
 import { EntryTable } from './base/entry-table.ts';
@@ -25,12 +34,11 @@ import { MessageRequestModeManager } from './state/assignment/message-request-mo
 import { ConsumerFilterManager } from './state/filter/consumer-filter-manager.ts';
 import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts';
 import { TopicQueueMappingManager } from './state/statictopic/topic-queue-mapping-manager.ts';
-import { SubscriptionGroupManager } from './state/subscription/subscription-group-manager.ts';
-import { TopicConfigManager } from './state/topic/topic-config-manager.ts';
+import { readGroups, SubscriptionGroupManager } from './state/subscription/subscription-group-manager.ts';
+import { readTopics, TopicConfigManager } from './state/topic/topic-config-manager.ts';
 
 interface OpenedStore {
   readonly store: MessageStore;
-  readonly tables: OpenTables;
   readonly filters: ConsumerFilterManager;
   /** Gives the store the broker's own table of topics, in place of the copy that was read for its recovery. */
   readonly useTopics: (topics: TopicConfigManager) => void;
@@ -64,10 +72,9 @@ export async function openStore(
   deps: ResolvedDependencies & Pick<LoadDependencies, 'repair'>,
 ): Promise<OpenedStore> {
   const { fs, clock, logger, findings, failStop, recordEvent } = deps;
-  const { storePathRootDir: root, enableLmq = false } = storeConfig;
-  const tables = new OpenTables(deps, root, { layout: layoutOf({ ...storeConfig, ...config }), enableLmq });
+  const root = storeConfig.storePathRootDir;
   const files = { fs, clock, logger, findings, failStop, recordEvent, folder: `${root}/config` };
-  let topics = checkTables({ ...files, ...onlyLogging(silentLogger), tables }, config, enableLmq);
+  let topics = checkTables({ ...files, ...onlyLogging(silentLogger) }, config, storeConfig);
   if (config.timerWheelEnable) checkTimerFiles(fs, root, config.mappedFileSizeTimerLog);
   const filters = new ConsumerFilterManager(files, config);
   filters.check();
@@ -83,15 +90,36 @@ export async function openStore(
     },
     filterBits,
   });
+  try {
+    prepareTables(deps, config, storeConfig);
+  } catch (error) {
+    await store.close().catch(() => {});
+    throw error;
+  }
+  // The name is saved only now, because it tells the next import that Gantry has run on the JSON files.
   saveBrokerName(fs, root, config.brokerName, logger);
   return {
     store,
-    tables,
     filters,
     useTopics: (table) => {
       topics = table;
     },
   };
+}
+
+type TablePlace = Pick<BrokerOptions['storeConfig'], 'storePathRootDir' | 'storeType' | 'enableLmq'>;
+
+const ENTRY_CHECKS = { topics: readTopics, subscriptionGroups: readGroups, consumerOffsets: () => {} };
+
+function tableSettings(config: BrokerConfig, place: TablePlace): TableSettings {
+  return { layout: layoutOf({ ...config, storeType: place.storeType }), hasLightFile: usesLightFile(place) };
+}
+
+/** Brings topics, groups and offsets into the JSON files from which the broker loads them. */
+export function prepareTables(deps: DiskDependencies, config: BrokerConfig, place: TablePlace): void {
+  const settings = tableSettings(config, place);
+  importTables(deps, place.storePathRootDir, settings, ENTRY_CHECKS);
+  if (!settings.hasLightFile) leaveLightFile(deps, place.storePathRootDir);
 }
 
 const CRASH_TEXT = 'The broker has started, and had not shut down gracefully before.';
@@ -125,14 +153,22 @@ function missingText(tables: readonly ConfigManager[]): string {
  * changed.
  * @throws GantryError CONFIG_FILE.
  */
-function checkTables(deps: ConfigDependencies, config: BrokerConfig, enableLmq: boolean): TopicConfigManager {
+export function checkTables(deps: ConfigDependencies, config: BrokerConfig, place: TablePlace): TopicConfigManager {
+  const { storePathRootDir: root, enableLmq, storeType } = place;
+  const settings = tableSettings(config, place);
+  const hasDatabases = databasesIn(deps.fs, root).length > 0;
+  const imported = (name: TableName) =>
+    hasDatabases ? readTable(deps, root, name, settings, ENTRY_CHECKS[name])?.json : undefined;
   const topics = new TopicConfigManager(deps, config, () => {});
   const groups = new SubscriptionGroupManager(deps, config);
-  const offsets = new ConsumerOffsetManager(deps, config, enableLmq);
+  const offsets = new ConsumerOffsetManager(deps, config, enableLmq, storeType);
   const mappings = new TopicQueueMappingManager(deps, config.brokerName);
   const modes = new MessageRequestModeManager(deps);
   const orders = new QueueLevelConsumerManager(deps, NO_ORDER_TABLES);
-  for (const table of [topics, mappings, groups, offsets, modes, orders, orders.byKey]) table.check();
+  topics.check(imported('topics'));
+  groups.check(imported('subscriptionGroups'));
+  offsets.check(imported('consumerOffsets'));
+  for (const table of [mappings, modes, orders, orders.byKey]) table.check();
   return topics;
 }
 

@@ -1,10 +1,11 @@
 // The three tables of a broker, opened as its start does, without store and sockets.
 
-import { CollectingLogger, FakeClock, onlyLogging } from '../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging, silentLogger } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
-import { OpenTables, type TableLayout } from '../store/tables/index.ts';
+import type { TableLayout } from '../store/tables/index.ts';
 import { defaultBrokerConfig } from './base/broker-config.ts';
 import type { ConfigManager } from './base/config-manager.ts';
+import { checkTables, prepareTables } from './open-store.ts';
 import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts';
 import { defaultGroupConfig } from './state/subscription/subscription-group-config.ts';
 import { FORBIDDEN_READ, SubscriptionGroupManager } from './state/subscription/subscription-group-manager.ts';
@@ -21,7 +22,6 @@ export class BrokerTables {
   topics!: TopicConfigManager;
   groups!: SubscriptionGroupManager;
   offsets!: ConsumerOffsetManager;
-  #tables!: OpenTables;
 
   constructor(fs: MemoryFileSystem = new MemoryFileSystem({ directories: [`${ROOT}/config`] })) {
     this.fs = fs;
@@ -31,29 +31,30 @@ export class BrokerTables {
     return [this.topics, this.groups, this.offsets];
   }
 
+  /** Starts with the settings under which RocketMQ would use this layout. */
   async start(layout: TableLayout, enableLmq = true): Promise<this> {
-    this.clock.advance(1000);
-    this.#tables = new OpenTables(this, ROOT, { layout, enableLmq });
-    for (const table of this.#create(enableLmq)) table.check();
-    await this.#tables.open(3_600_000);
-    for (const table of this.#create(enableLmq)) table.load();
-    return this;
-  }
-
-  #create(enableLmq: boolean): ConfigManager[] {
     const { fs, clock, logger } = this;
-    const deps = { fs, clock, ...onlyLogging(logger), tables: this.#tables, folder: `${ROOT}/config` };
-    const golden = { brokerClusterName: 'GoldenCluster', brokerName: 'golden-a', reviveQueueNum: 1 };
-    const config = { ...defaultBrokerConfig(), ...golden };
+    clock.advance(1000);
+    const deps = { fs, clock, ...onlyLogging(logger), folder: `${ROOT}/config` };
+    const config = {
+      ...defaultBrokerConfig(),
+      ...{ brokerClusterName: 'GoldenCluster', brokerName: 'golden-a', reviveQueueNum: 1 },
+      configManagerVersion: layout === 'v2' ? 'v2' : 'v1',
+      useSingleRocksDBForAllConfigs: layout === 'single',
+    };
+    const storeType = layout === 'v1' || layout === 'single' ? 'defaultRocksDB' : 'default';
+    const place = { storePathRootDir: ROOT, storeType, enableLmq };
+    checkTables({ ...deps, ...onlyLogging(silentLogger) }, config, place);
+    prepareTables(deps, config, place);
     this.topics = new TopicConfigManager(deps, config, () => {});
     this.groups = new SubscriptionGroupManager(deps, config);
-    this.offsets = new ConsumerOffsetManager(deps, config, enableLmq);
-    return this.all;
+    this.offsets = new ConsumerOffsetManager(deps, config, enableLmq, storeType);
+    for (const table of this.all) table.load();
+    return this;
   }
 
   async stop(): Promise<void> {
     for (const table of this.all) await table.persistLast();
-    await this.#tables.close();
   }
 
   async restart(layout: TableLayout): Promise<void> {

@@ -11,7 +11,7 @@ import {
   prettyJson,
 } from '../common/index.ts';
 import { type FileSystem, findSaved } from '../io/index.ts';
-import { type ListedQueue, topicEntries } from '../store/tables/index.ts';
+import { importable, type ListedQueue, topicEntries } from '../store/tables/index.ts';
 
 type EntryCheck = (entry: JsonValue, key: string) => boolean;
 
@@ -91,8 +91,7 @@ function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
 
 /** Returns the text of a file with its table `name` replaced by `table`. The file's other fields are kept. */
 export function withTable(json: JsonObject | undefined, name: string, table: ReadonlyMap<string, unknown>): string {
-  const dataVersion = { counter: 0, stateVersion: 0, timestamp: 0 };
-  return prettyJson({ dataVersion, ...json, [name]: table } as PrettyValue);
+  return prettyJson({ ...importable(json ?? {}), [name]: table } as PrettyValue);
 }
 
 /**

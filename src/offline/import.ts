@@ -35,6 +35,7 @@ export interface Imported {
   readonly messages: number;
   /** The offsets [from, to) that the messages get. */
   readonly queues: ReadonlyArray<{ topic: string; queueId: number; isBatch: boolean; from: number; to: number }>;
+  readonly notes: readonly string[];
   readonly journal?: string;
 }
 
@@ -57,7 +58,11 @@ export async function importMessages(
   checkCanBuild(store, parts);
   const trial = new Encoder(store, settings);
   source.each((message) => trial.encode(message, () => 0));
-  const result = { messages: trial.messages, queues: [...trial.queues.values()] };
+  const result = {
+    messages: trial.messages,
+    queues: [...trial.queues.values()],
+    notes: trial.messages > 0 ? tables.advice : [],
+  };
   const { faults, lag, end } = await checkStore(store, { progress, thorough: true });
   if (faults.length > 0 || lag > 0) {
     throw new GantryError(
@@ -76,7 +81,7 @@ export async function importMessages(
     source.each((message) => writer.add(encoder.encode(message, (size) => writer.placeFor(size))));
     writer.flush();
     const listed = result.queues.filter(({ topic }) => !isLightQueue(topic) && !isInternalTopic(topic));
-    await tables.replace(changes, { topics: topicsWith(tables.json('topics'), listed, source.topics) });
+    tables.replace(changes, { topics: topicsWith(tables.json('topics'), listed, source.topics) });
     const enableMultiDispatch = settings.enableMultiDispatch || result.queues.some(({ topic }) => isLightQueue(topic));
     await rebuild(store.reread({ ...settings, enableMultiDispatch }), changes, { parts, progress });
     dropOwnMarks(store, changes);

@@ -1,13 +1,13 @@
-// Moves the queues of a stopped store between files and RocksDB. Topics, groups and offsets move too, if storeType
-// decides where they are stored.
+// Moves the queues of a stopped store between files and RocksDB. Topics, groups and offsets are written as the JSON
+// files that RocketMQ reads with the new settings.
 //
 // The new queues are built from the log, since files lack the store times that rows need. They are compared with the
 // old ones, and only then swapped for them. All of it goes through the journal.
 
 import { countOf, GantryError, isJsonObject } from '../common/index.ts';
 import { SCHEDULE_TOPIC } from '../protocol/index.ts';
-import { isLightQueue, queueName } from '../store/index.ts';
-import { layoutOf, layoutsIn, TABLE_NAMES, type TableLayout } from '../store/tables/index.ts';
+import { queueName } from '../store/index.ts';
+import { TABLE_NAMES, type TableLayout, usesLightFile } from '../store/tables/index.ts';
 import { journaled, undoLast, unfinishedJournal } from './journal.ts';
 import { buildInto, checkCanBuild, installPart, requireLogFiles } from './rebuild.ts';
 import { knownSettings, settingsOf } from './settings.ts';
@@ -52,10 +52,8 @@ export async function migrateStore(given: StoreDirectory, options: MigrateOption
       notes.push(...(await buildInto(store, changes.staging, { parts: ['queues'], move, progress: options.building })));
       await compare(store, changes.staging, options.comparing);
     }
-    if (movesTables(store, plan.tables.to)) {
-      await store.tables.build(changes.staging, {}, plan.tables.to, plan.settings['enableLmq'] === true);
-      store.tables.install(changes);
-    }
+    store.tables.build(changes.staging, {}, usesLightFile(plan.settings));
+    store.tables.install(changes);
     installPart(store, changes, 'queues');
     for (const name of ['durable', 'queue-bounds.json']) changes.setAside(`${store.root}/gantry/${name}`);
   });
@@ -75,10 +73,9 @@ function withoutHalfMove(store: StoreDirectory, write: boolean): StoreDirectory 
 function planOf(store: StoreDirectory, to: QueueKind): Migration {
   const { savedQueues, tables } = store;
   store.requireLibrary();
-  const settings = settingsFor(store, to);
-  const layout = layoutOf(settings);
   const hasLog = store.log.files.length > 0;
-  const isNeeded = savedQueues.kinds.some((kind) => kind !== to) || movesTables(store, layout);
+  const isNeeded = savedQueues.kinds.some((kind) => kind !== to) || (to === 'file' && !tables.areOnlyFiles);
+  const settings = settingsFor(store, to, isNeeded);
   if (isNeeded) {
     if (hasLog || store.queues.length > 0) requireLogFiles(store);
     checkCanBuild(store, ['queues'], [to]);
@@ -86,30 +83,20 @@ function planOf(store: StoreDirectory, to: QueueKind): Migration {
     requireReadable(store);
     if (to === 'rocksdb') requirePlainTopics(store);
   }
-  const layouts = { from: tables.layout, to: layout };
+  const layouts = { from: tables.layout, to: isNeeded ? 'json' : tables.layout };
   return { from: savedQueues.kinds, to, tables: layouts, isNeeded, ...totalsOf(store), settings, notes: tables.notes };
 }
 
-/** configManagerVersion=v2 does not depend on storeType. */
-function movesTables({ fs, root, tables }: StoreDirectory, to: TableLayout): boolean {
-  return to === 'json' ? tables.databases.length > 0 : layoutsIn(fs, root).length > 0 && tables.layout !== to;
-}
-
-function settingsFor(store: StoreDirectory, to: QueueKind): Migration['settings'] {
-  const { layout, hasLightFile } = store.tables;
+function settingsFor(store: StoreDirectory, to: QueueKind, isNeeded: boolean): Migration['settings'] {
+  const { layout, enableLmq } = store.tables;
   const known = knownSettings(store);
   const settings: Record<string, string | number | boolean> = {
     storeType: STORE_TYPES[to],
     rocksdbCQDoubleWriteEnable: false,
   };
-  if (layout === 'v2' || known.configManagerVersion === 'v2') {
-    settings['configManagerVersion'] = 'v2';
-  } else if (to === 'rocksdb' && (layout === 'single' || known.useSingleRocksDBForAllConfigs)) {
-    settings['useSingleRocksDBForAllConfigs'] = true;
-  }
-  if (known.enableLmq ?? (hasLightFile || store.queues.some(({ topic }) => isLightQueue(topic)))) {
-    settings['enableLmq'] = true;
-  }
+  // With v2, RocketMQ would not read the JSON files.
+  if (isNeeded && (layout === 'v2' || known.configManagerVersion === 'v2')) settings['configManagerVersion'] = 'v1';
+  if (enableLmq) settings['enableLmq'] = true;
   if (to === 'file') settings['mappedFileSizeConsumeQueue'] = settingsOf(store).mappedFileSizeConsumeQueue;
   else {
     if (known.useSeparateStorePathForRocksdbCQ) settings['useSeparateStorePathForRocksdbCQ'] = true;

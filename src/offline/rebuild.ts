@@ -117,7 +117,8 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
     const text = offsetsText(store, rebuiltOffsets(store, options, progress));
     makeDirectoryDurably(fs, `${target}/config`);
     if (store.tables.areOnlyFiles) writeWhole(fs, `${target}/${pathsOf(store, 'offsets')[0]}`, text, true);
-    else await store.tables.build(target, { consumerOffsets: text });
+    else store.tables.build(target, { consumerOffsets: text });
+    notes.push(...store.tables.advice);
   }
   // A read that failed during the work would have looked like the end of the log.
   requireLogFiles(store);

@@ -61,6 +61,7 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
   }
   if (store.lacksLibrary === undefined && (hasLoss || limitedOffsets(store).beyond.length > 0)) {
     plan.steps.push(offsetsStep(store));
+    plan.advice.push(...store.tables.advice.filter((text) => !plan.advice.includes(text)));
   }
   const ofCompaction = faults.filter(({ file }) => file.startsWith(`${store.root}/compaction/compaction`));
   if (ofCompaction.length > 0) {
@@ -141,8 +142,9 @@ function planDatabases(store: StoreDirectory, { steps, advice }: RepairPlan): vo
     advice.push(`restore ${path} from a copy, or ${otherwise}`);
   }
   if (unreadable.size > 0 || faults.length === 0) return;
+  advice.push(...store.tables.advice);
   steps.push({
-    text: `write topics, groups and offsets again, without ${countOf(faults.length, 'corrupt row')}`,
+    text: `write topics, groups and offsets as JSON files, without ${countOf(faults.length, 'corrupt row')}`,
     run: (journal) => store.reread().tables.replace(journal, {}),
   });
 }
@@ -176,10 +178,12 @@ function marksStep(store: StoreDirectory, end: number): Step {
 function offsetsStep(before: StoreDirectory): Step {
   return {
     text: 'lower consumer offsets that lie beyond the end of their queue, if any are left',
-    async run(journal) {
+    run(journal) {
       const store = before.reread();
       const { offsets, beyond } = limitedOffsets(store);
-      if (beyond.length > 0) await store.tables.replace(journal, { consumerOffsets: offsetsText(store, offsets) });
+      // Tables in RocksDB become files in any case, as the plan's advice has said.
+      if (beyond.length > 0 || store.tables.advice.length > 0)
+        store.tables.replace(journal, { consumerOffsets: offsetsText(store, offsets) });
     },
   };
 }

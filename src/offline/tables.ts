@@ -1,27 +1,30 @@
-// Reads and writes topics, groups and consumer offsets in any of their layouts: JSON files or RocksDB.
+// Reads topics, groups and consumer offsets from JSON files or from RocksDB, and writes them as JSON files.
 
-import { isDeepStrictEqual } from 'node:util';
-import { errorText, GantryError, type JsonObject, parseJson, silentLogger, toJson } from '../common/index.ts';
+import { errorText, type JsonObject, parseJson, silentLogger } from '../common/index.ts';
+import { isLightQueue } from '../store/index.ts';
 import {
+  databasesIn,
   ENTRY_FIELDS,
   entriesOf,
   type FoundTable,
+  IMPORTED,
   importable,
   layoutOf,
   layoutsIn,
   readTable,
-  TABLE_LAYOUTS,
   TABLE_NAMES,
   type TableLayout,
   type TableName,
   tableFileName,
   tablePaths,
+  usesLightFile,
+  V2_ADVICE,
   writeTable,
 } from '../store/tables/index.ts';
 import { readConfigFile } from './config-files.ts';
 import type { Journal } from './journal.ts';
 import type { StoreDirectory } from './store-directory.ts';
-import { type Fault, isLibraryMissing } from './verify/index.ts';
+import { type Fault, isLibraryMissing, STORE_TYPES } from './verify/index.ts';
 
 /** Holds new content for some tables, as the text of their JSON files. */
 export type TableTexts = Partial<Record<TableName, string>>;
@@ -34,18 +37,17 @@ export class SavedTables {
 
   constructor(store: StoreDirectory) {
     this.#store = store;
-    this.databases = pathsOf(store.root, ['v1', 'single', 'v2']).filter((path) => store.fs.stat(path)?.isDirectory);
+    this.databases = databasesIn(store.fs, store.root);
   }
 
-  /** Returns the layout of the newest copy of the topics. For a store without tables, the settings decide. */
+  /** Returns the layout of the current copy of the topics. */
   get layout(): TableLayout {
-    const { fs, root, given } = this.#store;
-    const layouts = layoutsIn(fs, root);
-    return (layouts.length > 1 ? this.#find('topics').table?.layout : undefined) ?? layouts.at(-1) ?? layoutOf(given);
+    const layouts = layoutsIn(this.#store.fs, this.#store.root);
+    return (layouts.length > 1 ? this.#find('topics').table?.layout : undefined) ?? layouts.at(-1) ?? 'json';
   }
 
   get areOnlyFiles(): boolean {
-    return this.databases.length === 0 && this.layout === 'json';
+    return this.databases.length === 0;
   }
 
   /** Returns whether the offsets' JSON file is the one for light queues. */
@@ -89,9 +91,14 @@ export class SavedTables {
     });
   }
 
-  /** Returns notes on where the copies in different layouts disagree. */
+  /** Returns notes on the copies that are not used. */
   get notes(): string[] {
     return this.#inDatabases.flatMap(({ table }) => table?.notes ?? []);
+  }
+
+  /** Returns what the operator must know once a tool has written these tables. */
+  get advice(): string[] {
+    return this.layout === 'v2' ? [`topics, groups and offsets become JSON files. ${V2_ADVICE}`] : [];
   }
 
   /** @throws GantryError if a copy of the table can't be read. */
@@ -101,36 +108,41 @@ export class SavedTables {
     return table?.json;
   }
 
-  /** Writes all tables below `target`, and reads them again. Damaged rows are left out. @throws GantryError */
-  async build(
-    target: string,
-    texts: TableTexts,
-    layout: TableLayout = this.layout,
-    enableLmq: boolean = this.hasLightFile,
-  ): Promise<void> {
+  /** Writes all tables as JSON files below `target`. Damaged rows are left out. @throws GantryError */
+  build(target: string, texts: TableTexts, isLight: boolean = this.#belongsInLightFile): void {
     for (const name of TABLE_NAMES) {
       const text = texts[name];
       const json = text === undefined ? this.require(name) : (parseJson(text, { exactLongs: true }) as JsonObject);
-      if (json === undefined) continue;
-      await writeTable(this.#deps, target, name, importable(json), { layout, enableLmq });
-      const copy = readTable(this.#deps, target, name, { layout, enableLmq })?.json;
-      for (const field of ENTRY_FIELDS[name]) requireEntries(field, json, copy);
+      if (json !== undefined) writeTable(this.#store.writableFs, target, name, importable(json), isLight);
     }
   }
 
-  /** Swaps the tables of all layouts for those that were built in the journal. */
+  /** Swaps the tables of all layouts for the files that were built in the journal. */
   install(journal: Journal): void {
-    for (const path of pathsOf('', TABLE_LAYOUTS)) journal.install(path.slice(1));
+    for (const path of TABLE_NAMES.flatMap((name) => tablePaths('', 'json', name))) journal.install(path.slice(1));
+    if (!this.areOnlyFiles) journal.replace(`${this.#store.root}/${IMPORTED}`, '');
+    for (const path of this.databases) journal.setAside(path);
   }
 
-  /** A database is never changed in place, so that the journal keeps the old one. */
-  async replace(journal: Journal, texts: TableTexts): Promise<void> {
+  /** If the store has tables in RocksDB, all tables become JSON files, and the journal keeps the databases. */
+  replace(journal: Journal, texts: TableTexts): void {
     if (this.areOnlyFiles) {
       for (const name of TABLE_NAMES) if (texts[name] !== undefined) journal.replace(this.pathOf(name), texts[name]);
       return;
     }
-    await this.build(journal.staging, texts);
+    this.build(journal.staging, texts);
     this.install(journal);
+  }
+
+  /** Returns what the settings say, or else what the store shows. */
+  get enableLmq(): boolean {
+    const { given, queues } = this.#store;
+    return given.enableLmq ?? (this.hasLightFile || queues.some(({ topic }) => isLightQueue(topic)));
+  }
+
+  get #belongsInLightFile(): boolean {
+    const { given, savedQueues } = this.#store;
+    return usesLightFile({ enableLmq: this.enableLmq, storeType: given.storeType ?? STORE_TYPES[savedQueues.main] });
   }
 
   get #deps(): Parameters<typeof readTable>[0] {
@@ -144,35 +156,17 @@ export class SavedTables {
   #find(name: TableName): { table?: FoundTable | undefined; error?: unknown } {
     if (!this.#read.has(name)) {
       const { root, given } = this.#store;
-      const { enableLmq } = given;
+      const layout = (given.storeType ?? given.configManagerVersion) === undefined ? undefined : layoutOf(given);
+      const hasLightFile = given.enableLmq === undefined ? undefined : usesLightFile(given);
       try {
-        const table = readTable(this.#deps, root, name, { enableLmq });
-        // A copy that can't be read may be the newer one. Reading it explicitly throws the error that makes it
-        // unreadable.
-        for (const layout of table?.unreadable ?? []) readTable(this.#deps, root, name, { layout, enableLmq });
-        this.#read.set(name, { table });
+        const table = readTable(this.#deps, root, name, { layout, hasLightFile });
+        // A copy that can't be read may be the newer one.
+        const [error] = table?.unreadable.values() ?? [];
+        this.#read.set(name, error === undefined ? { table } : { error });
       } catch (error) {
         this.#read.set(name, { error });
       }
     }
     return this.#read.get(name)!;
-  }
-}
-
-function pathsOf(root: string, layouts: readonly TableLayout[]): string[] {
-  return [...new Set(layouts.flatMap((layout) => TABLE_NAMES.flatMap((name) => tablePaths(root, layout, name))))];
-}
-
-function requireEntries(field: string, json: JsonObject, copy: JsonObject | undefined): void {
-  const copied = entriesOf(copy, field);
-  // Fields that are null are not written, and the order of fields may change.
-  const plain = (entry: JsonObject = {}): unknown => parseJson(toJson(entry), { exactLongs: true });
-  for (const [key, entry] of entriesOf(json, field)) {
-    if (!isDeepStrictEqual(plain(entry), plain(copied.get(key)))) {
-      throw new GantryError(
-        'STORE_DAMAGED',
-        `the entry ${JSON.stringify(key)} of ${field} would change in its new place`,
-      );
-    }
   }
 }

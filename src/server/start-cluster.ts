@@ -5,9 +5,9 @@
 import * as fs from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
 import { type Logger, memoryLimit, systemClock } from '../common/index.ts';
-import { removeTreeSync } from '../io/index.ts';
+import { nodeFileSystem, removeTreeSync } from '../io/index.ts';
 import { defaultMetricsConfig, Monitoring } from '../monitoring/metrics/index.ts';
-import { layoutOf } from '../store/tables/index.ts';
+import { databasesIn } from '../store/tables/index.ts';
 import {
   brokerSpecs,
   checkBroker,
@@ -164,8 +164,7 @@ function makeFolders(
         'their messages; "gantry topics set TOPIC" gives one queues on all brokers',
     );
   }
-  const hasRows = layoutOf(settings.fill({ storeType: '', configManagerVersion: '' })) !== 'json';
-  if (added.length > 0 && hasRows && fs.existsSync(`${store}/config`)) {
+  if (added.length > 0 && databasesIn(nodeFileSystem, store).length > 0) {
     const advice = 'repeat "gantry groups set" for those that have settings of their own';
     logger.warn(`consumer groups are not copied from RocksDB to ${added.join(', ')}: ${advice}`);
   }

@@ -34,7 +34,6 @@ async function start(t: TestContext, lines: readonly string[], golden?: string) 
 
 for (const setting of [
   'storeType=defaultRocksDB',
-  'configManagerVersion=v2',
   'rocksdbCQDoubleWriteEnable=true',
   'indexRocksDBEnable=true',
   'timerRocksDBEnable=true',
@@ -52,6 +51,11 @@ test('a store that Java wrote with its defaults starts without a word about Rock
   const { code, output } = await start(t, [], '550-plain-clean');
   assert.equal(code, 0, output);
   assert.doesNotMatch(output.replaceAll('gantry-no-rocksdb-', ''), /rocksdb/i);
+});
+
+test('configManagerVersion=v2 needs no library on a store without its database', async (t) => {
+  const { code, output } = await start(t, ['configManagerVersion=v2'], '550-plain-clean');
+  assert.equal(code, 0, output);
 });
 
 test('tables in RocksDB are not replaced by empty files', async (t) => {

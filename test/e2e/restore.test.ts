@@ -130,7 +130,7 @@ async function goesOn(t: TestContext, { config, storeConfig }: StartBrokerOption
 test('timers, delays, open transactions and pops go on once in a restored broker, and so does its backup', (t) =>
   goesOn(t, {}));
 
-test('the same with queues, tables, timers, transactions and pops in RocksDB', (t) =>
+test('the same with queues, timers, transactions and pops in RocksDB', (t) =>
   goesOn(t, {
     config: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true },
     storeConfig: { storeType: 'defaultRocksDB', timerRocksDBEnable: true, transRocksDBEnable: true },

@@ -8,6 +8,7 @@ import { type HexRows, readRows } from '../../src/io/rocksdb/rows.test.support.t
 import { checkStore, type Migration, migrateStore, StoreDirectory, undoLast } from '../../src/offline/index.ts';
 import type { QueueKind } from '../../src/offline/verify/index.ts';
 import { MessageStore, PutResult, refuseHalfChangedStore } from '../../src/store/index.ts';
+import { TABLE_NAMES, versionOf } from '../../src/store/tables/index.ts';
 import { putRequest } from '../../src/store/write/put/put-request.test.support.ts';
 import { overwrite } from '../compat/golden.ts';
 import { assertStarts, cloneOf, contentOf, rangesOf, simulated } from './rocksdb-stores.ts';
@@ -34,10 +35,7 @@ for (const name of ['497-plain-clean', '550-plain-clean', '550-ext', '550-contro
   test(`${name} moves to RocksDB and back`, async () => assertMoves(await simulated(golden(name)), 'rocksdb', 'file'));
 }
 
-for (const [name, layouts] of [
-  ['550-rocksdb', ['json', 'v1']],
-  ['550-rdbv2-popkv', ['v2', 'v2']],
-] as const) {
+for (const name of ['550-rocksdb', '550-rdbv2-popkv']) {
   test(`${name} moves to files, and back into the rows that Java wrote`, async () => {
     const store = await simulated(golden(name));
     const rows = async (): Promise<HexRows> => {
@@ -46,9 +44,9 @@ for (const [name, layouts] of [
       return { ...all, offset: all['offset']!.filter(([key]) => !/016d696e01.{8}$/.test(key!)) };
     };
     const before = await rows();
-    for (const [i, to] of (['file', 'rocksdb'] as const).entries()) {
+    for (const to of ['file', 'rocksdb'] as const) {
       await assertMoves(store, to);
-      assert.equal(store.reread().tables.layout, layouts[i]);
+      assert.ok(store.reread().tables.areOnlyFiles);
     }
     assert.deepEqual(await rows(), before);
   });
@@ -112,12 +110,23 @@ test('expired and light queues keep their offsets, also if only RocksDB had the 
   }
 });
 
-test('the settings choose a separate folder and one database for all tables', async () => {
-  const wishes = { useSeparateStorePathForRocksdbCQ: true, useSingleRocksDBForAllConfigs: true };
+test('the tables end in the files that Java reads with the printed settings', async () => {
+  const store = await agedStore();
+  const offsetFiles = () => store.fs.list(`${ROOT}/config`).filter((name) => /offset/i.test(name));
+  await moved(store, 'rocksdb');
+  assert.deepEqual(offsetFiles(), ['consumerOffset.json']);
+  for (const name of TABLE_NAMES) assert.equal(versionOf(store.reread().tables.json(name)!).counter, 1);
+  await moved(store, 'file');
+  assert.deepEqual(offsetFiles(), ['lmqConsumerOffset.json']);
+  const { settings } = await moved(await simulated(golden('550-rdbv2-popkv')), 'file');
+  assert.equal(settings['configManagerVersion'], 'v1');
+});
+
+test('the settings choose a separate folder', async () => {
+  const wishes = { useSeparateStorePathForRocksdbCQ: true };
   const store = plain.open();
   await assertMoves(store.reread(wishes), 'rocksdb');
-  const { savedQueues, tables } = store.reread();
-  assert.deepEqual([savedQueues.databasePath, tables.layout], [`${ROOT}/consumequeue_rocksdb`, 'single']);
+  assert.equal(store.reread().savedQueues.databasePath, `${ROOT}/consumequeue_rocksdb`);
   await assertMoves(store, 'file');
 });
 
@@ -199,7 +208,7 @@ for (const to of ['rocksdb', 'file'] as const) {
       const { savedQueues, tables } = store.reread();
       assert.deepEqual(
         [isRefused(fs), savedQueues.kinds, tables.layout, contentOf(store), (await checkStore(store.reread())).faults],
-        [false, [to], to === 'file' ? 'json' : 'v1', expected, []],
+        [false, [to], 'json', expected, []],
         `seed ${seed}`,
       );
       await assertStarts(store, settings);

@@ -19,6 +19,7 @@ import {
 } from '../../src/offline/index.ts';
 import { LogCursor } from '../../src/offline/verify/index.ts';
 import { boundKey, unitKey } from '../../src/store/derived/rocksdb-queues/index.ts';
+import { turnIntoRows } from '../../src/store/tables/rows.test.support.ts';
 import { contentOf, rangesOf, simulated } from './rocksdb-stores.ts';
 import { assertSound, fingerprint, flip, flipInLog, golden, messagesOf, ROOT, repair } from './stores.ts';
 
@@ -51,7 +52,8 @@ for (const [name, source] of Object.entries({ rocksDb, combine, v2: golden('550-
   const open = async (): Promise<StoreDirectory> => {
     const store = await simulated(source);
     if (name === 'single') {
-      await migrateStore(store.reread({ useSingleRocksDBForAllConfigs: true }), { to: 'rocksdb', write: true });
+      await migrateStore(store, { to: 'rocksdb', write: true });
+      await turnIntoRows(store.writableFs, ROOT, 'single');
     }
     return store.reread();
   };
@@ -70,9 +72,9 @@ for (const [name, source] of Object.entries({ rocksDb, combine, v2: golden('550-
     assert.deepEqual(fingerprint(store), before);
   });
 
-  test(`${name}: convert, rebuild and import keep the kind of store, and are undone`, async () => {
+  test(`${name}: convert, rebuild and import keep the kind of queues, and are undone`, async () => {
     const store = await open();
-    const kindOf = ({ savedQueues, tables }: StoreDirectory): unknown => [savedQueues.kinds, tables.layout];
+    const kindOf = ({ savedQueues, tables }: StoreDirectory): unknown[] => [savedQueues.kinds, tables.layout];
     const before = fingerprint(store);
     const content = contentOf(store);
     const kind = kindOf(store);
@@ -83,9 +85,11 @@ for (const [name, source] of Object.entries({ rocksDb, combine, v2: golden('550-
       [content, kind, fingerprint(store, 'kvStore/')],
     );
     const { topic } = store.queues[0]!;
-    await journaled(store, 'rebuild', (journal) =>
-      rebuild(store, journal, { parts: ['queues', 'offsets'], readers: [`${topic}@Late`] }),
+    const notes: string[] = [];
+    await journaled(store, 'rebuild', async (journal) =>
+      notes.push(...(await rebuild(store, journal, { parts: ['queues', 'offsets'], readers: [`${topic}@Late`] }))),
     );
+    assert.equal(notes.join().includes('Remove configManagerVersion=v2'), name === 'v2');
     assert.deepEqual(contentOf(store).queues, content.queues);
     const { each } = storeSource(plain.open(), { topic: 'GoldenOne', endOffset: 3 }, { onFault: () => {} });
     await importMessages(
@@ -94,7 +98,7 @@ for (const [name, source] of Object.entries({ rocksDb, combine, v2: golden('550-
       true,
     );
     await assertSound(store);
-    assert.deepEqual(kindOf(store.reread()), kind);
+    assert.deepEqual(kindOf(store.reread()), [kind[0], 'json']);
     assert.ok(store.reread().topics.has('New') && contentOf(store).queues.includes('New 0 0 3'));
     assert.ok(savedOffsets(store.reread()).some(({ group }) => group === 'Late'));
     for (const _ of [1, 2]) undoLast(store.reread(), true);
@@ -160,12 +164,12 @@ test('a damaged record is replaced at the offset that its row names', async () =
 });
 
 test('undo is refused after a broker has changed a table in RocksDB', async () => {
-  const store = plain.open();
-  await migrateStore(store, { to: 'rocksdb', write: true });
+  const store = await simulated(rocksDb);
+  await journaled(store, 'rebuild', (journal) => rebuild(store, journal, { parts: ['queues'] }));
   await changeRows(store, 'config/topics', (batch, db) =>
     batch.put(db.family('default'), Buffer.from('T'), Buffer.from('{}')),
   );
-  assert.throws(() => undoLast(store.reread(), true), /was used after the migrate/);
+  assert.throws(() => undoLast(store.reread(), true), /was used after the rebuild/);
 });
 
 test('the rows of timed messages follow their records into a converted log', async () => {

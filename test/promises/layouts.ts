@@ -12,6 +12,8 @@ export interface Layout {
   isQuickFor(storeFormat: number): boolean;
   /** Paths in each broker's store that show that the release has written what the layout is about. */
   readonly paths: readonly string[];
+  /** Further such paths, which only the releases up to store format 12 write. */
+  readonly oldPaths?: readonly string[];
   readonly settings: Settings;
   readonly replicas?: 'fixed' | 'controller' | 'dledger';
   readonly needsRocksDb?: true;
@@ -57,7 +59,8 @@ export const LAYOUTS: readonly Layout[] = [
     isQuickFor: (format) => format === 2,
     since: 2,
     needsRocksDb: true,
-    paths: ['consumequeue/CURRENT', 'config/rdb', 'rocksdbstore', 'kvStore'],
+    paths: ['consumequeue/CURRENT', 'rocksdbstore', 'kvStore'],
+    oldPaths: ['config/rdb'],
     settings: {
       storeType: 'defaultRocksDB',
       configManagerVersion: 'v2',

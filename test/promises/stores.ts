@@ -74,7 +74,7 @@ class Upgrade {
   async run(isRollback: boolean): Promise<Outcome> {
     const { current, released } = this.#subject;
     try {
-      const before = await this.#fill();
+      const before = await this.#fill(!isRollback && this.#subject.release.storeFormat <= 12);
       const isMixed = isRollback && this.#layout.replicas !== undefined;
       const breaks = isMixed ? await this.#look('mixed group', before, 0, current, released) : [];
       breaks.push(...(await this.#open(before)));
@@ -88,7 +88,7 @@ class Upgrade {
     }
   }
 
-  async #fill(): Promise<state.Facts> {
+  async #fill(isOld: boolean): Promise<state.Facts> {
     const deployment = this.#deployment;
     const clients = this.#clients;
     const layout = this.#layout;
@@ -109,8 +109,9 @@ class Upgrade {
     await this.#untilReplicasAgree();
     const facts = await this.#facts();
     assert.deepEqual(await deployment.stop(), [], 'the package that fills the stores has failed');
+    const paths = [...layout.paths, ...(isOld ? (layout.oldPaths ?? []) : [])];
     for (const { store } of deployment.brokers) {
-      for (const path of layout.paths) assert.ok(existsSync(join(store, path)), `the release has not written ${path}`);
+      for (const path of paths) assert.ok(existsSync(join(store, path)), `the release has not written ${path}`);
     }
     return facts;
   }

@@ -30,12 +30,12 @@ const LAYOUTS: Record<string, { config?: Partial<BrokerConfig>; store?: Partial<
       transRocksDBEnable: true,
     },
   },
-  'one database of tables': { config: { configManagerVersion: 'v2' }, store: { rocksdbCQDoubleWriteEnable: true } },
+  'both files and RocksDB': { store: { rocksdbCQDoubleWriteEnable: true } },
 };
 /** These primary files are in a backup in another form, or not at all. */
 const NOT_AS_FILES = [
   // The backup has their rows or records.
-  /^(kvStore|compaction|config\/(topics|subscriptionGroups|consumerOffsets|metadata|rdb))(\/|$)/,
+  /^(kvStore|compaction)(\/|$)/,
   // A restored broker is meant to take sends.
   /^gantry\/drain\.json$/,
   /\.bak$/,
@@ -54,7 +54,7 @@ function* filesIn(fs: FileSystem, folder = ''): Generator<string> {
 }
 
 for (const [layout, { config, store }] of Object.entries(LAYOUTS)) {
-  test(`a pair that uses every feature has only declared files, with its tables in ${layout}`, async (t) => {
+  test(`a pair that uses every feature has only declared files, with its queues in ${layout}`, async (t) => {
     const group = new Group(t, readBrokerSettings({ file: { path: '/broker.conf', text: CONF } }));
     const start = (more: Partial<BrokerConfig>, role: Partial<MessageStoreConfig>) =>
       group.start({ ...FEATURES.config, ...config, ...more }, { ...FEATURES.store, ...store, ...role });

@@ -10,9 +10,6 @@
 // save. `saved` waits for that. Of Gantry's own large tables, only the changed entries are written (change-file.ts).
 // `persist` saves on the event loop; it is for a start, a stop, and tables that stay small.
 //
-// Topics, groups and offsets may be stored in RocksDB instead (src/store/tables). Then the same calls write the rows that
-// have changed.
-//
 // Unlike Gantry, RocketMQ accepts any file that starts with valid JSON, and starts with empty tables if both files are
 // empty. For a moment during each of its saves only `.bak` exists.
 
@@ -24,7 +21,6 @@ import {
   guarded,
   type JsonObject,
   type Kept,
-  keptOf,
   type PrettyDocument,
   prettyDocument,
   type RecordEvent,
@@ -38,9 +34,8 @@ import {
   withKept,
 } from '../../common/index.ts';
 import { type DiskDependencies, findSaved, loadSaved, type NameRules, saveDurably } from '../../io/index.ts';
-import type { OpenTable, OpenTables, TableName } from '../../store/tables/index.ts';
 import { ChangeFile, type ChangingTable, markOf } from './change-file.ts';
-import { asIoError, type ProgressLog, type Save, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
+import { asIoError, type ProgressLog, type Save, type SliceDone, SlicedSave } from './sliced-save.ts';
 
 export interface ConfigDependencies extends DiskDependencies {
   readonly findings: Findings;
@@ -50,8 +45,6 @@ export interface ConfigDependencies extends DiskDependencies {
   readonly folder: string;
   /** Only the tables of consumers' progress have this. Their saves sync it first if it has unsynced copies. */
   readonly log?: ProgressLog | undefined;
-  /** Without it, all tables are JSON files. */
-  readonly tables?: OpenTables | undefined;
   /** With this setting, every name of a light queue counts as a topic and as a group without an entry in a table. */
   readonly enableLmq?: boolean;
   /** These rules say which names of topics the store's disk can hold. Without them, it can hold any name. */
@@ -66,13 +59,6 @@ export type Adoption = 'all' | 'further';
 /** Where `load` has found the table. */
 export type ConfigSource = 'file' | 'backup' | 'defaults';
 
-/** Describes a table that can be kept in RocksDB as well as in a JSON file. */
-export interface MovableTable {
-  readonly name: TableName;
-  /** @throws on content that `decode` would refuse. It adds to the checks that src/store/tables makes. */
-  readonly check?: (json: JsonObject) => void;
-}
-
 /**
  * After a table was written whole, a change that a client makes waits a millisecond for each this many bytes. Otherwise
  * groups or topics that are created one after the other would cost the square of their number.
@@ -83,7 +69,6 @@ const MAX_PAUSE_MS = 500;
 
 export abstract class ConfigManager {
   readonly path: string;
-  /** The name of the table's JSON file, even if the table is stored in RocksDB. */
   readonly fileName: string;
   protected readonly deps: ConfigDependencies;
   /** This increases with every change. A save covers all changes up to the value at its start. */
@@ -101,19 +86,14 @@ export abstract class ConfigManager {
   #kept: Kept | undefined;
   /** True after the last save was requested. */
   #isClosed = false;
-  readonly #movable: MovableTable | undefined;
-  readonly #inRocksDb: OpenTable | undefined;
 
   constructor(
     deps: Omit<ConfigDependencies, 'failStop' | 'findings' | 'recordEvent'> & SharedReporters,
     fileName: string,
-    movable?: MovableTable,
   ) {
     this.deps = { ...deps, ...reportersOf(deps) };
     this.fileName = fileName;
-    this.#movable = movable;
-    this.#inRocksDb = movable && deps.tables?.table(movable.name);
-    this.path = this.#inRocksDb?.path ?? `${deps.folder}/${fileName}`;
+    this.path = `${deps.folder}/${fileName}`;
   }
 
   /** This is another name for `deps`. It is kept because subclasses outside this package use it. */
@@ -158,10 +138,6 @@ export abstract class ConfigManager {
   /** Called when all changes up to the given value of `lastChange` are on disk. */
   protected savedTo(_change: number): void {}
 
-  protected get isInRocksDb(): boolean {
-    return this.#inRocksDb !== undefined;
-  }
-
   protected toSave(): PrettyDocument {
     return withKept(this.document(), this.#kept);
   }
@@ -189,7 +165,6 @@ export abstract class ConfigManager {
    * @throws GantryError CONFIG_FILE if files exist but none is valid; the error names them.
    */
   load(): ConfigSource {
-    if (this.#inRocksDb !== undefined) return this.#loadRows(this.#inRocksDb);
     const { fs, logger } = this.deps;
     const applyChanges = this.#changeFile?.load();
     const { source, kept } = loadSaved(fs, logger, this.path, (json) => {
@@ -202,23 +177,6 @@ export abstract class ConfigManager {
     return source === 'none' ? 'defaults' : source;
   }
 
-  #loadRows(table: OpenTable): ConfigSource {
-    const json = table.load(this.#movable!.check);
-    // The table counts as changed, so that the next save also writes its built-in entries as rows, as RocketMQ does.
-    this.markChanged();
-    if (json === undefined) return 'defaults';
-    this.decode(json);
-    this.#kept = keptOf(json, this.document());
-    return 'file';
-  }
-
-  /** Brings the JSON file of a table in RocksDB up to date. @throws GantryError IO or DISK_FULL. */
-  async exportToJson(): Promise<void> {
-    if (this.#inRocksDb === undefined) return;
-    await this.saved();
-    this.#inRocksDb.exportToJson();
-  }
-
   /**
    * Replaces a slave's table with its master's, given in the form of the file.
    * @throws on invalid content, and changes nothing then.
@@ -228,13 +186,12 @@ export abstract class ConfigManager {
     this.markChanged();
   }
 
-  /** Reads like `load`, without changing anything on disk. @throws GantryError CONFIG_FILE, as `load`. */
-  check(): void {
-    const { tables } = this.deps;
-    if (this.#movable !== undefined && tables?.involvesRocksDb) {
-      this.decode(tables.preview(this.#movable.name, this.#movable.check) ?? {});
-      return;
-    }
+  /**
+   * Reads like `load`, without changing anything on disk. `imported` is the content that the file is about to get.
+   * @throws GantryError CONFIG_FILE, as `load`.
+   */
+  check(imported?: JsonObject): void {
+    if (imported !== undefined) return this.decode(imported);
     findSaved(this.deps.fs, silentLogger, this.path, (json) => {
       this.decode(json);
       return undefined;
@@ -252,16 +209,11 @@ export abstract class ConfigManager {
     this.#sliced?.cancel();
     const covered = this.#changes;
     this.#makeFolder();
-    if (this.#inRocksDb === undefined) this.#saveWhole();
-    else this.#inRocksDb.rows.saveSync(this.toSave());
-    this.#noteSaved(covered);
-  }
-
-  #saveWhole(): void {
     this.#changeFile?.beginWhole();
     const content = Buffer.from(this.text());
     saveDurably(this.deps.fs, this.path, content);
     this.#changeFile?.endWhole(markOf(content));
+    this.#noteSaved(covered);
   }
 
   /** Does the same as `persist`, if there are changes. A failure is logged, and the next call repeats the save. */
@@ -334,7 +286,7 @@ export abstract class ConfigManager {
       finished(asIoError(error), false);
       return;
     }
-    this.#sliced = this.#newSave(finished);
+    this.#sliced = this.#changeFile?.append(finished) ?? this.#newWholeSave(finished);
     this.#sliced.start();
   }
 
@@ -343,12 +295,6 @@ export abstract class ConfigManager {
     this.#hasFailed = false;
     saveSucceeded(this.deps.findings, this.path);
     this.savedTo(covered);
-  }
-
-  #newSave(done: SliceDone): Save {
-    const rows = this.#inRocksDb?.rows;
-    if (rows === undefined) return this.#changeFile?.append(done) ?? this.#newWholeSave(done);
-    return new SlicedRowSave(this.deps, rows, rows.compare(this.toSave()), done);
   }
 
   #newWholeSave(done: SliceDone): Save {

@@ -1,9 +1,8 @@
-// Saves of a table that let other work run in between: one for a JSON file, and one for rows in RocksDB.
+// Saves the JSON file of a table, and lets other work run in between.
 
 import { type Clock, crc32On, errorText, GantryError, TimeSlice } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import type { MessageStore } from '../../store/index.ts';
-import type { TableRows } from '../../store/tables/index.ts';
 
 /** The log whose retries and dead letters a table of progress must not overtake (I5). */
 export type ProgressLog = Pick<MessageStore, 'flushLog' | 'hasUnsyncedCopies'>;
@@ -136,46 +135,5 @@ export class SlicedSave implements Save {
     }
     // If `persist` overtakes the save during this sync, its own sync covers these renames too.
     fs.syncDirectoryLater(folder, (failure) => this.#done(failure, this.#cancelled));
-  }
-}
-
-/**
- * Does the same as SlicedSave for a table in RocksDB. If it is cancelled, the save that overtakes it writes the changes
- * that this one has found.
- */
-export class SlicedRowSave implements Save {
-  readonly #deps: Dependencies;
-  readonly #rows: TableRows;
-  readonly #comparison: Iterator<void>;
-  readonly #done: SliceDone;
-  #cancelled = false;
-
-  constructor(deps: Dependencies, rows: TableRows, comparison: Iterator<void>, done: SliceDone) {
-    this.#deps = deps;
-    this.#rows = rows;
-    this.#comparison = comparison;
-    this.#done = done;
-  }
-
-  start(): void {
-    this.#run().then(
-      () => this.#done(undefined, this.#cancelled),
-      (error: unknown) => this.#done(this.#cancelled ? undefined : asIoError(error), this.#cancelled),
-    );
-  }
-
-  cancel(): void {
-    this.#cancelled = true;
-  }
-
-  async #run(): Promise<void> {
-    const slice = new TimeSlice(this.#deps.clock, Number.POSITIVE_INFINITY);
-    while (this.#comparison.next().done !== true) {
-      if (!slice.step()) continue;
-      await slice.next();
-      if (this.#cancelled) return;
-    }
-    await syncCopies(this.#deps.log);
-    if (!this.#cancelled) await this.#rows.write();
   }
 }

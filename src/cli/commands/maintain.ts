@@ -26,7 +26,7 @@ const TASKS: Readonly<Partial<Record<Maintenance, Task>>> = {
     done: "the check is requested; its result comes in the broker's log",
   },
   'export-tables': {
-    description: 'Write the JSON files of topics, groups and offsets that are kept in RocksDB.',
+    description: 'Save the latest changes of topics, groups and offsets in their JSON files now.',
     done: 'the tables are written',
   },
   'export-pops': {

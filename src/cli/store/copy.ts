@@ -29,7 +29,7 @@ import {
   withLock,
   withProgress,
 } from './open.ts';
-import { DRY_RUN, FaultNotes, LineWriter, printJournal } from './output.ts';
+import { DRY_RUN, FaultNotes, LineWriter, printEach, printJournal } from './output.ts';
 
 interface ImportOptions extends StoreOptions {
   yes?: boolean;
@@ -91,6 +91,7 @@ async function copyInto(
   );
   if (options.json) return printJson({ ...imported, written: write });
   if (imported.messages > 0) print(queueTable(imported));
+  printEach('note', imported.notes, 'yellow');
   print(safeText(`${write ? 'Copied' : 'To copy:'} ${countOf(imported.messages, 'message')} into ${directory}.`));
   if (imported.journal !== undefined) printJournal(imported.journal);
   if (!write) print(DRY_RUN);

@@ -345,12 +345,12 @@ export const BASICS = {
     type: 'text',
     public: true,
     default: 'v1',
-    text: 'Where topics, groups and offsets are stored. v1: in JSON files, or in RocksDB with storeType=defaultRocksDB. v2: always in RocksDB, with one row for each offset. After a change, the next start migrates them.',
+    text: 'Where RocketMQ keeps topics, groups and offsets. v1: in JSON files, or in RocksDB with storeType=defaultRocksDB. v2: always in RocksDB. Gantry imports them from there once, and keeps them in JSON files with either value. Remove v2 before a return to Java, which does not read these files with it.',
     guard: must((value) => value === 'v1' || value === 'v2', 'there is no such version', 'write v1 or v2') as Guard,
   },
   useSingleRocksDBForAllConfigs: {
     type: 'bool',
     default: false,
-    text: 'Whether one RocksDB database holds topics, groups and offsets instead of three. It counts only with storeType=defaultRocksDB and configManagerVersion=v1.',
+    text: 'Whether RocketMQ keeps topics, groups and offsets in one RocksDB database instead of three, with storeType=defaultRocksDB. Gantry keeps them in JSON files. It uses this setting only to choose which copy to import, if a store has several.',
   },
 } as const;

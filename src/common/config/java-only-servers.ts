@@ -78,7 +78,7 @@ export const JAVA_ONLY_BROKER: JavaOnlyRows = {
   ),
   persistConsumerOffsetIncrementally: toggle(
     false,
-    'Whether only changed consumer offsets are written to RocksDB. Gantry always does that.',
+    'Whether only changed consumer offsets are written to RocksDB. Gantry keeps them in a JSON file.',
   ),
   accountStatsEnable: toggle(true, 'Whether RocketMQ logs statistics for each account. Only Java plug-ins fill them.'),
   accountStatsPrintZeroValues: toggle(

@@ -45,7 +45,7 @@ export const JAVA_ONLY_STORE: JavaOnlyRows = {
   timerReputServiceMaxPoolSize: threads(6, 'Largest number of threads for timer messages in RocksDB.'),
   realTimePersistRocksDBConfig: toggle(
     true,
-    'Whether changed topics and groups in RocksDB are saved at once. Gantry always does that.',
+    'Whether changed topics and groups in RocksDB are saved at once. Gantry keeps them in JSON files.',
   ),
   putConsumeQueueDataByFileChannel: toggle(
     true,
@@ -122,7 +122,7 @@ export const JAVA_ONLY_STORE: JavaOnlyRows = {
   rocksdbFlushWalFrequency: amount(
     1024,
     'writes',
-    'Number of writes after which RocketMQ flushes the log of config/rdb. Gantry syncs it with every save.',
+    'Number of writes after which RocketMQ flushes the log of config/rdb. Gantry does not write that database.',
   ),
   sampleSteps: amount(
     32,

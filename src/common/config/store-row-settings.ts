@@ -102,9 +102,8 @@ export const MESSAGE_ROWS = {
     type: 'long',
     default: 3_600_000,
     unit: 'ms',
-    config: 'broker',
-    clamped: [1000, null],
-    text: 'Time between two flushes of topics, groups and offsets in RocksDB. A flush shortens the log that a start reads; changes are safe without it. Values below 1000 count as 1000.',
+    unneeded: true,
+    text: 'Time between two flushes of the topics, groups and offsets that RocketMQ keeps in RocksDB. Gantry keeps them in JSON files.',
   },
   enableRocksDBLog: {
     type: 'bool',
@@ -129,7 +128,7 @@ export const MESSAGE_ROWS = {
     default: 1_073_741_824,
     unit: 'bytes',
     unneeded: true,
-    text: 'Size at which RocketMQ begins a new log of config/rdb. In Gantry a full write buffer does that.',
+    text: 'Size at which RocketMQ begins a new log of config/rdb. Gantry does not write that database.',
   },
   useSeparateStorePathForRocksdbCQ: {
     type: 'bool',

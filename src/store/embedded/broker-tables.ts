@@ -7,10 +7,12 @@ import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
 import { defaultStoreConfig, type MessageStore, savedBrokerName } from '../index.ts';
 import {
   entriesOf,
+  importTables,
   layoutOf,
   readTable,
-  type TableLayout,
+  type TableSettings,
   topicEntries,
+  usesLightFile,
   versionOf,
   writeTable,
 } from '../tables/index.ts';
@@ -21,7 +23,7 @@ export class BrokerTables {
   readonly #store: MessageStore;
   readonly #deps: DiskDependencies;
   readonly #root: string;
-  readonly #layout: TableLayout;
+  readonly #settings: TableSettings;
   #json: JsonObject;
   /** The number of queues that the saved table has for each topic. */
   readonly #saved = new Map<string, number>();
@@ -35,9 +37,10 @@ export class BrokerTables {
     this.#store = store;
     this.#deps = deps;
     this.#root = store.config.storePathRootDir;
-    const table = readTable(deps, this.#root, 'topics');
-    this.#layout = table?.layout ?? layoutOf(store.config);
-    this.#json = table?.json ?? {};
+    // A `Store` doesn't know the broker's other settings that choose a layout.
+    const layout = layoutOf(store.config) === 'v1' ? 'v1' : undefined;
+    this.#settings = { layout, hasLightFile: usesLightFile(store.config) };
+    this.#json = readTable(deps, this.#root, 'topics', this.#settings)?.json ?? {};
     this.#noteSaved(entriesOf(this.#json, 'topicConfigTable'));
   }
 
@@ -103,7 +106,7 @@ export class BrokerTables {
     return this.#nextSave;
   }
 
-  async #save(): Promise<void> {
+  #save(): void {
     this.#nextSave = undefined;
     const queues = Array.from(this.#wanted, ([topic, queueId]) => ({ topic, queueId }));
     this.#wanted.clear();
@@ -112,7 +115,8 @@ export class BrokerTables {
     const dataVersion = { ...version, counter: version.counter + 1, timestamp: this.#deps.clock.now() };
     const json = { ...this.#json, dataVersion, topicConfigTable: Object.fromEntries(entries) };
     try {
-      await writeTable(this.#deps, this.#root, 'topics', json, { layout: this.#layout });
+      importTables(this.#deps, this.#root, this.#settings);
+      writeTable(this.#deps.fs, this.#root, 'topics', json);
     } catch (cause) {
       const text = `the messages may be stored, but the table of topics cannot be saved: ${errorText(cause)}`;
       throw new GantryError('IO', text, { cause });

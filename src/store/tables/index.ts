@@ -1,25 +1,29 @@
-// Stores the broker's tables of topics, groups and offsets, as JSON files or in RocksDB.
+// Stores the broker's tables of topics, groups and offsets, as JSON files, and imports them from RocksDB.
 //
 // This folder also classifies each file of the store as primary (it cannot be rebuilt), derived (it can be rebuilt) or
 // local (it describes only this replica).
 
-export { readCopy, writeTable } from './copies.ts';
+export { writeTable } from './files.ts';
+export { type FoundTable, importable, readTable } from './find.ts';
+export { importTables, leaveLightFile, V2_ADVICE } from './import.ts';
 export {
   BROADCAST_SUFFIX,
+  databasesIn,
   ENTRY_FIELDS,
   groupAt,
+  IMPORTED,
   layoutOf,
   layoutsIn,
-  TABLE_LAYOUTS,
+  PLACES,
   TABLE_NAMES,
   type TableLayout,
   type TableName,
+  type TableSettings,
   tableFileName,
   tablePaths,
+  usesLightFile,
   versionOf,
 } from './layouts.ts';
-export { type FoundTable, importable, PLACES, readTable } from './move.ts';
-export { type OpenTable, OpenTables } from './open-tables.ts';
 export {
   awaitedTopicOf,
   type Bound,
@@ -29,5 +33,4 @@ export {
   PurgedMessages,
 } from './purged-messages.ts';
 export { encodeRow, QUEUE_ENDS, ROWS, STORE_FILES, storeFileOf } from './store-files.ts';
-export type { TableRows } from './table-rows.ts';
 export { entriesOf, type ListedQueue, topicEntries } from './topic-entries.ts';

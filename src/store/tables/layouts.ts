@@ -1,4 +1,5 @@
 // Describes the four ways in which RocketMQ keeps topics, groups and consumer offsets (docs/formats/config-files.md).
+// Gantry writes only the JSON files, and imports the other three.
 
 import { isJsonObject, type JsonObject, type JsonValue } from '../../common/index.ts';
 import type { DiskDependencies, FileSystem } from '../../io/index.ts';
@@ -26,16 +27,22 @@ export const ENTRY_FIELDS: Readonly<Record<TableName, readonly [string, ...strin
 export type TableDependencies = DiskDependencies;
 
 export interface TableSettings {
-  readonly layout: TableLayout;
-  /** Chooses the JSON file of offsets. By default lmqConsumerOffset.json is used if it exists. */
-  readonly enableLmq?: boolean | undefined;
+  /** Where RocketMQ would keep the tables with these settings. It helps to choose among several copies. */
+  readonly layout?: TableLayout | undefined;
+  /** Whether the offsets belong in lmqConsumerOffset.json. By default that file is read if it exists. */
+  readonly hasLightFile?: boolean | undefined;
 }
+
+/** Checks one entry, which is passed as a table that contains only this entry. @throws if the entry is not valid. */
+export type CheckEntry = (json: JsonObject) => void;
+
+/** This empty file shows that Gantry has imported the tables into their JSON files. */
+export const IMPORTED = 'config/gantry-imported';
 
 export interface DamagedRow {
   /** Names the database, the row and what is wrong with it. */
   readonly text: string;
   readonly key: Buffer;
-  readonly value: Buffer;
 }
 
 /** The content of a table, as read from one layout. */
@@ -45,7 +52,7 @@ export interface TableCopy {
   /** The table has the shape of its JSON file. The offsets of light queues are in `offsetTable` too. */
   readonly json: JsonObject;
   readonly damaged: readonly DamagedRow[];
-  /** True for a file that a broker has exported from RocksDB, and that nobody has changed since. */
+  /** True for a file that an earlier release has exported from RocksDB, and that nobody has changed since. */
   readonly isExport?: boolean;
 }
 
@@ -59,12 +66,24 @@ export function layoutOf(settings: {
   return settings.useSingleRocksDBForAllConfigs === true ? 'single' : 'v1';
 }
 
+/** With storeType=defaultRocksDB, RocketMQ imports the offsets only from consumerOffset.json, also with enableLmq. */
+export function usesLightFile(settings: { storeType?: string | undefined; enableLmq?: boolean | undefined }): boolean {
+  return settings.enableLmq === true && layoutOf({ storeType: settings.storeType }) === 'json';
+}
+
+export const PLACES: Record<TableLayout, string> = {
+  json: 'JSON files',
+  v1: 'RocksDB (config/topics, subscriptionGroups and consumerOffsets)',
+  single: 'RocksDB (config/metadata)',
+  v2: 'RocksDB (config/rdb)',
+};
+
 export function databasePath(root: string, layout: RowLayout, name: TableName): string {
   return `${root}/config/${{ v1: name, single: 'metadata', v2: 'rdb' }[layout]}`;
 }
 
-export function tableFileName(name: TableName, enableLmq = false): string {
-  if (name === 'consumerOffsets') return enableLmq ? 'lmqConsumerOffset.json' : 'consumerOffset.json';
+export function tableFileName(name: TableName, isLight = false): string {
+  if (name === 'consumerOffsets') return isLight ? 'lmqConsumerOffset.json' : 'consumerOffset.json';
   return name === 'topics' ? 'topics.json' : 'subscriptionGroup.json';
 }
 
@@ -80,6 +99,13 @@ export function layoutsIn(fs: FileSystem, root: string, names: readonly TableNam
   return TABLE_LAYOUTS.filter((layout) =>
     names.some((name) => tablePaths(root, layout, name).some((path) => fs.stat(path) !== undefined)),
   );
+}
+
+/** Returns the folders of RocksDB that hold tables. Nothing is opened. */
+export function databasesIn(fs: FileSystem, root: string): string[] {
+  const layouts = TABLE_LAYOUTS.filter((layout) => layout !== 'json');
+  const paths = new Set(layouts.flatMap((layout) => TABLE_NAMES.map((name) => databasePath(root, layout, name))));
+  return [...paths].filter((path) => fs.stat(path)?.isDirectory);
 }
 
 export { BROADCAST_SUFFIX };

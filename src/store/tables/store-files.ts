@@ -35,7 +35,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('primary', 'config/gantryUserVersions.json config/gantryQuotas.json config/gantryPurges.json'),
   ...each('primary', 'config/gantryEvents.json config/gantryCancelled.json config/gantryReplayed.json'),
   ...each('primary', 'config/gantryQueueLocks.json config/gantrySubscriptions.json config/gantryRollbacks.json'),
-  // With configManagerVersion=v2 or storeType=defaultRocksDB, tables are in these databases.
+  // With configManagerVersion=v2 or storeType=defaultRocksDB, RocketMQ keeps tables in these databases.
   ...each('primary', 'config/topics config/subscriptionGroups config/consumerOffsets config/metadata config/rdb'),
   ...each('primary', 'config/users config/acls config/gantryFileUsers.json', { isSecret: true }),
   ...each('primary', 'config/tieredStoreMetadata.json gantry/java-tier.json gantry/kvConfig.json'),
@@ -46,7 +46,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('derived', 'gantry/queue-bounds.json gantry/queue-sides.json gantry/durable gantry/sums gantry/checked.json'),
   ...each('local', 'abort lock brokerIdentity* tiered_index_file gantry/pid gantry/boot gantry/probe gantry/replica'),
   ...each('local', 'gantry/lost-end gantry/lost-retries gantry/power-back gantry/shows-synced'),
-  ...each('local', 'gantry/broker-name gantry/truncating gantry/timer-progress.json'),
+  ...each('local', 'gantry/broker-name gantry/truncating gantry/timer-progress.json config/gantry-imported'),
   ...each(
     'local',
     'gantry/layout.json gantry/log-folders.json gantry/bucket.json gantry/restore.json gantry/skip.json',

@@ -295,13 +295,13 @@ export const COMMANDS: readonly Command[] = [
   works('deleteUser', [`${BROKER} -u ann`]),
   // RocksDB.
   works('rocksDBConfigToJson', ['-c {cluster}'], {
-    note: 'Writes the JSON files of tables that lie in RocksDB.',
+    note: 'Saves the JSON files, in which Gantry always keeps these tables.',
   }),
   works('checkRocksdbCqWriteProgress', ['-c {cluster} -t AdminTopic'], {
     note: 'As in Java, the result comes in the log of the broker.',
   }),
   works('exportMetadataInRocksDB', ['-p {dir}/none -t topics'], {
-    note: 'It asks no broker, and reads the tables that Gantry keeps with `storeType=defaultRocksDB`. Give `-p` the folder `config`.',
+    note: 'It asks no broker, and reads only databases that Java has written. Gantry keeps these tables in JSON files.',
   }),
   // Static topics. (RocketMQ's own exportMetadata fails where there are any.)
   works('updateStaticTopic', ['-b {brokerName} -t AdminStatic -qn 3', '-b NoSuchBroker -t AdminStatic -qn 3']),

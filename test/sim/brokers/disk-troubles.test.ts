@@ -13,7 +13,7 @@ import { slowSyncs } from './slow-parts.ts';
 
 const KV_STORE = { popConsumerKVServiceInit: 'true', popConsumerKVServiceEnable: 'true' };
 /** Each keeps the progress of consumers in another place. There are three, so that each mode meets all of them. */
-const PLACES: readonly SettingTexts[] = [{}, KV_STORE, { configManagerVersion: 'v2' }];
+const PLACES: readonly SettingTexts[] = [{}, KV_STORE, { enableLmq: 'true' }];
 
 const CLIENTS_FOLLOW_MS = 2000;
 

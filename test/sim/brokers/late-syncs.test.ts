@@ -252,7 +252,6 @@ scenario(
 
 const PROGRESS: Readonly<Record<string, { settings?: SettingTexts; pop?: ExtFields }>> = {
   'offsets in a file': {},
-  'offsets in RocksDB': { settings: { configManagerVersion: 'v2' } },
   'a queue in order': { pop: { order: true } },
   'keys in order': { pop: { order: true, gantryOrder: 'key' } },
   'pops in kvStore': { settings: KV_STORE, pop: {} },

@@ -154,7 +154,7 @@ for (const [layout, config, store] of [
   ['v1', {}, { storeType: 'defaultRocksDB' }],
   ['v2', { configManagerVersion: 'v2' }, {}],
 ] as const) {
-  test(`an empty database of tables (${layout}) does not make a copy of the folder commitlog complete`, async (t) => {
+  test(`the settings of tables in RocksDB (${layout}) do not make a copy of the folder commitlog complete`, async (t) => {
     const group = new Group(t);
     const plain = await group.start(config, store);
     await group.send(plain);

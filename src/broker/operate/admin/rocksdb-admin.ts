@@ -14,7 +14,8 @@ export function registerRocksDbAdmin(registry: HandlerRegistry, { topics, groups
     const unknown = types.find((type) => type !== '' && tableOf(type) === undefined);
     if (unknown !== undefined) refuse(ResponseCode.SYSTEM_ERROR, `Unknown config type: ${unknown}`);
     answerLater(request, async (responder) => {
-      for (const table of new Set(types.map(tableOf))) await table?.exportToJson();
+      // The tables are JSON files already, so an export only has to save their latest changes.
+      for (const type of types) await tableOf(type)?.saved();
       responder.respond(ResponseCode.SUCCESS, 'export done.');
     });
   });

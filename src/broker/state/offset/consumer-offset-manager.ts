@@ -7,8 +7,8 @@
 // commit until the next pull has received it.
 //
 // With enableLmq the file is config/lmqConsumerOffset.json. Its `lmqOffsetTable` holds the offsets of groups named like
-// a light queue (LMQ), one per topic. In RocksDB they are rows like all others. When the setting is turned off, the
-// offsets have moved back to the first file before this table is loaded (store/tables/move.ts).
+// a light queue (LMQ), one per topic. With storeType=defaultRocksDB, or when the setting is turned off, the offsets have
+// moved back to the first file before this table is loaded (store/tables/import.ts).
 //
 // RocketMQ has this in ConsumerOffsetManager and LmqConsumerOffsetManager.
 //
@@ -26,7 +26,7 @@ import {
   toJson,
 } from '../../../common/index.ts';
 import { isBroadcast, isLightQueue, MARKS } from '../../../protocol/index.ts';
-import { groupAt, tableFileName } from '../../../store/tables/index.ts';
+import { groupAt, layoutOf, tableFileName, usesLightFile } from '../../../store/tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSource } from '../../base/config-manager.ts';
 import { DataVersion } from '../../base/data-version.ts';
@@ -63,13 +63,19 @@ export class ConsumerOffsetManager extends ConfigManager {
   readonly #byTopic = new Map<string, GroupOffsets[]>();
   #commitsSinceVersion = 0;
   readonly #lightQueues: boolean;
+  readonly #hasLightFile: boolean;
+  /** With storeType=defaultRocksDB, RocketMQ imports the file only if the counter of its version is above 0. */
+  readonly #needsCounter: boolean;
   readonly #saveListeners: Array<() => boolean> = [];
 
   /** @param lightQueues the setting enableLmq */
-  constructor(deps: ConfigDependencies, config: BrokerConfig, lightQueues = false) {
-    super(deps, tableFileName('consumerOffsets', lightQueues), { name: 'consumerOffsets' });
+  constructor(deps: ConfigDependencies, config: BrokerConfig, lightQueues = false, storeType?: string) {
+    const hasLightFile = usesLightFile({ enableLmq: lightQueues, storeType });
+    super(deps, tableFileName('consumerOffsets', hasLightFile));
     this.#config = config;
     this.#lightQueues = lightQueues;
+    this.#hasLightFile = hasLightFile;
+    this.#needsCounter = layoutOf({ storeType }) !== 'json';
     this.dataVersion = new DataVersion(deps.clock.now());
     // These tables finish no message, so their saves need not wait for the log.
     const others = { ...deps, log: undefined };
@@ -96,6 +102,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   override load(): ConfigSource {
     const source = this.#loadOffsets();
+    if (this.#needsCounter && source !== 'defaults' && this.dataVersion.counter === 0) this.markChanged();
     this.starts.load();
     this.pendingResets.load();
     // A reset that was not saved with its offset, or that another broker has gone past since, is not pending.
@@ -109,7 +116,7 @@ export class ConsumerOffsetManager extends ConfigManager {
    */
   #loadOffsets(): ConfigSource {
     const source = super.load();
-    if (!this.#lightQueues || this.isInRocksDb || source !== 'defaults') return source;
+    if (!this.#hasLightFile || source !== 'defaults') return source;
     const before = new ConsumerOffsetManager(this.deps, this.#config);
     const earlier = before.#loadOffsets();
     for (const { topic, group, committed } of before.entries()) {
@@ -119,9 +126,9 @@ export class ConsumerOffsetManager extends ConfigManager {
     return earlier;
   }
 
-  override check(): void {
+  override check(imported?: JsonObject): void {
     for (const table of [this.starts, this.pendingResets]) table.check();
-    super.check();
+    super.check(imported);
   }
 
   override persistInSlices(done?: (failure: GantryError | undefined) => void): void {
@@ -435,6 +442,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   protected override toSave(): PrettyDocument {
     this.settle();
+    if (this.#needsCounter && this.dataVersion.counter === 0) this.dataVersion.next(this.deps.clock.now());
     return super.toSave();
   }
 
@@ -442,7 +450,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     return {
       dataVersion: this.dataVersion.fields(),
       groupTopicMap: PrettyTable.of(this.#groupTopics(false), (topics) => topics),
-      lmqOffsetTable: this.#lightQueues ? PrettyTable.of(this.#lightOffsets(), (offset) => offset) : undefined,
+      lmqOffsetTable: this.#hasLightFile ? PrettyTable.of(this.#lightOffsets(), (offset) => offset) : undefined,
       offsetTable: PrettyTable.of(this.#tables('committed'), inOrder),
       pullOffsetTable: PrettyTable.of(this.#tables('pulled'), inOrder),
     };
@@ -553,7 +561,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   #isLight(group: string): boolean {
-    return this.#lightQueues && !this.isInRocksDb && isLightQueue(group);
+    return this.#hasLightFile && isLightQueue(group);
   }
 
   *#lightOffsets(): Generator<[string, number] | undefined> {

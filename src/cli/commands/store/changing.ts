@@ -77,8 +77,8 @@ Queue offsets and consumers' progress stay. Offset ids of messages change.`,
 
   withStoreOptions(
     clientCommand(parent, 'migrate', 'Migrate the queues of a store from files to RocksDB, or back.', {
-      notes: `A stopped store migrates in one run, with its topics, groups and offsets. The new queues are compared with the old
-ones first. If the command is interrupted, run it again.
+      notes: `A stopped store migrates in one run. The new queues are compared with the old ones first.
+If the command is interrupted, run it again.
 
 A running broker migrates in three steps, with a restart after each. The command waits until older units are copied,
 compares both kinds, and prints the settings of the next step. --yes saves them in the broker's configuration file.`,
