@@ -4,11 +4,13 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { type TestContext, test } from 'node:test';
-import { SeededRandom, silentLogger } from '../../common/index.ts';
+import { SeededRandom, silentLogger, systemClock } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { crashDisk } from '../../testing/crash.ts';
 import { startBroker } from '../../testing/index.ts';
 import type { MessageStoreConfig } from '../index.ts';
+import { entriesOf, layoutsIn, readTable } from '../tables/index.ts';
+import { leaveRows } from '../tables/rows.test.support.ts';
 import { Store } from './index.ts';
 
 const storeConfig = {
@@ -45,6 +47,21 @@ test('a broker serves the topics of a Store, also of one that has recorded none'
   await using broker = await serve();
   assert.equal(broker.broker.internals.topics.select('ledger')?.readQueueNums, 6);
   assert.equal((await broker.messages('ledger')).length, 2);
+});
+
+test('a Store imports the tables that Java has left in RocksDB before it adds a topic', async () => {
+  const fs = new MemoryFileSystem({ directories: ['/store/config'] });
+  const topics = { topicConfigTable: { old: { topicName: 'old' } } };
+  await leaveRows(fs, '/store', 'v1', { topics, consumerOffsets: { offsetTable: { 'old@G': { 0: 1 } } } });
+  const deps = { fs, clock: systemClock, logger: silentLogger };
+  const store = await Store.open('/store', storeConfig, deps);
+  await store.append({ topic: 'new', body: 'event' });
+  await store.close();
+  const names = [
+    ...entriesOf(readTable(deps, '/store', 'topics')?.json, 'topicConfigTable').keys(),
+    ...entriesOf(readTable(deps, '/store', 'consumerOffsets')?.json, 'offsetTable').keys(),
+  ];
+  assert.deepEqual([names.sort(), layoutsIn(fs, '/store')], [['new', 'old', 'old@G'], ['json']]);
 });
 
 test('the queue of an acknowledged message is in the table after a power failure', async () => {
