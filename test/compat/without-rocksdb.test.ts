@@ -32,7 +32,7 @@ async function start(t: TestContext, lines: readonly string[], golden?: string) 
   return { code, output, hasStore: existsSync(store) };
 }
 
-for (const setting of ['storeType=defaultRocksDB', 'configManagerVersion=v2', 'rocksdbCQDoubleWriteEnable=true']) {
+for (const setting of ['storeType=defaultRocksDB', 'rocksdbCQDoubleWriteEnable=true']) {
   test(`${setting} says what to install, and creates nothing`, async (t) => {
     const { code, output, hasStore } = await start(t, [setting]);
     assert.match(output, new RegExp(`${setting} \\(.*line 1\\) needs .*install`));
@@ -56,6 +56,11 @@ test('the settings of the engines that are imported need no library on a store w
   const settings = ['indexRocksDBEnable', 'timerRocksDBEnable', 'transRocksDBEnable', 'popConsumerKVServiceEnable'];
   const lines = settings.map((key) => `${key}=true`);
   const { code, output } = await start(t, lines, '550-plain-clean');
+  assert.equal(code, 0, output);
+});
+
+test('configManagerVersion=v2 needs no library on a store without its database', async (t) => {
+  const { code, output } = await start(t, ['configManagerVersion=v2'], '550-plain-clean');
   assert.equal(code, 0, output);
 });
 

@@ -12,7 +12,7 @@ import { MODES } from './set-up.ts';
 import { slowSyncs } from './slow-parts.ts';
 
 /** Each keeps the progress of consumers in another place. There are three, so that each mode meets all of them. */
-const PLACES: readonly SettingTexts[] = [{}, { enablePopBufferMerge: 'true' }, { configManagerVersion: 'v2' }];
+const PLACES: readonly SettingTexts[] = [{}, { enablePopBufferMerge: 'true' }, { enableLmq: 'true' }];
 
 const CLIENTS_FOLLOW_MS = 2000;
 
