@@ -56,11 +56,11 @@ export const LAYOUTS: readonly Layout[] = [
   FILES,
   {
     name: 'RocksDB',
-    isQuickFor: (format) => format === 2,
+    isQuickFor: (format) => format === 2 || format === 12,
     since: 2,
     needsRocksDb: true,
-    paths: ['consumequeue/CURRENT', 'rocksdbstore', 'kvStore'],
-    oldPaths: ['config/rdb'],
+    paths: ['consumequeue/CURRENT'],
+    oldPaths: ['config/rdb', 'rocksdbstore', 'kvStore'],
     settings: {
       storeType: 'defaultRocksDB',
       configManagerVersion: 'v2',

@@ -8,8 +8,10 @@ import type { Bucket, SecretsKey } from '../target/index.ts';
 import { BucketDamage, getNeeded } from './damage.ts';
 import { type TableRef, tablesStart } from './manifest.ts';
 
-export { QUEUE_ENDS, ROWS } from '../../store/tables/index.ts';
+export { QUEUE_ENDS } from '../../store/tables/index.ts';
 
+/** In a backup of an earlier release, the table `rows/DATABASE/FAMILY` has rows of a RocksDB database. */
+export const ROWS = 'rows/';
 /** The tables in this folder hold passwords. */
 export const USERS = 'config/users/';
 /** A table `sealed/NAME` is the table NAME, encrypted with a `SecretsKey`. */
@@ -56,6 +58,7 @@ export function openSealed(
   return opened;
 }
 
+/** A row is encoded as the key's length and the value's length, each an i32, followed by the key and the value. */
 export function* decodeRows(table: Uint8Array): Generator<[key: Uint8Array, value: Uint8Array]> {
   const view = viewOf(table);
   for (let at = 0; at + 8 <= table.length;) {

@@ -32,5 +32,5 @@ export {
   PURGES_FILE,
   PurgedMessages,
 } from './purged-messages.ts';
-export { encodeRow, QUEUE_ENDS, ROWS, STORE_FILES, storeFileOf } from './store-files.ts';
+export { QUEUE_ENDS, STORE_FILES, storeFileOf } from './store-files.ts';
 export { entriesOf, type ListedQueue, topicEntries } from './topic-entries.ts';

@@ -53,6 +53,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ),
   ...each('local', 'gantry/gantrySuperUsers.json', { isSecret: true }),
   ...each('local', 'gantry/cut gantry/mended gantry/journal gantry/*-damaged gantry/compact* gantry/retention.json'),
+  ...each('local', 'kvStore.damaged *.imported'),
 ];
 
 const PATTERNS = STORE_FILES.map(({ path }) => {
@@ -67,13 +68,3 @@ export function storeFileOf(path: string): StoreFile | undefined {
 
 /** This table of a backup is the JSON `{"TOPIC":{"QUEUE_ID":END}}`: the next queue offset of each queue. */
 export const QUEUE_ENDS = 'queue-ends';
-/** A table `rows/DATABASE/FAMILY` of a backup has rows of a RocksDB database, as `encodeRow` writes them. */
-export const ROWS = 'rows/';
-
-/** A row is encoded as the key's length and the value's length, each an i32, followed by the key and the value. */
-export function encodeRow(key: Uint8Array, value: Uint8Array): Uint8Array {
-  const row = Buffer.concat([Buffer.alloc(8), key, value]);
-  row.writeInt32BE(key.length, 0);
-  row.writeInt32BE(value.length, 4);
-  return row;
-}
