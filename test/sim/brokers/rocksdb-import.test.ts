@@ -164,6 +164,7 @@ for (const mode of ['controller', 'dledger'] as const) {
     const work = await Import.of(s);
     work.start();
     await work.ended();
+    await work.acknowledge();
     await work.expectAll();
     await s.time.sleep(2000);
     const [slave] = await s.slaves();
