@@ -13,8 +13,8 @@ import { DUE_IN_MS, internalsOf, PAYERS, PAYMENTS, REMINDERS, RocksDbStore, WORK
 import { type Scenario, scenario, TOPIC } from './scenario.ts';
 
 const SEEDS = 60;
-/** A start with its import changes a disk about this often. */
-const MAX_OPERATIONS = 60;
+/** A start with its import changes a master's disk about this often. */
+const OPERATIONS = { single: 70, elected: 150 };
 const REPORT = /imported from RocksDB/;
 const single = { mode: 'single' } as const;
 
@@ -148,7 +148,7 @@ for (let seed = 0; seed < SEEDS; seed += STRIDE) {
       work.start();
       for (const member of s.cluster.members) {
         member.hasFaultyDisk = true;
-        member.disk.powerOffAfter(random.int(MAX_OPERATIONS));
+        member.disk.powerOffAfter(random.int(mode === 'single' ? OPERATIONS.single : OPERATIONS.elected));
       }
       await s.time.sleep(mode === 'single' ? random.int(300) : random.int(8000));
       for (const member of s.cluster.members) member.end(random.int(2) === 0 ? 'kill' : 'power cut');
