@@ -19,7 +19,7 @@ import { renewed } from '../../produce/transaction/half-message.ts';
 import { opMessage, REMOVE_TAG } from '../../produce/transaction/op-batches.ts';
 import type { ImportAttempt } from './import-attempt.ts';
 
-type Context = Pick<
+export type HalfImportContext = Pick<
   BrokerContext,
   'brokerAddress' | 'clock' | 'logger' | 'offsets' | 'role' | 'store' | 'storeHost' | 'transactions'
 >;
@@ -31,10 +31,10 @@ export class HalfImport implements RetentionFloor {
   readonly name = 'open transactions';
   /** The number of copies that this run of the broker has stored. */
   count = 0;
-  readonly #context: Context;
+  readonly #context: HalfImportContext;
   readonly #ids: UniqueIds;
 
-  constructor(context: Context) {
+  constructor(context: HalfImportContext) {
     this.#context = context;
     this.#ids = new UniqueIds({ ip: context.storeHost.subarray(0, -4), pid: 0, salt: context.clock.now() });
   }

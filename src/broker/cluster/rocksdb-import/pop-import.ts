@@ -15,7 +15,7 @@ import type { ImportedPops } from '../../consume/unordered/imported-pops.ts';
 import type { ImportAttempt } from './import-attempt.ts';
 import { type PopRow, PopRows } from './pop-rows.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'fs' | 'logger' | 'peerClock' | 'pop' | 'store'>;
+export type PopImportContext = Pick<BrokerContext, 'config' | 'fs' | 'logger' | 'peerClock' | 'pop' | 'store'>;
 
 /** With these, the store says that it will never take a record. */
 const UNSTORABLE: readonly number[] = [PutMessageStatus.MESSAGE_ILLEGAL, PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL];
@@ -24,13 +24,13 @@ export class PopImport implements ImportedPops {
   readonly stored: Promise<void>;
   /** The number of check points that this run of the broker has stored. */
   count = 0;
-  readonly #context: Context;
+  readonly #context: PopImportContext;
   readonly #path: string;
   readonly #onStored: () => void;
   /** The database is open only during an attempt. */
   #rows: PopRows | undefined;
 
-  private constructor(context: Context) {
+  private constructor(context: PopImportContext) {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.stored = promise;
     this.#onStored = resolve;
@@ -42,7 +42,7 @@ export class PopImport implements ImportedPops {
    * Opens the database once, so that a replica which could not import it fails at its start, and not in a failover.
    * @throws GantryError CONFIG_UNSUPPORTED, STORE_DAMAGED, IO
    */
-  static async open(context: Context): Promise<PopImport> {
+  static async open(context: PopImportContext): Promise<PopImport> {
     const pops = new PopImport(context);
     await new PopRows(context, pops.#path).close();
     return pops;

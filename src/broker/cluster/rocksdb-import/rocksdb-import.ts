@@ -23,9 +23,11 @@ import {
 } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { MasterDuty } from '../replication/role/role.ts';
-import { HalfImport } from './half-import.ts';
+import { HalfImport, type HalfImportContext } from './half-import.ts';
 import { ImportAttempt } from './import-attempt.ts';
-import { PopImport } from './pop-import.ts';
+import { PopImport, type PopImportContext } from './pop-import.ts';
+
+type Context = HalfImportContext & PopImportContext & Pick<BrokerContext, 'settings'>;
 
 /** With these values RocketMQ would look for messages in RocksDB, or would leave the files without new entries. */
 const ENGINE_SETTINGS = {
@@ -42,7 +44,7 @@ const ENGINE_SETTINGS = {
 };
 
 export class RocksDbImport implements MasterDuty {
-  readonly #context: BrokerContext;
+  readonly #context: Context;
   readonly #halves: HalfImport;
   #pops: PopImport | undefined;
   /** What has been imported, and is not yet reported. */
@@ -50,7 +52,7 @@ export class RocksDbImport implements MasterDuty {
   #rounds: Rounds | undefined;
   #attempt: ImportAttempt | undefined;
 
-  private constructor(context: BrokerContext) {
+  private constructor(context: Context) {
     this.#context = context;
     this.#halves = new HalfImport(context);
   }
@@ -59,7 +61,7 @@ export class RocksDbImport implements MasterDuty {
    * Does the part of every broker, and adds the rest to the duties of a master. Call it before the timer is loaded.
    * @throws GantryError CONFIG_UNSUPPORTED if RocksDB's library is needed and missing; STORE_DAMAGED, IO
    */
-  static async prepare(context: BrokerContext): Promise<void> {
+  static async prepare(context: Context): Promise<void> {
     const { fs, logger, pop, role, store } = context;
     const root = store.config.storePathRootDir;
     const duty = new RocksDbImport(context);
