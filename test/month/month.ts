@@ -28,9 +28,7 @@ const WAIT_MS = 40_000;
 const START_HOUR = 19;
 
 const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
-const ROCKSDB = {
-  storeType: 'defaultRocksDB',
-} as const;
+const ROCKSDB = { storeType: 'defaultRocksDB' } as const;
 
 /** `live` keeps up with the busy topic. `archive` has no group until the end. */
 const GROUPS = [
@@ -302,7 +300,8 @@ export class Month {
       return hasRoom || watermarks.minimum === Math.max(...starts());
     };
     const keepUp = () => members.every(keepsUp);
-    await this.#until('the slaves have deleted what their master has', keepUp, () => starts().join());
+    const obstacles = () => members.map((member) => brokerOf(member).internals.store.retention.obstacle);
+    await this.#until('the slaves have deleted what their master has', keepUp, () => `${starts()}; ${obstacles()}`);
   }
 
   async #fail(): Promise<void> {

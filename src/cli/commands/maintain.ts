@@ -30,7 +30,7 @@ const TASKS: Readonly<Partial<Record<Maintenance, Task>>> = {
     done: 'the tables are written',
   },
   'export-pops': {
-    description: 'Turn the pops that a RocketMQ broker keeps in RocksDB into check points in the log.',
+    description: 'Turn the pops that RocketMQ or an earlier Gantry keeps in RocksDB into check points in the log.',
     done: 'the pops are exported',
     onlyMasters: true,
   },
@@ -43,10 +43,12 @@ export function addMaintain(program: Command): void {
       onCluster((cluster) => run(cluster, name as Maintenance, task)),
     );
   }
-  clusterCommand(maintain, 'timer-engine', 'Choose where RocketMQ masters keep new timed messages.', {
+  clusterCommand(maintain, 'timer-engine', 'Choose where RocketMQ or an earlier Gantry keeps new timed messages.', {
     examples: ['gantry maintain timer-engine file'],
   })
-    .addArgument(new Argument('<engine>', 'the engine').choices(['file', 'rocksdb']))
+    .addArgument(
+      new Argument('<engine>', 'the engine; a broker of this release has only file').choices(['file', 'rocksdb']),
+    )
     .action(
       onCluster((cluster, engine: 'file' | 'rocksdb') =>
         run(cluster, `${engine}-timer`, {

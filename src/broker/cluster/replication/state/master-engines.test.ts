@@ -37,7 +37,10 @@ for (const [settings, copiesPopRows, named] of [
     if (named === undefined) return assert.equal(failStop.failure, undefined);
     const { code, message } = await slave.failed;
     assert.deepEqual([code, offsetOf(slave)], ['CONFIG_UNSUPPORTED', -1]);
-    assert.match(message, new RegExp(`does not follow the master .*\\(${named}\\).*Stop all brokers of the group`));
+    assert.match(
+      message,
+      new RegExp(`does not follow the master .*\\(${named}\\).*stop its slaves and then its master`),
+    );
   });
 }
 

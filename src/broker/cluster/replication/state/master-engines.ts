@@ -16,9 +16,10 @@ export async function refusalOfMaster(master: PeerBroker, isRocketMq: boolean): 
   return new GantryError(
     'CONFIG_UNSUPPORTED',
     `This broker does not follow the master ${master.address}, which keeps waiting messages in RocksDB ` +
-      `(${listText(settings)}): a failover would lose or repeat them. Stop all brokers of the group. Then start that ` +
-      'master with this release, which imports them, and the others after it. docs/operate/upgrade.md also has a way ' +
-      'without a pause',
+      `(${listText(settings)}): a failover would lose or repeat them. You can start the program that ran here before ` +
+      'on this store again. To switch the group, stop its slaves and then its master. Start that master with this ' +
+      'release, which imports them, and the others after it. docs/operate/store.md#in-a-group-of-replicas also has a ' +
+      'way without a pause',
   );
 }
 
