@@ -143,13 +143,17 @@ export const COMMANDS: readonly Command[] = [
     `-t AdminTopic -i {msgId} ${LIVE} -d nobody`,
     '-t AdminCompact -i {kept} -s true',
   ]),
-  works('queryMsgByKey', [
-    '-t AdminTopic -k m-key-3',
-    '-t AdminTopic -k m-all -m 3',
-    '-t AdminTopic -k TagA -p T',
-    '-t AdminTopic -k nothing',
-    '-t NoSuchTopic -k nothing',
-  ]),
+  works(
+    'queryMsgByKey',
+    [
+      '-t AdminTopic -k m-key-3',
+      '-t AdminTopic -k m-all -m 3',
+      '-t AdminTopic -k TagA -p T',
+      '-t AdminTopic -k nothing',
+      '-t NoSuchTopic -k nothing',
+    ],
+    { note: '`-l` is refused, because it needs the index in RocksDB. Narrow the range of times instead.' },
+  ),
   works('queryMsgByUniqueKey', [
     '-t AdminTopic -i {msgId}',
     '-t AdminTopic -i {msgId} -a',
@@ -243,7 +247,10 @@ export const COMMANDS: readonly Command[] = [
   works('getColdDataFlowCtrInfo', [BROKER, '-c {cluster}']),
   works('removeColdDataFlowCtrGroupConfig', [`${BROKER} -g G-AdminCopy`, '-c {cluster} -g G-AdminCopy']),
   works('setCommitLogReadAheadMode', [`${BROKER} -m 1`, '-c {cluster} -m 0', `${BROKER} -m 2`]),
-  works('switchTimerEngine', [`${BROKER} -e F`, '-c {cluster} -e F', `${BROKER} -e R`, `${BROKER} -e X`]),
+  works('switchTimerEngine', [`${BROKER} -e F`, '-c {cluster} -e F', `${BROKER} -e R`, `${BROKER} -e X`], {
+    note: '`-e R` is always refused, because Gantry keeps timed messages only in its timer wheel.',
+    ignored: /timerRocksDBEnable must be configured true when broker start|Gantry has one engine .* timer wheel/g,
+  }),
   works(
     'exportMetadata',
     [
