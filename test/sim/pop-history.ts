@@ -123,7 +123,7 @@ class History {
   }
 
   async run(): Promise<PopReport> {
-    const runs = 1 + this.#random.int(4);
+    const runs = 2 + this.#random.int(3);
     for (let run = 0; run < runs; run++) {
       if (this.#random.int(3) === 0) {
         this.#world.fs.powerOffAfter(this.#random.int(this.#random.int(3) === 0 ? 60 : 1500));
