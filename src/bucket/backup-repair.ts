@@ -19,10 +19,10 @@ import {
   listText,
   nextTurn,
 } from '../common/index.ts';
+import { addChecksums, objectBytes, withPauses } from '../store/index.ts';
 import { readLocal, rebuildPage, type UploadDependencies, type Uploader } from './backup/index.ts';
 import { CATALOGS, type Catalog, checkSection } from './cold/index.ts';
 import {
-  addChecksums,
   type BucketDamage,
   type BucketLog,
   type Entry,
@@ -32,10 +32,8 @@ import {
   type LogObject,
   logObjectKey,
   MANIFESTS,
-  objectBytes,
   pageKey,
   unlessDamaged,
-  withPauses,
 } from './format/index.ts';
 
 const FINDING = 'backup-damaged';

@@ -9,10 +9,10 @@
 import { endsWithin, errorText, GantryError, peekI64, RateLimitedWarning, viewOf } from '../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../message/index.ts';
 import type { GetRequest, KeyQuery, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
+import { ByteCache } from '../store/index.ts';
 import { RemovalCheck, Scrub } from './backup-checks.ts';
 import { BackupRepair } from './backup-repair.ts';
 import {
-  ByteCache,
   type Catalog,
   type ColdQueue,
   type LookUpDependencies,

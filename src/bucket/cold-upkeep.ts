@@ -23,6 +23,7 @@ import {
   type Timer,
 } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
+import { SpareBuffers } from '../store/index.ts';
 import type { Uploader } from './backup/index.ts';
 import type { BackupRepair } from './backup-repair.ts';
 import {
@@ -34,7 +35,6 @@ import {
   indexNextFile,
   rebuildSection,
   type SectionDependencies,
-  SpareBuffers,
   sectionKeys,
 } from './cold/index.ts';
 import { type ColdView, MissingBackup } from './cold-view.ts';

@@ -3,8 +3,8 @@
 
 import { crc32, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
-import { Found, LogReader, recordStarts } from '../../store/index.ts';
-import { atOnce, type LogObject, type PausableWork } from '../format/index.ts';
+import { atOnce, Found, LogReader, type PausableWork, recordStarts } from '../../store/index.ts';
+import type { LogObject } from '../format/index.ts';
 
 export interface Cut {
   /** Physical offsets: the end of the log object, the end of its stored bytes, and the start of its last record. */

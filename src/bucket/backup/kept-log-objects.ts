@@ -1,15 +1,7 @@
 // Lists the part of the bucket's log that a new writer keeps.
 
-import {
-  addChecksums,
-  atOnce,
-  type BucketLog,
-  type Entry,
-  LogIndex,
-  logObjectKey,
-  objectBytes,
-  unlessDamaged,
-} from '../format/index.ts';
+import { addChecksums, atOnce, objectBytes } from '../../store/index.ts';
+import { type BucketLog, type Entry, LogIndex, logObjectKey, unlessDamaged } from '../format/index.ts';
 import { logObjectOf } from './delimit-log-object.ts';
 
 /**

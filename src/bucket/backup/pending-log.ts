@@ -7,17 +7,8 @@
 
 import { crc32, crc32On, type GantryError, loopShare, nextTurn } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
-import {
-  addChecksums,
-  type Entry,
-  encodeDocument,
-  type LogObject,
-  logObjectKey,
-  type Manifest,
-  objectBytes,
-  pageKey,
-  withPauses,
-} from '../format/index.ts';
+import { addChecksums, objectBytes, withPauses } from '../../store/index.ts';
+import { type Entry, encodeDocument, type LogObject, logObjectKey, type Manifest, pageKey } from '../format/index.ts';
 import { alignedBytes } from '../target/index.ts';
 import { delimitInSteps } from './delimit-log-object.ts';
 import { describePage } from './rebuild-page.ts';

@@ -2,6 +2,7 @@
 // contents give the rest. The page's checksum, which its parent has, shows whether the result is right.
 
 import { crc32 } from '../../common/index.ts';
+import { logBytesOf } from '../../store/index.ts';
 import {
   BucketDamage,
   type BucketLog,
@@ -10,7 +11,6 @@ import {
   encodeDocument,
   getNeeded,
   isEntryList,
-  logBytesOf,
   logObjectFolder,
   PAGES,
   type Page,

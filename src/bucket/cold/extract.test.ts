@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SECTION_UNIT_BYTES, UnitField, Units } from '../../store/index.ts';
 import { Extract, Pages } from './extract.ts';
-import { UNIT_BYTES, UnitField, Units } from './section-format.ts';
 
 test('an extract has its records however the window is divided, also a record that the queue has twice', () => {
   const window = Buffer.from(Array.from({ length: 150_000 }, (_, i) => i % 251));
   // The properties of a record may name one queue several times, with different offsets.
   const records = [window.subarray(10, 200), window.subarray(900, 70_000), window.subarray(900, 70_000)];
   records.push(window.subarray(70_000, 70_300), window.subarray(149_000));
-  const units = Buffer.alloc(records.length * UNIT_BYTES);
+  const units = Buffer.alloc(records.length * SECTION_UNIT_BYTES);
   for (const [i, { byteOffset, length }] of records.entries()) {
-    units.writeUInt32BE(byteOffset - window.byteOffset, i * UNIT_BYTES + UnitField.AT);
-    units.writeUInt32BE(length, i * UNIT_BYTES + UnitField.SIZE);
+    units.writeUInt32BE(byteOffset - window.byteOffset, i * SECTION_UNIT_BYTES + UnitField.AT);
+    units.writeUInt32BE(length, i * SECTION_UNIT_BYTES + UnitField.SIZE);
   }
   for (const partBytes of [97, 32_768, window.length]) {
     const extract = new Extract(new Units(units));

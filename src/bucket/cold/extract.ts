@@ -2,7 +2,7 @@
 // (windows.ts), back to back, in pages.
 
 import { assert, setBytes } from '../../common/index.ts';
-import { Units } from './section-format.ts';
+import { Units } from '../../store/index.ts';
 
 const PAGE_BYTES = 32 * 1024;
 /** These pages hold one window. */

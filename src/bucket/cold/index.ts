@@ -1,10 +1,10 @@
-export { ByteCache } from './byte-cache.ts';
 export {
   CATALOGS,
   Catalog,
   type Chain,
   type ColdQueue,
   emptyChain,
+  extendChain,
   LOG_FOLDER,
   PACK_FOLDERS,
   packFolder,
@@ -17,7 +17,4 @@ export { QueueReads } from './queue-reads.ts';
 export { rebuildSection } from './rebuild.ts';
 export { indexedLog } from './recent.ts';
 export { checkSection, Section, type SectionDependencies } from './section.ts';
-export { SectionBuilder } from './section-builder.ts';
-export type { Units } from './section-format.ts';
-export { SpareBuffers } from './spare-buffers.ts';
 export { spanOf } from './windows.ts';

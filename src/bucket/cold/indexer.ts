@@ -20,13 +20,14 @@ import {
   mayGoFurther,
   RecordProperties,
   recordStarts,
+  SectionBuilder,
+  type SpareBuffers,
   type TopicSeeds,
   topicSeeds,
+  withPauses,
 } from '../../store/index.ts';
-import { BucketDamage, type BucketLog, withPauses } from '../format/index.ts';
-import type { Catalog, ColdQueue } from './catalog.ts';
-import { SectionBuilder } from './section-builder.ts';
-import type { SpareBuffers } from './spare-buffers.ts';
+import { BucketDamage, type BucketLog } from '../format/index.ts';
+import { type Catalog, type ColdQueue, extendChain } from './catalog.ts';
 
 /** A section ends with the log object that brings it to this length. Each section costs a reader two GETs. */
 const SECTION_BYTES = 128 * 1024 * 1024;
@@ -138,8 +139,8 @@ class FileIndexer {
   async #endSection(to: number): Promise<void> {
     const pending = this.#pending;
     const steps = this.#builder.finishInSteps(
-      pending.log,
-      this.#deps.token,
+      (newest) => extendChain(pending.log, this.#deps.token, to, newest),
+      pending.log.newest,
       to,
       [...pending.queues()],
       ({ end }) => end,

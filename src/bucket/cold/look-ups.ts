@@ -2,10 +2,9 @@
 
 import { GantryError, peekI64, timeText, viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
-import { hasKey, type KeyQuery, queryHash, storeTimeIn } from '../../store/index.ts';
+import { hasKey, type KeyQuery, positionHash, queryHash, storeTimeIn } from '../../store/index.ts';
 import type { Catalog, Chain, ColdQueue } from './catalog.ts';
 import { Section, type SectionDependencies } from './section.ts';
-import { positionHash } from './section-format.ts';
 
 /** Timed messages that are due together are often stored close together. So a record is fetched with its neighbours. */
 const NEIGHBOURHOOD_BYTES = 64 * 1024;

@@ -2,11 +2,10 @@
 //
 //   queue offset ─► the section (a search by the queue's end in each) ─► the unit ─► its window ─► the record
 
-import type { GetRequest, OlderRecord, OlderRun } from '../../store/index.ts';
+import type { GetRequest, OlderRecord, OlderRun, Units } from '../../store/index.ts';
 import type { Catalog, Chain, ColdQueue } from './catalog.ts';
 import type { Extract } from './extract.ts';
 import { Section, type SectionDependencies } from './section.ts';
-import type { Units } from './section-format.ts';
 import { extractKey, type Window, Windows, type WindowsDependencies, windowAt } from './windows.ts';
 
 /** The last read position is remembered for this many queues. */

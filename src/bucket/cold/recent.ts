@@ -1,8 +1,8 @@
 // Tells a restore how much of the log it can leave in the bucket.
 
 import { ROCKSDB_TRANS_HALF_TOPIC } from '../../protocol/index.ts';
+import { ByteCache } from '../../store/index.ts';
 import { type BucketLog, unlessDamaged } from '../format/index.ts';
-import { ByteCache } from './byte-cache.ts';
 import { Catalog } from './catalog.ts';
 import { forkIn } from './forks.ts';
 import { Section, type SectionDependencies } from './section.ts';

@@ -4,11 +4,10 @@
 // memory, and queues that are read at different places don't push each other out of the cache.
 
 import { GantryError } from '../../common/index.ts';
-import type { ByteCache } from './byte-cache.ts';
+import type { ByteCache, Units } from '../../store/index.ts';
 import type { ColdQueue } from './catalog.ts';
 import { Extract, Pages } from './extract.ts';
 import type { Section } from './section.ts';
-import type { Units } from './section-format.ts';
 
 /**
  * A longer window is fetched in parts if the topic fills much of it. Otherwise the cache could not hold two windows.

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
+import { addChecksums, atOnce, BLOCK_BYTES, objectBytes } from '../../store/index.ts';
 import { MemoryBucket } from '../target/memory-bucket.test.support.ts';
-import { addChecksums, BLOCK_BYTES, objectBytes, scanBlocks } from './blocks.ts';
-import { atOnce } from './steps.ts';
+import { scanBlocks } from './blocks.ts';
 
 const STORED = 3 * BLOCK_BYTES + 17;
 const CONTENT = Buffer.from(Array.from({ length: STORED }, (_, i) => i % 251));

@@ -1,45 +1,8 @@
-// The layout of a log object or a section in the bucket. A checksum follows each block, so any part can be fetched and
-// checked with one GET.
-//
-//   [ block 0, 32 KiB ][ checksum ][ block 1, 32 KiB ][ checksum ] … [ last block, shorter ][ checksum ]
-//
-// A checksum also depends on the object's name and the block's number, so an intact block in the wrong place fails too.
+// Fetches parts of a log object or a section from the bucket, and checks their blocks (store/sections/blocks.ts).
 
-import { crc32, viewOf } from '../../common/index.ts';
+import { BLOCK_BYTES, CHECKSUM_BYTES, isIntactBlock, objectBytes, STRIDE, seedOf } from '../../store/index.ts';
 import type { Bucket, ByteRange, ScanOptions, TakeBytes } from '../target/index.ts';
 import { BucketDamage, getNeeded, needed } from './damage.ts';
-import type { PausableWork } from './steps.ts';
-
-export const BLOCK_BYTES: number = 32 * 1024;
-const CHECKSUM_BYTES = 4;
-const STRIDE = BLOCK_BYTES + CHECKSUM_BYTES;
-const BLOCKS_PER_STEP = 8;
-
-/** Returns the length of the object that holds this many bytes of the log. */
-export function objectBytes(logBytes: number): number {
-  return logBytes + CHECKSUM_BYTES * Math.ceil(logBytes / BLOCK_BYTES);
-}
-
-/** Returns how many bytes of the log an object of this length holds. */
-export function logBytesOf(objectLength: number): number {
-  return objectLength - CHECKSUM_BYTES * Math.ceil(objectLength / STRIDE);
-}
-
-/** Turns the first `length` bytes of `buffer` into the object `key`, in place. The buffer must have room for it. */
-export function* addChecksums(key: string, buffer: Uint8Array, length: number): PausableWork<Uint8Array> {
-  const view = viewOf(buffer);
-  const seed = crc32(Buffer.from(key));
-  // The last block moves first, so that none is overwritten before it has moved.
-  for (let block = Math.ceil(length / BLOCK_BYTES) - 1; block >= 0; block--) {
-    const from = block * BLOCK_BYTES;
-    const size = Math.min(BLOCK_BYTES, length - from);
-    const to = block * STRIDE;
-    buffer.copyWithin(to, from, from + size);
-    view.setUint32(to + size, (crc32(buffer, to, to + size) + seed + block) >>> 0);
-    if (block > 0 && block % BLOCKS_PER_STEP === 0) yield;
-  }
-  return buffer.subarray(0, objectBytes(length));
-}
 
 /** An object that is stored in blocks, and the number of bytes that it holds without their checksums. */
 export interface StoredObject {
@@ -96,7 +59,7 @@ class BlockReader {
   constructor(url: string, { key, stored }: StoredObject, from: number, to: number, take: TakeBytes) {
     this.#url = url;
     this.#key = key;
-    this.#seed = crc32(Buffer.from(key));
+    this.#seed = seedOf(key);
     this.#from = from;
     this.#to = to;
     this.#take = take;
@@ -138,7 +101,7 @@ class BlockReader {
   /** `bytes` are a block and its checksum. */
   #takeBlock(block: number, bytes: Uint8Array): void {
     const size = bytes.length - CHECKSUM_BYTES;
-    if (viewOf(bytes).getUint32(size) !== (crc32(bytes, 0, size) + this.#seed + block) >>> 0) {
+    if (!isIntactBlock(bytes, this.#seed, block)) {
       const reason = `is corrupt: the block at byte ${block * STRIDE} has a wrong checksum`;
       throw new BucketDamage(this.#url, this.#key, reason);
     }

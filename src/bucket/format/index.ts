@@ -1,4 +1,4 @@
-export { addChecksums, BLOCK_BYTES, firstBlock, logBytesOf, objectBytes, scanBlocks } from './blocks.ts';
+export { firstBlock, scanBlocks } from './blocks.ts';
 export { BucketLog, sharedEnd } from './bucket-log.ts';
 export { COMPACTED_LIST, type CompactedQueue, mayPredate, readCompactedList, readCompactedQueue } from './compacted.ts';
 export { BucketDamage, getNeeded, unlessDamaged } from './damage.ts';
@@ -36,6 +36,5 @@ export {
   writerId,
   writerOfMarker,
 } from './names.ts';
-export { atOnce, type PausableWork, withPauses } from './steps.ts';
 export { adoptStoreNote, readStoreNote, type StoreNote, saveStoreNote } from './store-note.ts';
 export { decodeRows, openSealed, QUEUE_ENDS, ROWS, readTable, SEALED, SMALL_TABLE_BYTES, USERS } from './tables.ts';

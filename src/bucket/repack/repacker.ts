@@ -3,19 +3,16 @@
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { RecordProperties, topicSeeds } from '../../store/index.ts';
+import { atOnce, RecordProperties, SectionBuilder, SpareBuffers, topicSeeds, type Units } from '../../store/index.ts';
 import {
   type Catalog,
   type ColdQueue,
   emptyChain,
+  extendChain,
   packFolder,
   type Section,
-  SectionBuilder,
-  SpareBuffers,
   spanOf,
-  type Units,
 } from '../cold/index.ts';
-import { atOnce } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 
 /** When the unfinished sections of all topics together exceed this, the largest is stored. */
@@ -124,7 +121,8 @@ export class Repacker {
       const chain = pending.packs.getOrInsertComputed(topic, () =>
         emptyChain(packFolder(topic), builder.from, pending.nextPack),
       );
-      const steps = builder.finishInSteps(chain, this.#deps.token, to, pending.queuesOf(topic), (q) => q.packedEnd);
+      const name = (newest: number): string => extendChain(chain, this.#deps.token, to, newest);
+      const steps = builder.finishInSteps(name, chain.newest, to, pending.queuesOf(topic), (q) => q.packedEnd);
       const [key, object] = atOnce(steps);
       await this.#deps.bucket.put(key, object);
     }

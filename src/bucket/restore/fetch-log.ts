@@ -3,7 +3,8 @@
 import { dirname } from 'node:path';
 import { countOf, GantryError, type Logger, SharedRun } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, syncFile, syncFolder, withFile, writeAt } from '../../io/index.ts';
-import { BLOCK_BYTES, BucketDamage, type LogObject, sharedEnd } from '../format/index.ts';
+import { BLOCK_BYTES } from '../../store/index.ts';
+import { BucketDamage, type LogObject, sharedEnd } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
 import type { WorkDirectory } from './work-directory.ts';
 

@@ -4,10 +4,17 @@ import { crc32On, SeededRandom } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { checkStore, defaultSettings, StoreDirectory } from '../../offline/index.ts';
-import { MessageStore, RESTORE_STATE, refuseHalfChangedStore, segmentName } from '../../store/index.ts';
+import {
+  addChecksums,
+  atOnce,
+  MessageStore,
+  RESTORE_STATE,
+  refuseHalfChangedStore,
+  segmentName,
+} from '../../store/index.ts';
 import { Rest } from '../../store/recovery/repair/checksum-table.ts';
 import { flip } from '../../store/recovery/repair/rot.test.support.ts';
-import { addChecksums, atOnce, newestManifest } from '../format/index.ts';
+import { newestManifest } from '../format/index.ts';
 import { BucketError } from '../target/index.ts';
 import { checksumsOn, FILE_BYTES, logOn, Origin, ROOT } from './restore.test.support.ts';
 

@@ -3,6 +3,7 @@
 
 import { GantryError } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
+import { objectBytes } from '../../store/index.ts';
 import { delimitLogObject } from '../backup/index.ts';
 import {
   BucketDamage,
@@ -15,7 +16,6 @@ import {
   type Manifest,
   manifestKey,
   manifestNames,
-  objectBytes,
   readCompactedList,
   readCompactedQueue,
   readManifest,

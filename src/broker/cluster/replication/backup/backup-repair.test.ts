@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteCache, Section } from '../../../../bucket/cold/index.ts';
+import { Section } from '../../../../bucket/cold/index.ts';
 import { manifestKey, verifyBucket } from '../../../../bucket/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
+import { ByteCache } from '../../../../store/index.ts';
 import { BucketBrokers, DAY_MS, FILE_BYTES, range } from './bucket-brokers.test.support.ts';
 
 const problemsOf = async ({ bucket }: BucketBrokers) => (await verifyBucket(bucket))!.problems.map(({ text }) => text);

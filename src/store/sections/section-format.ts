@@ -1,5 +1,5 @@
 // The bytes of a section, which is the index of a stretch of the log (docs/formats/bucket.md). A section of a
-// repacked topic also holds the records. The whole is stored in blocks with checksums, as a log object is.
+// repacked topic also holds the records, and that of a kept file points into this file. The whole is stored in blocks with checksums, as a log object is.
 //
 //   [ length ][ head, JSON ][ slots ][ directory ][ keys ][ units ][ records ]
 
@@ -35,6 +35,11 @@ export interface SectionHead {
   readonly windows: readonly number[];
 }
 
+/** A section names a queue only by a number, which its owner gives out. */
+export interface SectionQueue {
+  readonly id: number;
+}
+
 export interface SectionLayout {
   readonly slots: number;
   readonly directory: number;
@@ -53,12 +58,19 @@ export function layoutOf(head: SectionHead, headBytes: number): SectionLayout {
   return { slots, directory, keys, units, records, end: records + head.recordBytes };
 }
 
+/** `start` is the section's first block. */
+export function readHead(start: Buffer): { head: SectionHead; layout: SectionLayout } {
+  const headBytes = start.readUInt32BE(0);
+  const head = JSON.parse(start.toString('utf8', 4, 4 + headBytes)) as SectionHead;
+  return { head, layout: layoutOf(head, headBytes) };
+}
+
 /** Java's hashes of similar keys differ in few bits, so they are mixed first. */
 export function slotOf(hash: number): number {
   return Math.imul(hash, 0x9e3779b1) >>> 22;
 }
 
-/** In a section that holds records, each record has this hash as one more key, so that a look-up by id finds it. */
+/** Unless the records lie in the log, each record has this hash as one more key, so that a look-up by id finds it. */
 export function positionHash(position: number): number {
   return position % 0x7fffffff;
 }
@@ -113,7 +125,7 @@ export class Units {
 
   /**
    * Returns the record's position: relative to the section's `from` if the record is in the log, or else to the start
-   * of the section's own records.
+   * of the section's own records, or of its kept file.
    */
   at(i: number): number {
     return this.#view.getUint32(i * UNIT_BYTES + UnitField.AT);

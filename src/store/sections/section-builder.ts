@@ -2,9 +2,9 @@
 
 import { javaHashUtf8, viewOf } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
-import { keyHash, type RecordProperties, type TopicSeeds } from '../../store/index.ts';
-import { addChecksums, objectBytes, type PausableWork } from '../format/index.ts';
-import { type Chain, type ColdQueue, extendChain } from './catalog.ts';
+import type { RecordProperties } from '../derived/dispatch/index.ts';
+import { keyHash, type TopicSeeds } from '../derived/index-file/index.ts';
+import { addChecksums, objectBytes } from './blocks.ts';
 import {
   DIRECTORY_ENTRY_BYTES,
   KEY_BYTES,
@@ -12,6 +12,7 @@ import {
   positionHash,
   SECTION_VERSION,
   type SectionHead,
+  type SectionQueue,
   SLOTS,
   slotOf,
   UNIT_BYTES,
@@ -19,6 +20,7 @@ import {
   WIDE,
 } from './section-format.ts';
 import { SpareBuffers } from './spare-buffers.ts';
+import type { PausableWork } from './steps.ts';
 
 /** A section ends once it has this many units or keys. That bounds the memory for making and reading it. */
 const MAX_UNITS = 128 * 1024;
@@ -103,7 +105,10 @@ export class SectionBuilder {
     return this.#units.length + this.#keys.length + this.#records.length;
   }
 
-  /** Adds a record's unit for one queue. The record begins at `bytes[start]`, and `properties` has scanned it. */
+  /**
+   * Adds a record's unit for one queue. The record begins at `bytes[start]`, and `properties` has scanned it.
+   * `placeInFile` is where it lies in a kept file.
+   */
   add(
     id: number,
     offset: number,
@@ -112,6 +117,7 @@ export class SectionBuilder {
     start: number,
     record: RecordView,
     properties: RecordProperties,
+    placeInFile?: number,
   ): void {
     let run = this.#runs.get(id);
     if (run === undefined) {
@@ -124,7 +130,9 @@ export class SectionBuilder {
     this.#owners.view.setUint32(owner, run.number);
     const unit = this.#units.grow(UNIT_BYTES);
     const { view } = this.#units;
-    const at = this.#holdsRecords ? this.#keep(bytes, start, record) : record.physicalOffset - this.from;
+    const place = this.#holdsRecords ? this.#keep(bytes, start, record) : placeInFile;
+    if (place !== undefined) this.#addKey(positionHash(record.physicalOffset));
+    const at = place ?? record.physicalOffset - this.from;
     this.#end = at + record.totalSize;
     setWide(view, unit + UnitField.QUEUE_OFFSET, offset);
     setWide(view, unit + UnitField.POSITION, record.physicalOffset);
@@ -147,7 +155,6 @@ export class SectionBuilder {
     this.#endWindow(this.#records.length, PACKED_WINDOW_BYTES);
     const at = this.#records.grow(record.totalSize);
     this.#records.bytes.set(bytes.subarray(start, start + record.totalSize), at);
-    this.#addKey(positionHash(record.physicalOffset));
     return at;
   }
 
@@ -177,21 +184,20 @@ export class SectionBuilder {
   }
 
   /**
-   * Adds the section to a chain, and returns the object to store. The directory lists all `queues` with their `endOf`,
-   * including those that have no unit here. The units are sorted by queue, in the order of `queues`. Units of other
-   * queues come last, and the directory does not point to them.
+   * Returns the object to store. The directory lists all `queues` with their `endOf`, including those that
+   * have no unit here. The units are sorted by queue, in the order of `queues`. Units of other queues come last, and
+   * the directory does not point to them. `name` gets the section's newest time, and returns its key. Searches by time
+   * need times that rise from section to section, so an empty section takes `previousMs`.
    */
-  *finishInSteps(
-    chain: Chain,
-    token: string,
+  *finishInSteps<Queue extends SectionQueue>(
+    name: (newestMs: number) => string,
+    previousMs: number,
     to: number,
-    queues: readonly ColdQueue[],
-    endOf: (queue: ColdQueue) => number,
+    queues: readonly Queue[],
+    endOf: (queue: Queue) => number,
   ): PausableWork<[key: string, object: Uint8Array]> {
-    // Searches by time need times that rise from section to section, so an empty section takes the newest time of the
-    // previous one.
-    if (this.#oldest > this.#newest) this.#oldest = this.#newest = chain.newest;
-    const key = extendChain(chain, token, to, this.#newest);
+    if (this.#oldest > this.#newest) this.#oldest = this.#newest = previousMs;
+    const key = name(this.#newest);
     const head: SectionHead = {
       version: SECTION_VERSION,
       from: this.from,
@@ -216,7 +222,11 @@ export class SectionBuilder {
     return [key, yield* addChecksums(key, object, layout.end)];
   }
 
-  #writeDirectory(target: Buffer, queues: readonly ColdQueue[], endOf: (queue: ColdQueue) => number): void {
+  #writeDirectory<Queue extends SectionQueue>(
+    target: Buffer,
+    queues: readonly Queue[],
+    endOf: (queue: Queue) => number,
+  ): void {
     const listed = new Set(queues.map(({ id }) => id));
     const unlisted = [...this.#runs.keys()].filter((id) => !listed.has(id));
     let next = 0;

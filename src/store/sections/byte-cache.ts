@@ -1,4 +1,4 @@
-// Keeps what was fetched from the bucket, up to a limit in bytes. When it needs room, it first drops the entries that
+// Keeps what was read from the bucket or from the index of a kept file, up to a limit in bytes. When it needs room, it first drops the entries that
 // their readers have finished with, and then those that were used longest ago.
 
 /** An entry is charged this much beyond its bytes, so that tiny ones can't pile up. */
