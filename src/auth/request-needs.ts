@@ -289,6 +289,7 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   GANTRY_GET_LOG_TAIL: ofMember,
   GANTRY_GET_LOG_RANGE: ofMember,
   GANTRY_GET_COMPACTED: ofMember,
+  GANTRY_GET_KEPT_RANGE: ofMember,
 
   // Changes of the broker itself, and requests that are not meant for a broker
   QUERY_BROKER_OFFSET: clusterUpdate,

@@ -16,7 +16,7 @@ declare const GANTRY_COMMIT: string | undefined;
 export const BUILD: Build = {
   version: '0.12.0',
   commit: typeof GANTRY_COMMIT === 'string' ? GANTRY_COMMIT : 'unknown',
-  storeFormat: 12,
+  storeFormat: 13,
   protocol: 13,
 };
 

@@ -11,6 +11,8 @@ export interface LogExtent {
   readonly firstMs: number;
   /** See `KeptLog`. Only a master tells it. */
   readonly heldFrom?: number;
+  /** Where its kept files begin. It is Infinity if it has none. */
+  readonly keptFrom: number;
 }
 
 /** `table` is from the answer to GET_BROKER_RUNTIME_INFO. */
@@ -20,6 +22,7 @@ export function logExtentOf(table: Readonly<Record<string, unknown>> | undefined
     end: Number(table?.['commitLogMaxOffset']),
     firstMs: Number(table?.['earliestMessageTimeStamp']),
     heldFrom: Number(table?.['gantryLogHeldFrom'] ?? Number.POSITIVE_INFINITY),
+    keptFrom: Number(table?.['gantryKeptFrom'] ?? Number.POSITIVE_INFINITY),
   };
 }
 
@@ -30,15 +33,18 @@ export interface KeptLog {
   readonly bytes: number;
   /** It keeps the log from this offset on although that has expired, because of unread messages. */
   readonly heldFrom: number;
+  /** Its kept files have waiting messages from this offset on. It is Infinity if there are none. */
+  readonly keptFrom: number;
 }
 
 /** Tells whether `log` lacks unexpired or unread messages of a log that begins at `begin`. */
 export function lacksOldLog(
   log: LogExtent,
   begin: number,
-  { bytes, heldFrom, hours }: KeptLog,
+  { bytes, heldFrom, hours, keptFrom }: KeptLog,
   nowMs: number,
 ): boolean {
+  if (Math.min(log.begin, log.keptFrom) > keptFrom) return true;
   // Members remove expired messages at different moments, so one may still have messages that another has removed.
   const hasExpired = log.firstMs > 0 && log.firstMs <= nowMs - hours * HOUR_MS && log.begin <= heldFrom;
   const holdsEnough = bytes > 0 && log.end - log.begin >= bytes;
@@ -47,6 +53,7 @@ export function lacksOldLog(
 
 /** Where the log of a member begins. Elections compare a candidate's with the last master's. */
 export interface LogStart {
+  /** With kept files, this is where they begin. */
   readonly begin: number;
   /** Whether the messages before `begin` would not have expired yet, or may be unread. */
   readonly isPartial: boolean;

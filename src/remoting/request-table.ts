@@ -289,6 +289,7 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   GANTRY_GET_LOG_TAIL: { ...PEER, hasLongAnswer: true },
   GANTRY_GET_LOG_RANGE: { ...PEER, hasLongAnswer: true },
   GANTRY_GET_COMPACTED: { ...PEER, hasLongAnswer: true },
+  GANTRY_GET_KEPT_RANGE: { ...PEER, hasLongAnswer: true },
   GANTRY_TAKE_OVER: { ...PEER, hasLongAnswer: true, maxBodyBytes: MAX_LIST_BYTES },
   GANTRY_FORWARD: { ...PEER, hasLongAnswer: true, maxBodyBytes: ANY_BODY },
 

@@ -33,8 +33,8 @@ export function refuseHalfChangedStore(fs: FileSystem, root: string): void {
   throw new GantryError('STORE_DAMAGED', `a command was interrupted while it changed the store; ${advice}`);
 }
 
-/** Returns the number of the store's newest journal, or 0 if it has none. */
+/** Returns the number of the store's newest journal, or 0 if it has none. Nine digits are kept/names.ts's mark. */
 export function lastJournalNumber(fs: FileSystem, root: string): number {
-  const names = fs.list(`${root}/gantry/journal`).filter((name) => /^[1-9]\d{0,8}$/.test(name));
+  const names = fs.list(`${root}/gantry/journal`).filter((name) => /^[1-9]\d{0,7}$/.test(name));
   return Math.max(0, ...names.map(Number));
 }

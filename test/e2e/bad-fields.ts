@@ -392,6 +392,7 @@ export const UNKNOWN_TO_JAVA: typeof SOUND = {
   GANTRY_GET_LOG_TAIL: broker(),
   GANTRY_GET_LOG_RANGE: broker({ offset: ['l', '0'], length: ['l', '1'] }),
   GANTRY_GET_COMPACTED: broker({ topic: TOPIC, queueId: QUEUE, offset: ['l', '0'], end: ['l', '1'] }),
+  GANTRY_GET_KEPT_RANGE: broker({ name: ['t', 'none'], offset: ['l', '0'], length: ['l', '1'] }),
 };
 
 /** No number; too long for 64 bits; nothing; beyond 32 bits. */

@@ -453,8 +453,13 @@ function withMissingOld(one: MemberState, master: MemberState, logs: Map<MemberS
   if (log === undefined || oldest === undefined || bucket?.state === 'uploading') return one;
   const limit = (setting: string): number => Number(master.settings.get(setting));
   const heldFrom = logs.get(master)?.heldFrom ?? Number.POSITIVE_INFINITY;
-  const kept = { hours: limit('fileReservedTime'), bytes: limit('gantryLocalReservedBytes'), heldFrom };
+  const keptFrom = logs.get(master)?.keptFrom ?? Number.POSITIVE_INFINITY;
+  const kept = { hours: limit('fileReservedTime'), bytes: limit('gantryLocalReservedBytes'), heldFrom, keptFrom };
   if (!lacksOldLog(log, oldest.begin, kept, nowMs)) return one;
+  if (Math.min(log.begin, log.keptFrom) > keptFrom) {
+    const bytes = Math.max(0, log.begin - logs.get(master)!.begin) + (master.report?.broker.retention.kept?.bytes ?? 0);
+    return { ...one, missingOld: { bytes, holder: advertised(master) } };
+  }
   return { ...one, missingOld: { bytes: log.begin - oldest.begin, holder: advertised(holder!) } };
 }
 

@@ -3,6 +3,7 @@
 export { closedAt } from './file-age.ts';
 export { type Limit, nextLimit } from './grace.ts';
 export { isTimeToDelete, parseHours } from './hours.ts';
+export type { PreparedMove } from './keep-aside.ts';
 export type {
   HeldRange,
   MissingFiles,

@@ -39,6 +39,10 @@ export class ByteCache {
     return this.#entries.has(key);
   }
 
+  clear(): void {
+    for (const key of this.#entries.keys()) this.#remove(key);
+  }
+
   /** Marks an entry to be dropped first when room is needed. Using the entry again removes the mark. */
   finish(key: string): void {
     const value = this.#entries.get(key);

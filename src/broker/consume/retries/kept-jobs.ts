@@ -1,12 +1,10 @@
 // Keeps retention from deleting a popped message while it is being processed or waits for its retry.
 //
 //   the message                    what protects it
-//   runs, or waits briefly         retention keeps its log file
+//   runs, or waits briefly         retention keeps its record, in the log or in a kept file
 //   is unordered, and waits long   its failure stores a delayed retry in the timer (unordered/delayed-retry-put.ts)
-//   is ordered, and waits          when its log file expires, a retry in the retry topic replaces it, and goes on
-//                                  blocking its key or queue (by-key/key-table.ts)
-//
-// So no popped message keeps old log files from being deleted for weeks.
+//   is ordered, and waits          the same. When its topic's own retention time is over, a retry in the retry topic
+//                                  replaces it, and goes on blocking its key or queue (by-key/key-table.ts)
 
 import { type BaseDependencies, errorText, RateLimitedWarning, sumBy } from '../../../common/index.ts';
 import { popQueueKey } from '../../../message/index.ts';
@@ -28,8 +26,8 @@ export class KeptJobs implements RetentionFloor {
   readonly #deps: Dependencies;
   readonly #warnings: RateLimitedWarning;
   /**
-   * The queues whose waiting ordered messages are currently being moved to the retry topic, so that retention can
-   * delete their log files.
+   * The queues whose waiting ordered messages are currently being moved to the retry topic, so that their
+   * originals can be hidden.
    */
   readonly #replacing = new Set<string>();
   #isMaster = false;
@@ -68,8 +66,8 @@ export class KeptJobs implements RetentionFloor {
   }
 
   /**
-   * Starts to move waiting ordered messages to the retry topic if retention wants to delete them, so that a later run
-   * of retention can delete their original records.
+   * Starts to move waiting ordered messages to the retry topic if their topic's retention time is over, so that it
+   * can hide their original records.
    */
   moveOutOf({ moves }: Pick<Removal, 'moves'>): void {
     if (!this.#isMaster) return;
@@ -121,8 +119,8 @@ export class KeptJobs implements RetentionFloor {
   }
 
   /**
-   * Returns whether a waiting ordered message may be moved to the retry topic. It must stay in its queue, which keeps
-   * its log file from being deleted, if the move would break its order. That applies to sharding keys in a priority
+   * Returns whether a waiting ordered message may be moved to the retry topic. It must stay in its queue
+   * if the move would break its order. That applies to sharding keys in a priority
    * topic, which are not ordered across queues. It also applies to a retry that is followed by other retries of its
    * key, because its new record would come after them.
    */
@@ -159,7 +157,7 @@ export class KeptJobs implements RetentionFloor {
   #warn({ group, topic }: GroupQueue, error: unknown): void {
     this.#warnings.warn(
       'copy',
-      `a retry of ${group} in ${topic} is not copied, and holds its log file: ${errorText(error)}`,
+      `a retry of ${group} in ${topic} is not copied, so the topic's retention time waits for it: ${errorText(error)}`,
     );
   }
 }

@@ -12,7 +12,7 @@ import {
   queuesNotReadable,
   timerBehind,
 } from './delivery-checks.ts';
-import { logHeld } from './held-log-checks.ts';
+import { logHeld, messagesKept } from './held-log-checks.ts';
 import { keysBlocked, successorsExpire, tooManyOpenKeys } from './key-checks.ts';
 import { unacknowledgedLosses } from './loss-checks.ts';
 import {
@@ -36,6 +36,7 @@ const CHECKS: readonly Check[] = [
   loggedFindings,
   backupBehind,
   logHeld,
+  messagesKept,
   diskNearlyFull,
   logFolders,
   filesNotDeleted,

@@ -1,4 +1,4 @@
-// Says who keeps the log from being deleted, and how to release it.
+// Says who keeps the log from being deleted, for whom messages are kept aside, and how to release them.
 
 import { bytesText, countOf, durationText, shellWord, sumBy } from '../../../common/index.ts';
 import type { BrokerSnapshot, Finding, LogHolderState } from './types.ts';
@@ -69,5 +69,21 @@ export function* logHeld({ atMs, retention: { fullInMs, holders = [] } }: Broker
     text: `Up to ${bytesText(bytes)} of the CommitLog are also kept for ${countOf(count, 'unread message')} of ${names}.`,
     advice:
       'Consume them, or give them up with "gantry groups delete GROUP", "gantry topics purge TOPIC --yes" or "gantry topics set TOPIC --keep 24h".',
+  };
+}
+
+export function* messagesKept({ retention: { kept } }: BrokerSnapshot): Iterable<Finding> {
+  if (kept === undefined) return;
+  const { bytes, files, holders } = kept;
+  const named = holders.slice(0, MAX_NAMED).map((holder) => wordsOf(holder)[0]);
+  if (holders.length > MAX_NAMED) named.push(`those of ${holders.length - MAX_NAMED} others`);
+  const among = named.length > 0 ? ` Among them are ${named.join('; ')}.` : '';
+  const release = holders.length > 0 ? `${wordsOf(holders[0]!)[1]} ` : '';
+  yield {
+    id: 'messages-kept',
+    severity: 'note',
+    figures: { count: sumBy(holders, ({ count }) => count), bytes, files },
+    text: `${bytesText(bytes)} of waiting messages have left the CommitLog, and are in ${countOf(files, 'kept file')}.${among}`,
+    advice: `${release}Java cannot read kept files, so run "gantry store append-kept" before you return to it.`,
   };
 }

@@ -76,6 +76,13 @@ export class HoldingBroker {
     return await HoldingBroker.open(this.#t, this.#settings, { fs: survivor, clock });
   }
 
+  /** The broker stops gracefully, and starts again after `meanwhile`. */
+  async afterRestart(meanwhile: () => void): Promise<HoldingBroker> {
+    await this.#close();
+    meanwhile();
+    return await HoldingBroker.open(this.#t, this.#settings, this.broker);
+  }
+
   set disk(usedFraction: number) {
     this.broker.fs.reportedUsedFraction = usedFraction;
   }

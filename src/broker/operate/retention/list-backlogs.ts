@@ -3,8 +3,8 @@
 import { TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
-import { isRetryTopic } from '../../../protocol/index.ts';
 import { GetResult, type QueueMove } from '../../../store/index.ts';
+import type { Holding } from '../../base/log-holder.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';
 import type { Waiting } from '../../state/unconsumed/unread-holds.ts';
@@ -17,14 +17,7 @@ interface Place {
   readonly sinceMs: number;
 }
 
-export interface Backlog extends Pick<Waiting, 'kind' | 'group'> {
-  readonly topic: string;
-  /** The queues in which messages wait. Those of retry topics come first, because a retry is older than the rest. */
-  readonly queues: Array<Pick<QueueMove, 'topic' | 'queueId'> & Place>;
-  count: number;
-  position: number;
-  sinceMs: number;
-}
+type Backlog = Holding & { count: number };
 
 const NOWHERE: Place = { position: Number.POSITIVE_INFINITY, sinceMs: -1 };
 
@@ -45,17 +38,39 @@ export class BacklogList {
     this.#earlierPlaces.clear();
   }
 
-  /** The list is incomplete if `goesOn` has returned false. */
-  async list(goesOn: () => boolean): Promise<Backlog[]> {
-    const { clock, holds, store } = this.#context;
+  /** Lists the messages that wait in the log or in a bucket. The list is incomplete if `goesOn` has returned false. */
+  inLog(goesOn: () => boolean): Promise<Holding[]> {
+    const { store } = this.#context;
     [this.#earlierPlaces, this.#places] = [this.#places, new Map()];
+    return this.#list(goesOn, (topic, queueId) => [
+      store.older.wholeFrom(topic, queueId),
+      store.maxOffsetInQueue(topic, queueId),
+    ]);
+  }
+
+  /** Works like `inLog` for the messages in kept files. */
+  async keptAside(goesOn: () => boolean): Promise<Holding[]> {
+    const { kept, older } = this.#context.store;
+    if (kept.all.length === 0) return [];
+    return await this.#list(goesOn, (topic, queueId) => [
+      older.minOffset(topic, queueId),
+      older.wholeFrom(topic, queueId),
+    ]);
+  }
+
+  async #list(
+    goesOn: () => boolean,
+    rangeOf: (topic: string, queueId: number) => [number, number],
+  ): Promise<Holding[]> {
+    const { clock, holds, store } = this.#context;
     const found = new Map<string, Backlog>();
     const slice = new TimeSlice(clock);
     for (const { queueId, topic: storedIn } of store.queues()) {
       if (!goesOn()) break;
-      const queue = { topic: storedIn, queueId, from: 0, to: store.maxOffsetInQueue(storedIn, queueId) };
+      const [from, to] = rangeOf(storedIn, queueId);
+      const queue = { topic: storedIn, queueId, from, to };
       const parent = liteParts(storedIn)?.parent;
-      for (const waiting of holds.waitingIn(queue)) {
+      for (const waiting of from < to ? holds.waitingIn(queue) : []) {
         if (slice.step()) await slice.next();
         const { count, first, group, kind } = this.#withJobs(waiting, queue);
         if (count === 0) continue;
@@ -63,9 +78,8 @@ export class BacklogList {
         const place = parent === undefined ? own : later(own, await this.#startOf(parent));
         if (place === NOWHERE) continue;
         const topic = parent ?? normalTopicOf(storedIn, group);
-        const create = (): Backlog => ({ kind, group, topic, queues: [], count: 0, ...place });
+        const create = (): Backlog => ({ kind, group, topic, count: 0, ...place });
         const backlog = found.getOrInsertComputed(`${topic}@${group}`, create);
-        backlog.queues[isRetryTopic(storedIn) ? 'unshift' : 'push']({ topic: storedIn, queueId, ...place });
         backlog.count += count;
         if (place.position < backlog.position) Object.assign(backlog, place);
       }
@@ -75,18 +89,18 @@ export class BacklogList {
   }
 
   /** Adds the unfinished messages of unordered pops, which the group's offset has passed. */
-  #withJobs(waiting: Waiting, { queueId, topic }: QueueMove): Waiting {
+  #withJobs(waiting: Waiting, { from, queueId, to, topic }: QueueMove): Waiting {
     const { pop, store } = this.#context;
     if (waiting.kind !== 'group') return waiting;
     const queue = { group: waiting.group, topic, queueId };
-    const min = store.minOffsetInQueue(topic, queueId);
+    const min = Math.min(to, Math.max(from, store.minOffsetInQueue(topic, queueId)));
     // Any message may be unfinished if the broker has had no memory for the group's jobs.
     if (pop.pending.queries.isCounting(queue.group))
       return { ...waiting, first: min, count: waiting.count + waiting.first - min };
     const [first] = pop.pending.queries.offsetsIn(queue, min);
     if (first === undefined || first >= waiting.first) return waiting;
-    const { count } = pop.pending.queries.outstanding(queue, waiting.first).popped;
-    return { ...waiting, first, count: waiting.count + count };
+    const poppedBefore = (offset: number): number => pop.pending.queries.outstanding(queue, offset).popped.count;
+    return { ...waiting, first, count: waiting.count + poppedBefore(waiting.first) - poppedBefore(min) };
   }
 
   /** Returns the place of a topic's first message that nobody has given up. */

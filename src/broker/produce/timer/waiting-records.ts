@@ -7,9 +7,6 @@ import { type MessageStore, QueueUnits, type TimerUnit } from '../../../store/in
 import type { CopyMark } from './copy-mark.ts';
 import type { DeliveredTimers } from './timer-retention.ts';
 
-/** `timeMs` is the record's slot in the wheel. Returns false to end the search. */
-export type WaitingVisitor = (offset: number, size: number, timeMs: number) => boolean;
-
 export class WaitingRecords {
   readonly #progress: DeliveredTimers;
   readonly #store: MessageStore;
@@ -25,31 +22,34 @@ export class WaitingRecords {
     this.#clock = clock;
   }
 
-  /** Returns the physical offset of the first record that the timer needs, or Infinity. @throws GantryError IO */
+  /**
+   * Returns the physical offset of the first record that the timer needs and that is not kept aside, or Infinity.
+   * @throws GantryError IO
+   */
   async first(): Promise<number> {
     const below = Math.max(this.#mark.releasedBelow, this.#store.older.minimum);
-    const unread = await this.firstUnread();
+    const unread = await this.#firstUnread();
     return Math.min(unread, await this.#firstInWheel(below));
   }
 
   /** Returns the physical offset of the first record that the timer has not read yet, or Infinity. */
-  async firstUnread(): Promise<number> {
+  async #firstUnread(): Promise<number> {
     const store = this.#store;
-    const offset = Math.max(this.#progress.queueOffset, store.minOffsetInQueue(TIMER_TOPIC, 0));
+    const offset = Math.max(this.#progress.queueOffset, store.older.wholeFrom(TIMER_TOPIC, 0));
     if (offset >= store.maxOffsetInQueue(TIMER_TOPIC, 0)) return Infinity;
     const units = new QueueUnits();
     await store.cursor().units(TIMER_TOPIC, 0, offset, 1, units);
     return units.count === 1 ? units.positions[0]! : Infinity;
   }
 
-  /** Visits the waiting records before the physical offset `end` that have no copy yet. @throws GantryError IO */
-  async visitBefore(end: number, visit: WaitingVisitor): Promise<void> {
+  /** Visits the waiting records before the physical offset `end`. The unit is reused. @throws GantryError IO */
+  async visitBefore(end: number, visit: (unit: TimerUnit) => void): Promise<void> {
     const { doneMs } = this.#progress;
-    const below = Math.max(this.#mark.below, this.#store.older.minimum);
-    await this.#scanWheel(below, ({ offset, size, slotTime, isPostponed }) => {
-      if (offset >= end) return false;
+    const below = Math.max(this.#mark.below, this.#store.older.firstPosition(TIMER_TOPIC));
+    await this.#scanWheel(below, (unit) => {
       // A postponed message holds `doneMs` back, so its first unit stands for it.
-      return offset < below || slotTime < doneMs || isPostponed || visit(offset, size, slotTime);
+      if (unit.offset >= below && unit.offset < end && unit.slotTime >= doneMs && !unit.isPostponed) visit(unit);
+      return unit.offset < end;
     });
   }
 

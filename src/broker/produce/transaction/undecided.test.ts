@@ -21,15 +21,12 @@ async function roundAfter(w: TransactionBroker, ms: number): Promise<void> {
   await w.pass(100, 50);
 }
 
-/** Copies the open transactions into a new file of the log, and returns its start. */
-async function copyOut(w: TransactionBroker): Promise<number> {
+/** Begins a new file of the log, and returns its start. */
+async function nextFile(w: TransactionBroker): Promise<number> {
   const filler = messageWith({ topic: 'RMQ_SYS_TRACE_TOPIC', body: Buffer.alloc(150_000) });
   for (let i = 0; i < 2; i++) await w.settle(w.broker.put(filler));
   const { wrote } = w.context.store.watermarks;
-  const end = wrote - (wrote % FILE_BYTES);
-  const holder = await w.settle(w.context.transactions.holder());
-  await w.settle(holder!.copyOut(end));
-  return end;
+  return wrote - (wrote % FILE_BYTES);
 }
 
 /** Lets all files expire, and returns where the log begins then. */
@@ -57,13 +54,10 @@ test(`after fifteen checks, a transaction is checked every ten minutes, also day
   await w.stop();
 });
 
-test(`a written limit parks a transaction, and a copy keeps its checks and its age`, async () => {
+test(`a written limit parks a transaction`, async () => {
   const counted = await started({}, { transactionCheckMax: 15 });
   await counted.half('a');
-  for (let i = 0; i < 18; i++) {
-    await roundAfter(counted, 30_000);
-    if (i === 3 || i === 7) await copyOut(counted);
-  }
+  for (let i = 0; i < 18; i++) await roundAfter(counted, 30_000);
   assert.deepEqual([counted.checks.length, (await counted.all(TRANS_CHECK_MAX_TIME_TOPIC)).length], [15, 1]);
   await counted.stop();
 
@@ -71,19 +65,19 @@ test(`a written limit parks a transaction, and a copy keeps its checks and its a
   await aged.half('a');
   aged.producer.close('the producer has stopped');
   await roundAfter(aged, 71 * HOUR_MS);
-  await copyOut(aged);
   assert.equal((await aged.all(TRANS_CHECK_MAX_TIME_TOPIC)).length, 0);
   await roundAfter(aged, 2 * HOUR_MS);
   assert.equal((await aged.all(TRANS_CHECK_MAX_TIME_TOPIC)).length, 1);
   await aged.stop();
 });
 
-test(`open transactions hold their file until they are copied, and a check settles them`, async () => {
+test(`open transactions are kept aside, and a check settles them after a crash`, async () => {
   const w = await started({});
   assert.equal(await w.settle(w.context.transactions.holder()), undefined);
   await w.settle(w.end(await w.half('ended'), ROLLBACK));
   const sinceMs = w.clock.now();
   const first = await w.half('a');
+  await w.settle(w.end(await w.half('ended between'), ROLLBACK));
   await w.half('immune', { CHECK_IMMUNITY_TIME_IN_SECONDS: '3600' });
   w.producer.close('the producer has stopped');
   await roundAfter(w, 30_000);
@@ -91,15 +85,12 @@ test(`open transactions hold their file until they are copied, and a check settl
   const { kind, topic, group, count, position } = holder;
   assert.deepEqual([kind, topic, group, count, position], ['transactions', 'T', 'PG', 2, first.offset]);
   assert.equal(holder.sinceMs, sinceMs);
-  const { wrote } = w.context.store.watermarks;
-  const bytes = await w.settle(holder.bytesToCopy(wrote, Infinity));
-  assert.ok(bytes > 400 && bytes < 700, `${bytes} bytes`);
 
-  const end = await copyOut(w);
+  const end = await nextFile(w);
   assert.equal(await expire(w), end);
+  assert.equal(w.context.store.kept.all.length, 1);
   w.die();
   await w.start();
-  assert.equal((await w.settle(w.context.transactions.holder()))?.count, 2);
   await roundAfter(w, 1000);
   assert.deepEqual(w.asked, ['a', 'immune']);
   for (const index of [0, 1]) await w.settle(w.answer(index, COMMIT));
@@ -107,38 +98,26 @@ test(`open transactions hold their file until they are copied, and a check settl
   await w.stop();
 });
 
-test(`an end that names the original also ends its copy`, async () => {
+test(`the end of a transaction finds its kept half message`, async () => {
   for (const restarts of [false, true]) {
     const w = await started({});
     const [kept, dropped] = [await w.half('kept'), await w.half('dropped')];
-    await w.pass(100, 50);
-    await copyOut(w);
+    w.producer.close('the producer has stopped');
+    const end = await nextFile(w);
+    assert.equal(await expire(w), end);
     if (restarts) {
       await w.stop();
       await w.start();
     }
     await w.settle(w.end(kept, COMMIT));
     await w.settle(w.end(dropped, ROLLBACK));
-    assert.deepEqual(await w.delivered(), ['kept']);
     await roundAfter(w, 30_000);
-    if (!restarts) assert.deepEqual(w.asked, []);
-    for (const [i, id] of w.asked.entries()) await w.settle(w.answer(i, id === 'kept' ? COMMIT : ROLLBACK));
-    await roundAfter(w, 30_000);
+    await w.pass(10_000, 1000);
     assert.deepEqual([await w.delivered(), await w.settle(w.context.transactions.holder())], [['kept'], undefined]);
+    await expire(w);
+    assert.equal(w.context.store.kept.all.length, 0);
     await w.stop();
   }
-});
-
-test('copies between two slow checks do not postpone the second', async () => {
-  const w = await started({});
-  await w.half('a');
-  for (let i = 0; i < 15; i++) await roundAfter(w, 30_000);
-  for (let i = 0; i < 10; i++) {
-    await copyOut(w);
-    await roundAfter(w, 3 * MINUTE_MS);
-  }
-  assert.equal(w.checks.length, 18);
-  await w.stop();
 });
 
 test('the answer to a check of long ago still ends a transaction once', async () => {
@@ -151,15 +130,15 @@ test('the answer to a check of long ago still ends a transaction once', async ()
   await w.stop();
 });
 
-test('a broker that checks no transactions, such as a slave, keeps those after the saved position', async () => {
+test('a broker that checks no transactions keeps those after the saved position', async () => {
   const w = await started({});
   await w.half('a');
   const filler = messageWith({ topic: 'RMQ_SYS_TRACE_TOPIC', body: Buffer.alloc(150_000) });
   for (let i = 0; i < 2; i++) await w.settle(w.broker.put(filler));
   await w.settle(w.context.transactions.stop());
   w.context.transactions.forget();
-  assert.equal(await expire(w), 0);
+  assert.deepEqual([await expire(w), w.context.store.kept.all.length], [FILE_BYTES, 1]);
   w.context.offsets.commit('master', 'CID_RMQ_SYS_TRANS', TRANS_HALF_TOPIC, 0, 1);
-  assert.equal(await expire(w), FILE_BYTES);
+  assert.deepEqual([await expire(w), w.context.store.kept.all.length], [FILE_BYTES, 0]);
   await w.stop();
 });

@@ -38,7 +38,7 @@ export class Purges extends PurgedMessages {
   addBound(topic: string, bound: Bound): void {
     const earlier = boundsIn(this.table.entry(topic) ?? {}).filter(
       ({ below, bornMs, storedMs }) =>
-        below > this.#store.older.minimum &&
+        below > this.#store.older.firstPosition() &&
         (below > bound.below || storedMs > bound.storedMs || bornMs > bound.bornMs),
     );
     this.table.set(topic, { bounds: [...earlier, bound] });

@@ -96,7 +96,8 @@ export class UnconsumedMessages {
     const first = Math.min(to, scan?.firstWanted(start) ?? start);
     return {
       first,
-      count: scan?.count(first, to) ?? to - first,
+      count:
+        scan?.count(first, to) ?? to - first - this.#deps.store.older.gapsIn(queue.topic, queue.queueId, first, to),
       ...(scan?.isEstimate(first, to) && { isEstimate: true }),
     };
   }

@@ -556,6 +556,10 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '{topic} {group} 有 {count} 条消息尚未处理，使 {bytes} 的 CommitLog 无法删除。距磁盘写满的预计时间：{fullInMs}。',
     '请消费这些消息，或执行以下命令之一：{commands}。',
   ],
+  'messages-kept': [
+    '共 {bytes} 等待中的消息已离开 CommitLog，保存在 {files} 个保留文件中。',
+    '请消费或放弃这些消息。Java 无法读取保留文件，相关命令：{commands}。',
+  ],
   'log-folder': ['CommitLog 目录 {folder} 不存在，或其磁盘已满。', '请检查该磁盘是否已挂载，或扩容。'],
   'cold-reads': [
     '{group} 等消费组在一分钟内读取了 {bytes} 冷数据。',

@@ -15,6 +15,8 @@ export interface LogSource {
    * time limit.
    */
   read(offset: number, length: number): Promise<Uint8Array>;
+  /** Works like `read` for the bytes of a kept file. It returns none if the source lacks that file. */
+  readKept?(name: string, at: number, length: number): Promise<Uint8Array>;
 }
 
 /** Finds the sources that there are at present, in the order in which they are tried. */

@@ -15,7 +15,7 @@ export interface Member extends PeerDependencies {
   /** Clients are told to connect to this `host:port`. */
   readonly brokerAddress: string;
   readonly fs: FileSystem;
-  readonly heldLog: Pick<HeldLog, 'kept'>;
+  readonly heldLog: Pick<HeldLog, 'kept' | 'ownKeptFrom'>;
   readonly random: Random;
   readonly role: Role;
   /** Requests to name servers and other brokers. */

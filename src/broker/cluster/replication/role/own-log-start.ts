@@ -39,8 +39,8 @@ export class OwnLogStart {
     const { config, heldLog, peerClock, store } = this.#deps;
     if (config.gantryBucket !== '') return undefined;
     const { minimum: begin, wrote: end } = store.watermarks;
-    const log = { begin, end, firstMs: this.#first.firstMs };
-    return { begin, isPartial: lacksOldLog(log, 0, heldLog.kept, peerClock.now()) };
+    const log = { begin, end, firstMs: this.#first.firstMs, keptFrom: heldLog.ownKeptFrom };
+    return { begin: Math.min(begin, log.keptFrom), isPartial: lacksOldLog(log, 0, heldLog.kept, peerClock.now()) };
   }
 
   async #readFirst(): Promise<void> {

@@ -89,7 +89,13 @@ export class PeerBroker {
     {
       timeoutMs,
       ...more
-    }: { reader?: string | undefined; saved?: number | undefined; maxChars: number; timeoutMs?: number },
+    }: {
+      reader?: string | undefined;
+      saved?: number | undefined;
+      kept?: number | undefined;
+      maxChars: number;
+      timeoutMs?: number;
+    },
   ): Promise<JsonObject | undefined> {
     const ext = { page, kinds: kinds.join(), timerMetrics, ...more };
     const body = await this.ifKnown('GANTRY_GET_STATE_CHANGES', ext, timeoutMs);
@@ -107,6 +113,16 @@ export class PeerBroker {
       offset = next;
       yield body;
     }
+  }
+
+  /** Returns bytes of a kept file. There are none if the broker lacks that file. */
+  async readKept(
+    name: string,
+    offset: number,
+    length: number,
+    timeoutMs: number = TABLE_TIMEOUT_MS,
+  ): Promise<Uint8Array> {
+    return (await this.ifKnown('GANTRY_GET_KEPT_RANGE', { name, offset, length }, timeoutMs)) ?? new Uint8Array(0);
   }
 
   /**

@@ -12,6 +12,7 @@
 // - `timerMetrics`: `true` adds the timer's metrics.
 // - `saved`: the `journal` of the newest answer that the slave has adopted. It has saved its tables since it reached
 //   that position.
+// - `kept`: the CRC of the names of the master's kept files, if the slave has them all.
 // - `freeFrom`, `freeTo`: the slave would delete this range of its log, but its first file is held. `isDiskShort` says
 //   that its disk is short, and `isOverLimit` that a written limit lets unread messages go.
 //
@@ -25,9 +26,10 @@
 //   that the master has not named.
 // - `journal`: the queue offset in the journal below which the state has all changes.
 // - `isMaster`: whether the broker is master now. A returning master also asks its slaves.
-// - `logStart`, `logEndBefore`, `logWritten`: the start of the log or of the cold tier, and its end before and after
+// - `logStart`, `logEndBefore`, `logWritten`: the start of the log, the cold tier or the kept files, and its end before and after
 //   the entries were read.
-// - `heldFrom`: no message before this offset of the log is unread, or popped and unfinished.
+// - `heldFrom`: no message before this offset of the log is unread, or popped and unfinished, unless it is in a kept
+//   file. For a reader without the kind `kept`, there is no such exception.
 // - `logEnd`: how far the reader must have dispatched the log. It equals `logWritten`, except on a master below
 //   `minInSyncReplicas`, where it is the end of the confirmed part.
 
@@ -38,6 +40,7 @@ import { bytesInTurns } from '../../../base/in-turns.ts';
 import { answerLater } from '../../../base/requests/handler-registry.ts';
 import type { HeldLog } from '../../../state/unconsumed/held-log.ts';
 import type { Changes } from './changes.ts';
+import { KEPT_LIST } from './kept-kinds.ts';
 import type { StateRegistry } from './registry.ts';
 
 export interface FeedDependencies {
@@ -66,6 +69,8 @@ interface Reader {
   page: number;
   /** The field `saved` of its last request. */
   saved: number;
+  /** The field `kept` of its last request. */
+  kept?: number;
   readonly changes: Changes;
   /** Names the reader across connections. */
   readonly id: string;
@@ -105,11 +110,18 @@ export class ChangeFeed {
     return sumBy(this.#readers.values(), ({ saved }) => Number(saved >= position));
   }
 
+  /** Counts the readers that can fetch kept files, or with `keptId`, those that have these files. */
+  countKeeping(keptId?: number): number {
+    const keeping = this.#readers.values().filter((reader) => fetchesKept(reader));
+    return sumBy(keeping, ({ kept }) => Number(keptId === undefined || kept === keptId));
+  }
+
   answer(request: Request): void {
     const { header } = request;
     const pageChars = Math.min(MAX_PAGE_CHARS, header.int('maxChars'));
     const reader = this.#readerOf(request);
     reader.saved = header.longOr('saved', 0);
+    reader.kept = header.longOr('kept', -1);
     this.#noteWish(request);
     if (!isRepeated(reader, request)) {
       const pieces = this.#pieces(reader, reader.page++, pageChars, header.bool('timerMetrics', false));
@@ -131,7 +143,12 @@ export class ChangeFeed {
     const [start, end] = [header.longOr('freeFrom', 0), header.longOr('freeTo', 0)];
     if (start < 0 || end <= start) return;
     const [isDiskShort, isOverLimit] = [header.bool('isDiskShort', false), header.bool('isOverLimit', false)];
-    this.#deps.heldLog.held({ start, end: Math.min(end, this.#deps.store.watermarks.wrote), isDiskShort, isOverLimit });
+    this.#deps.heldLog.heldBySlave({
+      start,
+      end: Math.min(end, this.#deps.store.watermarks.wrote),
+      isDiskShort,
+      isOverLimit,
+    });
   }
 
   /** A peer that asks for any page but the next or the last one has missed an answer, and gets everything again. */
@@ -210,6 +227,9 @@ export class ChangeFeed {
     const { kinds } = changes;
     const kindChars = Math.max(MIN_KIND_CHARS, pageChars / Math.max(1, kinds.filter((one) => changes.has(one)).length));
     const head = { journal: journalEnd(), kinds: kinds.map(({ name }) => name), logEndBefore: store.watermarks.wrote };
+    // This is read before the list of kept files, which then has all that it relies on.
+    const keptFrom = fetchesKept(reader) ? Number.POSITIVE_INFINITY : heldLog.kept.keptFrom;
+    const heldFrom = Math.min(heldLog.from, keptFrom, store.watermarks.wrote);
     yield toJson(head).slice(0, -1);
     let hasMore = false;
     for (const kind of registry.kinds.toReversed()) {
@@ -226,12 +246,15 @@ export class ChangeFeed {
     // A reader waits until it has dispatched up to `logEnd`. Below minInSyncReplicas nothing more is confirmed until a
     // replica joins, and a new one needs this answer to do so.
     const isHeld = store.config.enableControllerMode && store.replication.shortage !== undefined;
-    const logStart = store.older.minimum;
+    const logStart = store.older.firstPosition();
     const logEnd = isHeld ? dispatched : logWritten;
     const isMaster = !isSlaveRole(store.config.brokerRole);
-    const heldFrom = Math.min(heldLog.from, logWritten);
     yield `,${toJson({ hasMore, heldFrom, isMaster, logEnd, logStart, logWritten, page, reader: id }).slice(1)}`;
   }
+}
+
+function fetchesKept({ changes }: Reader): boolean {
+  return changes.kinds.some(({ name }) => name === KEPT_LIST);
 }
 
 function goesOn(reader: Reader, request: Request): boolean {

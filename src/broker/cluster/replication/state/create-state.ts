@@ -14,6 +14,7 @@ import { CopyNote } from './copy-note.ts';
 import { type DefinitionDependencies, definitionKinds } from './definition-kinds.ts';
 import { eventKind } from './event-kind.ts';
 import { JavaTierKind } from './java-tier-kind.ts';
+import { keptKinds } from './kept-kinds.ts';
 import type { StateKind } from './kind.ts';
 import { PrimaryState, type StateDependencies } from './primary-state.ts';
 import { type ProgressDependencies, progressKinds } from './progress-kinds.ts';
@@ -65,6 +66,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
   };
   const fileUsers = accounts?.fromFile?.table;
   if (accounts !== undefined) accounts.isCopy = () => !isMaster();
+  const kept = keptKinds({ ...deps, note, beginSnapshot: () => state.beginSnapshot() });
   const registry = new StateRegistry(peerClock, [
     // A slave gets the epochs with the log.
     backupOnly('epochs', () =>
@@ -85,7 +87,9 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     tableKind(peerClock, 'cancelled', 'cancelled messages', deps.schedule.cancelled),
     // A letter must not count as replayed before its copy has arrived. A rollback or a cancellation makes no copy.
     { ...tableKind(peerClock, 'replayed', 'replayed dead letters', deps.replayed), needsLog: true },
+    kept.list,
     ...queueKinds({ ...deps, fs, note, beginSnapshot: () => state.beginSnapshot() }),
+    kept.files,
     ...progressKinds(deps),
     eventKind(peerClock, deps.history),
     ...(deps.config.gantryBucket === '' ? [] : [backupKind(deps.backup)]),

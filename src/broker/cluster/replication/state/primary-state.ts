@@ -14,6 +14,7 @@ import { type Invoke, MASTER_ID, type Request, RequestCode, type RequestHandler 
 import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigManager } from '../../../base/config-manager.ts';
 import type { HandlerRegistry } from '../../../base/requests/handler-registry.ts';
+import { NO_KEPT_LIST } from '../../../state/unconsumed/held-log.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { type AdminChangeDependencies, asAdminChange, journalFirst } from './admin-changes.ts';
 import { ChangeFeed } from './change-feed.ts';
@@ -39,6 +40,8 @@ export interface StateDependencies extends JournalDependencies, StateCopyDepende
 /** A pass of the change feed and its confirmation take two of a slave's rounds, which are 200 ms apart. */
 const MAX_COPY_MS = 1500;
 const COPY_POLL_MS = 10;
+/** An elected master knows what its slaves can do only when they have connected, or have had this long for it. */
+const CONNECT_MS = 30_000;
 
 export class PrimaryState implements Adopter, AdminChangeDependencies {
   readonly registry: StateRegistry;
@@ -52,6 +55,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   readonly #deps: StateDependencies;
   readonly #feed: ChangeFeed;
   #copy: StateCopy | undefined;
+  #leadsSinceMs = 0;
 
   constructor(deps: StateDependencies) {
     this.#deps = deps;
@@ -64,6 +68,10 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
       journalEnd: () => this.journal.applied,
     });
     deps.store.watchLog({ truncated: () => this.#logTruncated() });
+    deps.heldLog.replicas = {
+      canFetch: () => this.#knowsSlaves && this.#feed.countKeeping() >= this.countSlaves(),
+      haveKept: () => this.#knowsSlaves && this.#feed.countKeeping(deps.heldLog.keptId) >= this.countSlaves(),
+    };
   }
 
   get lacksSnapshot(): boolean {
@@ -190,6 +198,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   }
 
   follow(masterAddr: string, isFollowing: () => boolean): StateCopy {
+    this.#deps.heldLog.ofMaster = NO_KEPT_LIST;
     this.#copy = new StateCopy(this.#deps, this, this.peer(masterAddr), isFollowing);
     if (!isConfirmedByOthers(this.#deps.store.config)) this.#setLacksSnapshot(this.lacksSnapshot);
     return this.#copy;
@@ -200,6 +209,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     const { logger, recovery, store } = this.#deps;
     return this.registry.inTurn(async () => {
       this.#copy = undefined;
+      this.#leadsSinceMs = this.#deps.peerClock.monotonic();
       if (this.lacksSnapshot && store.replication.standing.lacksSnapshot) {
         logger.warn('this broker leads before it has copied all state of its master: it may lack topics and offsets');
       }
@@ -311,6 +321,12 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
 
   get #isMaster(): boolean {
     return !isSlaveRole(this.#deps.store.config.brokerRole);
+  }
+
+  get #knowsSlaves(): boolean {
+    const { peerClock, store } = this.#deps;
+    const hasWaited = peerClock.monotonic() - this.#leadsSinceMs >= CONNECT_MS;
+    return hasWaited || this.countSlaves() > 0 || !isConfirmedByOthers(store.config);
   }
 
   get #isLogEmpty(): boolean {

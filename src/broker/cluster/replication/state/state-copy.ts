@@ -10,6 +10,7 @@ import type { PeerDependencies } from '../../../state/dependencies.ts';
 import type { HeldLog } from '../../../state/unconsumed/held-log.ts';
 import { NO_MASTER, type PeerBroker } from '../role/peer-broker.ts';
 import { CopyStatus, isAway } from './copy-status.ts';
+import { KEPT_LIST } from './kept-kinds.ts';
 import { LOSSES, type StateKind } from './kind.ts';
 import { refusalOfMaster } from './master-engines.ts';
 import { addPart, type Pass, StateReader } from './state-reader.ts';
@@ -147,6 +148,9 @@ export class StateCopy {
     if (pass.isFirst || this.#waiting.some(({ logEnd }) => logEnd > pass.logEnd)) this.#waiting = [];
     const failures = await this.#adopter.adoptDefinitions(pass, this.#master, () => !this.#rounds.stopped);
     for (const [kind, error] of failures) pass.failures.set(kind, error);
+    // The master no longer holds what it has kept aside, so this counts only together with its list of kept files.
+    const hasList = ![...failures.keys()].some(({ name }) => name === KEPT_LIST);
+    if (hasList && !this.#rounds.stopped) this.#deps.heldLog.from = pass.heldFrom;
     this.#report(pass, askedAtMs, false);
     // A new master redelivers no popped messages of a group that it doesn't know.
     for (const [{ name }, error] of failures) if (name === 'topics' || name === 'groups') throw error;
@@ -161,11 +165,11 @@ export class StateCopy {
     }
     const { heldLog } = this.#deps;
     this.#reader.wish = heldLog.takeWishes().at(-1);
+    this.#reader.keptId = heldLog.keptId;
     const pass = await this.#reader.read(isDue);
     if (!pass.isMaster) throw new GantryError('RESPONSE', NO_MASTER);
     // A restart of RocketMQ, and so a change of its settings, does not always cause a first pass.
     if (pass.isFirst || !this.#reader.hasFeed) await this.#checkEngines();
-    if (!this.#rounds.stopped) heldLog.from = pass.heldFrom;
     this.isReachable = true;
     return pass;
   }

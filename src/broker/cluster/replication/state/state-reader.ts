@@ -33,7 +33,9 @@ const MAX_PAGES = 1024;
 export class StateReader {
   /** The position in the journal of the newest pass that is adopted and saved. Each request tells it to the peer. */
   saved: number | undefined;
-  /** The next request asks the peer to copy the waiting messages out of this range. */
+  /** See `HeldLog.keptId`. Each request tells it to the peer. */
+  keptId: number | undefined;
+  /** The next request asks the peer to keep the waiting messages of this range aside. */
   wish: HeldRange | undefined;
   readonly #peer: PeerBroker;
   readonly #kinds: readonly StateKind[];
@@ -141,6 +143,7 @@ export class StateReader {
       const asking = this.#peer.changes(this.#page, names, withStatistics, {
         reader: this.#id,
         saved: this.saved,
+        kept: this.keptId,
         maxChars,
         timeoutMs,
         ...(wish && {

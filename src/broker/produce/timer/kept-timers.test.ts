@@ -1,19 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
-import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../broker-rig.test.support.ts';
-import { Group, HOUR_MS, stored } from '../../cluster/replication/role/group.test.support.ts';
 import { TimerBroker } from './timer-broker.test.support.ts';
 
 const FILE_BYTES = 256 * 1024;
+const SHORT = 0.87;
 
-class CopyingBroker extends TimerBroker {
+class KeepingBroker extends TimerBroker {
   constructor(store: Partial<MessageStoreConfig>, config: Partial<BrokerConfig> = {}, seed?: number) {
-    super(config, { mappedFileSizeCommitLog: FILE_BYTES, fileReservedTime: 0, ...store }, seed);
+    super(config, { mappedFileSizeCommitLog: FILE_BYTES, ...store }, seed);
   }
 
   protected override async open(): Promise<void> {
@@ -35,13 +34,9 @@ class CopyingBroker extends TimerBroker {
     return wrote - (wrote % FILE_BYTES);
   }
 
-  async copyOut(end: number): Promise<void> {
-    const holder = await this.settle(this.context.timer.holder());
-    await this.settle(holder?.copyOut(end) ?? Promise.resolve());
-  }
-
-  /** Lets retention remove what it can, and returns where the log begins then. */
+  /** Lets retention work on a short disk, and returns where the log begins then. */
   async clean(): Promise<number> {
+    this.fs.reportedUsedFraction = SHORT;
     this.context.store.retention.request();
     await this.pass(2000, 50);
     return this.context.store.watermarks.minimum;
@@ -52,8 +47,8 @@ class CopyingBroker extends TimerBroker {
   }
 }
 
-test(`copied messages free their file, are counted once, and come once at their time`, async () => {
-  const w = await new CopyingBroker({}).start();
+test(`kept messages free their file, are counted once, and come once at their time`, async () => {
+  const w = await new KeepingBroker({}).start();
   assert.equal(await w.settle(w.context.timer.holder()), undefined);
   await w.at(w.clock.now() + 1000, 'early');
   const { wrote: position } = w.context.store.watermarks;
@@ -64,17 +59,12 @@ test(`copied messages free their file, are counted once, and come once at their 
   await w.pass(4000, 100);
   const end = await w.nextFile();
   await w.recall(due, 'cancelled in a new file');
-  assert.equal(await w.clean(), 0);
-
   const holder = (await w.settle(w.context.timer.holder()))!;
   assert.deepEqual([holder.kind, holder.topic, holder.count, holder.position], ['timers', 'T', 3, position]);
   assert.equal(holder.sinceMs, sinceMs);
-  const bytes = await w.settle(holder.bytesToCopy(end, Infinity));
-  assert.ok(bytes > 500 && bytes < 2000, `${bytes} bytes`);
-  assert.ok((await w.settle(holder.bytesToCopy(end, 1))) < bytes);
-  await w.settle(holder.copyOut(end));
   assert.equal(await w.clean(), end);
   assert.ok((await w.settle(w.context.timer.holder()))!.position >= end);
+  assert.equal(w.context.store.kept.all.length, 1);
 
   await w.recall(due, 'cancelled after');
   for (const step of ['running', 'restarted']) {
@@ -91,43 +81,19 @@ test(`copied messages free their file, are counted once, and come once at their 
   assert.deepEqual(await w.bodies(), []);
   await w.pass(3000, 100);
   assert.deepEqual([await w.bodies(), w.context.timer.statistics.setAside], [['a', 'b'], 0]);
-  assert.equal(await w.settle(w.context.timer.holder()), undefined);
+  await w.pass(3000, 100);
+  await w.clean();
+  assert.equal(w.context.store.kept.all.length, 0);
   await w.stop();
 });
 
-test(`a slave releases the originals too, and delivers each copy once after a failover`, async (t) => {
-  const group = new Group(t);
-  const master = await group.start();
-  const slave = await group.start({ brokerId: 1 }, { brokerRole: 'SLAVE' });
-  const { role, timer, clock } = slave.internals;
-  const later = { TIMER_DELIVER_MS: String(clock.now() + HOUR_MS) };
-  for (const id of ['a', 'b', 'cancelled']) await group.send(master, { ...later, UNIQ_KEY: id });
-  await group.send(master, { ...later, TIMER_DEL_UNIQKEY: 'cancelled' });
-  await group.until(() => timer.position!.queueOffset === 4);
-  const end = master.internals.store.watermarks.wrote;
-  const removal = { start: 0, end, forced: false, moves: [{ topic: TIMER_TOPIC, queueId: 0, from: 0, to: 4 }] };
-  const isNeeded = async (): Promise<boolean> => {
-    await timer.prepare(removal);
-    return timer.needed(removal) > 0;
-  };
-  assert.ok(await isNeeded());
-  assert.equal(await (await timer.holder())!.bytesToCopy(end, Infinity), Infinity);
-  await (await master.internals.timer.holder())!.copyOut(end);
-  await group.until(async () => !(await isNeeded()));
-  await master.stop();
-  await role.become({ brokerRole: 'ASYNC_MASTER', brokerId: 0 });
-  group.aheadMs += 2 * HOUR_MS;
-  await group.until(() => stored(slave) >= 2 && clock.now() - timer.position!.readMs < 60_000);
-  assert.deepEqual([timer.statistics.delivered, timer.statistics.setAside], [2, 0]);
-});
-
-test(`copies at any moment lose no message, and repeat none without a crash`, async () => {
+test(`moves at any moment lose no message, and repeat none without a crash`, async () => {
   for (let seed = 1; seed <= 6; seed++) {
     const random = new SeededRandom(seed);
     const crashes = seed % 2 === 0;
-    const store = { fileReservedTime: 72, flushDiskType: 'SYNC_FLUSH' } as const;
-    const w = await new CopyingBroker(store, { timerRollWindowSlot: 12 }, seed).start();
+    const w = await new KeepingBroker({ flushDiskType: 'SYNC_FLUSH' }, { timerRollWindowSlot: 12 }, seed).start();
     const waiting = new Map<string, number>();
+    let moves = 0;
     for (const id of numbered(40)) {
       const due = w.clock.now() + 500 + random.int(30_000);
       await w.at(due, id);
@@ -142,13 +108,18 @@ test(`copies at any moment lose no message, and repeat none without a crash`, as
         await w.stop();
         await w.start();
       } else if (step === 2 && crashes) {
-        const holder = await w.settle(w.context.timer.holder());
-        holder?.copyOut(w.context.store.watermarks.wrote).catch(() => {});
+        await w.nextFile();
+        w.context.store.retention.request();
         await w.pass(random.int(30), 5);
         w.die((fs) => fs.powerCut(random));
         await w.start();
-      } else if (step < 6) await w.copyOut(random.int(2 * w.context.store.watermarks.wrote));
+      } else if (step < 6) {
+        await w.nextFile();
+        await w.clean();
+      }
+      moves += w.context.store.kept.all.length;
     }
+    assert.ok(moves > 0);
     await w.pass(35_000, 250);
     const bodies = await w.bodies();
     assert.deepEqual((crashes ? [...new Set(bodies)] : bodies).sort(), [...waiting.keys()].sort(), `seed ${seed}`);
@@ -157,52 +128,62 @@ test(`copies at any moment lose no message, and repeat none without a crash`, as
   }
 });
 
-test('a message whose properties have no room for the marks of a roll is copied too', async () => {
-  const w = await new CopyingBroker({}).start();
-  const properties = { TIMER_DELAY_MS: '30000', pad: '' };
-  await w.send(properties, 'a');
-  await w.pass(100);
-  const [small] = await w.drain(TIMER_TOPIC);
-  const used = [...small!.properties].flat().join(' ').length + 1;
-  await w.send({ ...properties, pad: 'x'.repeat(32_760 - used) }, 'b');
+test('a purge frees the records of its timed messages, which are then not taken for lost', async () => {
+  const w = await new KeepingBroker({}).start();
+  const due = w.clock.now() + 60_000;
+  await w.at(due, 'purged');
+  await w.pass(1000, 100);
+  const bound = { below: Number.MAX_SAFE_INTEGER, storedMs: w.clock.now(), bornMs: 0 };
+  await w.at(due, 'later');
+  w.context.purges.addBound('T', bound);
   const end = await w.nextFile();
-  assert.equal((await w.drain(TIMER_TOPIC)).length, 2);
-  await w.copyOut(end);
   assert.equal(await w.clean(), end);
-  await w.pass(30_000, 500);
-  assert.deepEqual(await w.bodies(), ['a', 'b']);
+  assert.deepEqual(
+    w.context.store.kept.all[0]!.runs.map(({ messages }) => messages),
+    [1],
+  );
+  await w.pass(65_000, 500);
+  const { metrics, statistics } = w.context.timer;
+  assert.deepEqual([await w.bodies(), statistics.setAside, metrics.count('T')], [['later'], 0, 0]);
   await w.stop();
 });
 
-test('the originals count again if the log has lost their copies', async () => {
-  const w = await new CopyingBroker({}).start();
-  await w.at(w.clock.now() + 30_000, 'a');
-  await w.pass(2000);
-  await w.stop();
-  const before = w.fs.clone();
-  await w.start();
-  await w.copyOut(w.context.store.watermarks.wrote);
-  const mark = w.context.timer.copyMark.table.entry('copied');
-  await w.stop();
-  w.fs = before;
-  await w.start();
-  w.context.timer.copyMark.table.set('copied', mark);
-  await w.settle(w.context.timer.copyMark.table.saved());
-  await w.stop();
-  await w.start();
-  await w.pass(30_000, 500);
-  assert.deepEqual(await w.bodies(), ['a']);
-  await w.stop();
-});
+for (const [what, logEnd, bodies] of [
+  ['hides the originals', 0, []],
+  ['is void if the log has lost the copies', 2 ** 40, ['a']],
+] as const) {
+  test(`the mark of the copies that 0.12.0 has made ${what}`, async () => {
+    const w = await new KeepingBroker({}).start();
+    await w.at(w.clock.now() + 30_000, 'a');
+    await w.pass(2000);
+    w.context.timer.copyMark.table.set('copied', { below: w.context.store.watermarks.wrote, logEnd });
+    await w.settle(w.context.timer.copyMark.table.saved());
+    await w.stop();
+    await w.start();
+    await w.nextFile();
+    await w.clean();
+    assert.equal(w.context.store.kept.all.length, bodies.length);
+    await w.pass(30_000, 500);
+    assert.deepEqual([await w.bodies(), w.context.timer.statistics.setAside], [bodies, 0]);
+    await w.stop();
+  });
+}
 
-test('a timer that is switched off names its messages, and cannot copy them', async () => {
-  const w = await new CopyingBroker({}).start();
+test('the messages of a timer that is switched off are kept aside too', async () => {
+  const w = await new KeepingBroker({}).start();
   for (const id of ['a', 'b']) await w.at(w.clock.now() + 30_000, id);
   await w.pass(2000);
   await w.stop();
   w.config.timerWheelEnable = false;
   await w.start();
   const holder = (await w.settle(w.context.timer.holder()))!;
-  assert.deepEqual([holder.topic, holder.count, await holder.bytesToCopy(1000, 1000)], ['T', 2, Infinity]);
+  assert.deepEqual([holder.topic, holder.count], ['T', 2]);
+  const end = await w.nextFile();
+  assert.equal(await w.clean(), end);
+  await w.stop();
+  w.config.timerWheelEnable = true;
+  await w.start();
+  await w.pass(30_000, 500);
+  assert.deepEqual(await w.bodies(), ['a', 'b']);
   await w.stop();
 });
