@@ -6,13 +6,14 @@ import type { BrokerSnapshot, Finding, LogHolderState } from './types.ts';
 /** So many holders get a finding each. The others share one. */
 const MAX_NAMED = 5;
 
-type Holder = Pick<LogHolderState, 'kind' | 'topic' | 'group' | 'count' | 'sinceMs'>;
+type Holder = Pick<LogHolderState, 'kind' | 'topic' | 'group' | 'count' | 'sinceMs' | 'isKept'>;
 
 /** `bytes` is the length of the log from the holder's first message on. */
 export function holderTexts(holder: Holder, bytes: number, nowMs: number): Pick<Finding, 'text' | 'advice'> {
   const [who, advice] = wordsOf(holder);
   const age = holder.sinceMs < 0 ? '' : ` The oldest was stored ${durationText(nowMs - holder.sinceMs)} ago.`;
-  return { text: `${bytesText(bytes)} of the CommitLog cannot be deleted because of ${who}.${age}`, advice };
+  const what = holder.isKept ? 'kept files' : 'the CommitLog';
+  return { text: `${bytesText(bytes)} of ${what} cannot be deleted because of ${who}.${age}`, advice };
 }
 
 function wordsOf({ count, group, kind, topic }: Holder): [who: string, advice: string] {

@@ -14,15 +14,17 @@ import { FILE_BYTES, FULL, HoldingBroker, SHORT } from './holding.test.support.t
 
 const GIB = 1024 ** 3;
 
+const TOO_LARGE_TO_MOVE = 'x'.repeat(10_000);
+
 test('unread messages outlast their retention time, and go when they are consumed', async (t) => {
   const b = await HoldingBroker.open(t);
   b.subscribe('billing', 'orders');
   await b.traffic(2);
-  await b.put('orders', 'paid');
+  await b.put('orders', TOO_LARGE_TO_MOVE);
   await b.traffic(3);
   await b.age(100);
   await b.clean();
-  assert.deepEqual([b.removedFiles, await b.bodies('orders')], [1, ['paid']]);
+  assert.deepEqual([b.removedFiles, await b.bodies('orders')], [2, [TOO_LARGE_TO_MOVE]]);
   const [finding, ...more] = await b.findings('log-held');
   assert.match(
     `${finding?.text} ${finding?.advice}`,
@@ -31,7 +33,7 @@ test('unread messages outlast their retention time, and go when they are consume
   assert.deepEqual([more, await b.findings('files-not-deleted')], [[], []]);
   b.context.offsets.commit('test', 'billing', 'orders', 0, 1);
   await b.clean();
-  assert.deepEqual([b.removedFiles, await b.findings(), b.context.unread.total], [4, [], 0]);
+  assert.deepEqual([b.removedFiles, await b.findings(), b.context.unread.total], [5, [], 0]);
 });
 
 test('a young backlog is no finding, and neither is an old one in the newest file', async (t) => {
@@ -164,11 +166,11 @@ for (const topic of [retryTopic('billing'), `${retryTopic('billing')}_orders`, `
   test(`a retry in ${topic} holds its file before its group has an offset there`, async (t) => {
     const b = await HoldingBroker.open(t);
     b.subscribe('billing', 'orders');
-    await b.put(topic, 'again');
+    await b.put(topic, TOO_LARGE_TO_MOVE);
     await b.traffic(3);
     await b.age(100);
     await b.clean();
-    assert.deepEqual([await b.bodies(topic), (await b.findings())[0]?.figures['group']], [['again'], 'billing']);
+    assert.deepEqual([await b.bodies(topic), (await b.findings())[0]?.figures['group']], [[TOO_LARGE_TO_MOVE], 'billing']);
   });
 }
 
@@ -178,7 +180,7 @@ async function setTopic({ broker }: HoldingBroker, topic: string, attributes: st
   assert.equal((await broker.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...fields, attributes })).code, 0);
 }
 
-test('a lite topic holds its unread messages, until they are consumed or its parent keeps them no longer', async (t) => {
+test('the unread messages of a lite topic are kept aside, until they are consumed or its parent keeps them no longer', async (t) => {
   for (const end of ['consumed', 'keep']) {
     const b = await HoldingBroker.open(t, { enableLmq: true, enableMultiDispatch: true });
     const queue = lightQueueOf('chats', 'a');
@@ -190,12 +192,12 @@ test('a lite topic holds its unread messages, until they are consumed or its par
     await b.age(100);
     b.disk = SHORT;
     await b.pass(60_000);
-    assert.deepEqual([b.removedFiles, await b.bodies(queue), await b.letters('bot')], [0, ['hello'], []]);
-    assert.match((await b.findings())[0]!.text, /1 message of chats that the group bot/);
+    assert.deepEqual([b.removedFiles, await b.bodies(queue), await b.letters('bot')], [19, ['hello'], []]);
+    assert.match((await b.findings('messages-kept'))[0]!.text, /1 message of chats that the group bot/);
     if (end === 'consumed') b.context.offsets.commit('test', 'bot', queue, 0, 1);
     else await setTopic(b, 'chats', '+gantry.keep=1h');
     await b.pass(60_000);
-    assert.ok(b.removedFiles >= 19, end);
+    assert.deepEqual(b.context.store.kept.all, [], end);
   }
 });
 

@@ -145,10 +145,15 @@ test('a backlog moves if it is a tenth of the expired files at most, or half on 
 });
 
 test('a full disk names those for whom the kept files are there', async (t) => {
-  const b = await onShortDisk(await withBacklog(t, 'G'));
+  const b = await HoldingBroker.open(t);
+  b.subscribe('G', 'trial');
+  for (let n = 0; n < 9; n++) await b.put('trial', 'x'.repeat(5000));
+  await b.traffic(12);
+  await onShortDisk(b);
   b.disk = FULL;
   await b.pass(70_000);
-  assert.match((await b.put('trial', 'refused')).reason, /6 messages of trial that the group G has not consumed/);
+  const { reason } = await b.put('trial', 'refused');
+  assert.match(reason, /of kept files cannot be deleted because of 9 messages of trial that the group G/);
 });
 
 test('a written limit takes kept messages at their own age, and the loss is recorded once', async (t) => {
@@ -190,6 +195,8 @@ test('nothing is moved while a replica could not fetch it', async (t) => {
   assert.ok((await onShortDisk(b)).removedFiles >= 29);
 });
 
+const damageIn = ({ broker }: HoldingBroker) => broker.logger.lines.flatMap(({ level, text }) => (text.includes('pass over it') ? `${level}: ${text}` : []));
+
 function flip({ broker: { fs } }: HoldingBroker, path: string, at: (bytes: Buffer) => number): void {
   const bytes = Buffer.from(readWhole(fs, path)!);
   bytes[at(bytes)]! ^= 1;
@@ -201,7 +208,7 @@ test('a corrupt record is named, and costs no other message, also when the index
   const { path } = before.context.store.kept.all[0]!;
   flip(before, path, (bytes) => bytes.indexOf('key-b'));
   assert.deepEqual(await before.bodies('trial'), ['a0', 'c0']);
-  assert.match((await before.findings('log-damaged'))[0]!.text, /The kept file .* is corrupt in 1 place/);
+  assert.match(damageIn(before).join(), /^error: .*kept\/[\w-]+ is corrupt at byte \d+, where the message at offset \d+/);
   flip(before, `${path}.index`, ({ length }) => length - 20);
   const b = await before.afterPowerCut();
   assert.deepEqual(
@@ -218,14 +225,14 @@ test('a corrupt block of the index is built again while its reader waits', async
   flip(b, `${b.context.store.kept.all[0]!.path}.index`, () => 100);
   const reading = b.bodies('trial');
   await b.pass(1000);
-  assert.deepEqual([await reading, await b.findings('log-damaged')], [['a0', 'b0', 'c0'], []]);
+  assert.deepEqual([await reading, damageIn(b)], [['a0', 'b0', 'c0'], []]);
 });
 
 test('corruption is found without a reader', async (t) => {
   const b = await onShortDisk(await withBacklog(t));
   flip(b, b.context.store.kept.all[0]!.path, () => 50);
   await b.pass(6 * 60_000);
-  assert.equal((await b.findings('log-damaged')).length, 1);
+  assert.match(damageIn(b).join(), /is corrupt at byte 0, where a stretch of \d+ bytes fails its checksum/);
 });
 
 test('a store that has lost its queues gives out no offset of a kept message again', async (t) => {

@@ -52,10 +52,11 @@ export class BacklogList {
   async keptAside(goesOn: () => boolean): Promise<Holding[]> {
     const { kept, older } = this.#context.store;
     if (kept.all.length === 0) return [];
-    return await this.#list(goesOn, (topic, queueId) => [
+    const found = await this.#list(goesOn, (topic, queueId) => [
       older.minOffset(topic, queueId),
       older.wholeFrom(topic, queueId),
     ]);
+    return found.map((holding) => ({ ...holding, isKept: true }));
   }
 
   async #list(

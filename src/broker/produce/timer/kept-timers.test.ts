@@ -18,6 +18,8 @@ class KeepingBroker extends TimerBroker {
   protected override async open(): Promise<void> {
     await super.open();
     this.context.timer.copyMark.table.load();
+    // Nothing is kept aside until the broker knows its popped messages.
+    this.context.pop.start();
   }
 
   recall(timeMs: number, id: string): Promise<unknown> {
@@ -59,6 +61,7 @@ test(`kept messages free their file, are counted once, and come once at their ti
   await w.pass(4000, 100);
   const end = await w.nextFile();
   await w.recall(due, 'cancelled in a new file');
+  await w.pass(2000, 100);
   const holder = (await w.settle(w.context.timer.holder()))!;
   assert.deepEqual([holder.kind, holder.topic, holder.count, holder.position], ['timers', 'T', 3, position]);
   assert.equal(holder.sinceMs, sinceMs);
@@ -78,12 +81,15 @@ test(`kept messages free their file, are counted once, and come once at their ti
     await w.start();
   }
   await w.pass(due - w.clock.now() - 100, 1000);
-  assert.deepEqual(await w.bodies(), []);
+  assert.deepEqual(await w.bodies(), ['early']);
   await w.pass(3000, 100);
-  assert.deepEqual([await w.bodies(), w.context.timer.statistics.setAside], [['a', 'b'], 0]);
+  assert.deepEqual([await w.bodies(), w.context.timer.statistics.setAside], [['early', 'a', 'b'], 0]);
   await w.pass(3000, 100);
   await w.clean();
-  assert.equal(w.context.store.kept.all.length, 0);
+  assert.deepEqual(
+    w.context.store.kept.all[0]!.runs.map(({ topic }) => topic),
+    ['T'],
+  );
   await w.stop();
 });
 
