@@ -1,15 +1,34 @@
 // Says which groups must get which messages. A message is owed to each group that has subscribed to its topic, or, if
-// there is none, to the first group that comes.
+// there is none, to the first group that comes. However long it has waited, it comes at the place and with the time
+// that it got when it was sent, in the order of its queue, and again only after a failure.
 
 import { newSet } from '../../src/common/index.ts';
+
+export interface Place {
+  readonly queueId: number;
+  readonly queueOffset: number;
+}
+
+export interface Delivery extends Place {
+  readonly storeTimestamp: number;
+  /** Whether it comes from its own queue, and is no retry. */
+  readonly isFirst: boolean;
+}
 
 export class Model {
   readonly #groupsOf = new Map<string, Set<string>>();
   readonly #unclaimed = new Map<string, Set<string>>();
   /** The names of the messages that each group has yet to handle. */
   readonly #owed = new Map<string, Set<string>>();
-  readonly #handled = new Map<string, Set<string>>();
+  /** For each group, the names that it has handled, each with the number of failures that there had been by then. */
+  readonly #handled = new Map<string, Map<string, number>>();
+  /** What the broker has said of the messages that it stores at once. */
+  readonly #stored = new Map<string, Place & { readonly byMs: number }>();
+  /** The last new offset that a group has got from a queue. */
+  readonly #reached = new Map<string, number>();
+  readonly #seen = new Set<string>();
   readonly #rolledBack = new Set<string>();
+  #failures = 0;
   /** What no group may have got. */
   readonly wrong: string[] = [];
   acknowledgedCount = 0;
@@ -27,13 +46,46 @@ export class Model {
     for (const group of groups ?? []) this.#owed.getOrInsertComputed(group, newSet).add(name);
   }
 
+  stored(name: string, place: Place, byMs: number): void {
+    this.#stored.set(name, { ...place, byMs });
+  }
+
   rolledBack(name: string): void {
     this.#rolledBack.add(name);
   }
 
+  /** A broker has stopped or crashed, so the groups may repeat what they have handled before. */
+  failed(): void {
+    this.#failures++;
+  }
+
+  /** Call this before the handler may fail. */
+  received(
+    group: string,
+    name: string,
+    { isFirst, queueId, queueOffset, storeTimestamp }: Delivery,
+    isInOrder: boolean,
+  ): void {
+    const stored = this.#stored.get(name);
+    if (stored === undefined || !isFirst || this.#seen.has(`${group} ${name}`)) return;
+    this.#seen.add(`${group} ${name}`);
+    if (queueId !== stored.queueId || queueOffset !== stored.queueOffset || storeTimestamp > stored.byMs) {
+      this.wrong.push(
+        `${group} has got ${name} at ${queueId}/${queueOffset} of ${storeTimestamp}: ${JSON.stringify(stored)}`,
+      );
+    }
+    const last = this.#reached.get(`${group} ${queueId}`) ?? -1;
+    if (isInOrder && queueOffset < last) this.wrong.push(`${group} has got ${name} at ${queueOffset}, after ${last}`);
+    this.#reached.set(`${group} ${queueId}`, queueOffset);
+  }
+
   handled(group: string, name: string): void {
     if (this.#rolledBack.has(name)) this.wrong.push(`${group} has got ${name}, which was rolled back`);
-    this.#handled.getOrInsertComputed(group, newSet).add(name);
+    const handled = this.#handled.getOrInsertComputed(group, () => new Map());
+    // A failure may also store a retry twice, and those come at any later time.
+    const isRepeat = name.startsWith('plain') && this.#stored.has(name) && handled.get(name) === this.#failures;
+    if (isRepeat) this.wrong.push(`${group} has got ${name} again without a failure`);
+    handled.set(name, this.#failures);
   }
 
   owedTo(group: string): string[] {

@@ -21,11 +21,9 @@ for (const setUp of SET_UPS) {
     const month = await Month.start({ ...setUp, ...(asked && { seed: Number(asked), trace }) });
     t.after(() => month.stop());
     await month.run();
-    t.diagnostic(`${month.model.acknowledgedCount} messages; copies: ${JSON.stringify(month.copies)}`);
-    if (asked === undefined)
-      assert.ok(
-        Object.values(month.copies).every((count) => count > 0),
-        'a kind of copy was never made',
-      );
+    const { cutMoves, failovers, keptFiles, newDisks } = month.reached;
+    const counts = { keptFiles: keptFiles.size, cutMoves, ...(setUp.replicas > 1 && { failovers, newDisks }) };
+    t.diagnostic(`${month.model.acknowledgedCount} messages; ${JSON.stringify(counts)}`);
+    if (asked === undefined) assert.ok(!Object.values(counts).includes(0), 'a step has never met a kept file');
   });
 }

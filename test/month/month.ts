@@ -12,9 +12,15 @@ import {
 } from '../../src/client/index.ts';
 import { UnrecoverableError } from '../../src/client/message/handler-errors.ts';
 import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
-import { MemoryFileSystem } from '../../src/io/index.ts';
-import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
-import { brokerOf } from '../../src/testing/whole.test.support.ts';
+import { type Hold, MemoryFileSystem } from '../../src/io/index.ts';
+import {
+  startBroker,
+  startCluster,
+  type TestBroker,
+  type TestCluster
+} from '../../src/testing/index.ts';
+import type { TestMember } from '../../src/testing/cluster-member.ts';
+import { brokerOf, diskOf } from '../../src/testing/whole.test.support.ts';
 import { pick } from '../sim/brokers/model/feature.ts';
 import { Model } from './model.ts';
 
@@ -23,6 +29,8 @@ const DISK_BYTES = 24 * FILE_BYTES;
 const BULK = 'x'.repeat(60_000);
 /** So many large messages fill about one file in each half of a day. */
 const BULK_PER_STEP = 8;
+/** In so many steps, a file's worth of messages is sent to the topic that has no group. */
+const LARGE_BACKLOG_STEPS = 7;
 const STEPS = 48;
 const WAIT_MS = 40_000;
 const START_HOUR = 19;
@@ -52,8 +60,13 @@ export interface MonthOptions {
 
 export class Month {
   readonly model: Model = new Model();
-  /** Counts the lines of the brokers' logs that say that a backlog was copied. */
-  readonly copies: { topics: number; letters: number; groups: number };
+  /** Counts the kept files that the masters have had, and the failures that have met them. */
+  readonly reached: { keptFiles: Set<string>; cutMoves: number; failovers: number; newDisks: number } = {
+    keptFiles: new Set(),
+    cutMoves: 0,
+    failovers: 0,
+    newDisks: 0,
+  };
   readonly #servers: TestBroker | TestCluster;
   readonly #random: SeededRandom;
   readonly #trace: (line: string) => void;
@@ -63,14 +76,13 @@ export class Month {
   readonly #forgotten = new Set<string>();
   #returnedProducer: TransactionProducer | undefined;
   readonly #failedOnce = new Set<string>();
+  /** Stops the master's next move at a sync, where the power then fails. */
+  #trap: { readonly owner: TestBroker | TestMember; readonly hold: Hold; isReached: boolean } | undefined;
   #isLastDay = false;
   #sent = 0;
 
   static async start({ hasRocksDb, replicas, seed, trace = () => {} }: MonthOptions): Promise<Month> {
-    const copies = { topics: 0, letters: 0, groups: 0 };
     const logger = loggerOf((level, text) => {
-      if (/are copied to the end/.test(text)) copies[text.includes('%DLQ%') ? 'letters' : 'topics']++;
-      if (/went to its dead letters/.test(text)) copies.groups++;
       if (level === 'warn' || level === 'error') trace(`  ${text}`);
     });
     const queues = { readQueueNums: 2, writeQueueNums: 2 };
@@ -81,21 +93,15 @@ export class Month {
       storeConfig: { ...SMALL_FILES, ...(hasRocksDb && ROCKSDB) },
     };
     const servers = await (replicas === 1 ? startBroker(options) : startCluster({ ...options, replicas }));
-    const month = new Month(servers, new SeededRandom(seed), copies, trace);
+    const month = new Month(servers, new SeededRandom(seed), trace);
     month.#limitDisks();
     await month.#producer.start();
     return month;
   }
 
-  private constructor(
-    servers: TestBroker | TestCluster,
-    random: SeededRandom,
-    copies: Month['copies'],
-    trace: (line: string) => void,
-  ) {
+  private constructor(servers: TestBroker | TestCluster, random: SeededRandom, trace: (line: string) => void) {
     this.#servers = servers;
     this.#random = random;
-    this.copies = copies;
     this.#trace = trace;
     this.#producer = this.#newProducer('shop');
   }
@@ -109,18 +115,24 @@ export class Month {
 
   async run(): Promise<void> {
     const outageAt = 30 + this.#random.int(15);
+    const newDiskAt = 20 + this.#random.int(10);
     await this.#advanceToStartHour();
     await this.#come(LIVE);
     for (let step = 0; step < STEPS; step++) {
       this.#trace(`day ${step / 2}`);
       await this.#changeGroups(step);
       for (let left = this.#random.int(4); left > 0; left--) await this.#sendOfSomeKind();
-      // The waiting messages are few, and old by the time that the disk is short. So no send may be refused for good.
+      // Up to a third of the disk is needed, so no send may be refused for good.
+      if (step % 4 === 0 && step < 4 * LARGE_BACKLOG_STEPS) await this.#sendBulk('archive');
       await this.#traffic();
       if (step === outageAt) await this.#outageOfLiveGroup();
-      if (this.#random.int(12) === 0) await this.#fail();
+      if (this.#random.int(12) === 0) await this.#fail(() => this.#interrupt());
+      if (step === newDiskAt) await this.#fail(() => this.#replaceDisk());
+      if (step % 10 === 5) this.#setTrap();
       await this.#servers.advance('12h');
+      await this.#springTrap();
       await this.#slavesKeepUp();
+      for (const { name } of brokerOf(this.#master).internals.store.kept.all) this.reached.keptFiles.add(name);
     }
     await this.#lastDay();
     assert.deepEqual(this.model.wrong, []);
@@ -187,6 +199,10 @@ export class Month {
 
   #handle(group: string, message: ReceivedMessage): void {
     const name = nameOf(message);
+    const { queue, queueOffset, reconsumeTimes, storeTimestamp } = message;
+    const isFirst = reconsumeTimes === 0 && !(this.#isLastDay && name.includes('poison'));
+    const isInOrder = GROUPS.some((one) => one.group === group && !one.pops);
+    this.model.received(group, name, { queueId: queue.queueId, queueOffset, storeTimestamp, isFirst }, isInOrder);
     if (name.includes('poison') && !this.#isLastDay) throw new UnrecoverableError('no such template');
     if (name.includes('flaky') && !this.#failedOnce.has(`${group} ${name}`)) {
       this.#failedOnce.add(`${group} ${name}`);
@@ -206,8 +222,16 @@ export class Month {
   // --- Sends
 
   async #traffic(): Promise<void> {
-    for (let n = 0; n < BULK_PER_STEP; n++) await this.#send(LIVE.topic, BULK);
+    await this.#sendBulk(LIVE.topic);
     await this.#caughtUp(LIVE);
+  }
+
+  /** Seconds pass meanwhile, in which the brokers measure their disks. */
+  async #sendBulk(topic: string): Promise<void> {
+    for (let n = 1; n <= BULK_PER_STEP; n++) {
+      await this.#send(topic, BULK);
+      if (n % (BULK_PER_STEP / 2) === 0) await this.#servers.advance('10s');
+    }
   }
 
   async #sendOfSomeKind(): Promise<void> {
@@ -228,7 +252,9 @@ export class Month {
 
   #send(topic: string, rest = '', kind = 'plain', more: Partial<Message> = {}): Promise<string> {
     return this.#attempts(kind, async (name) => {
-      await this.#producer.send({ topic, body: `${name} ${rest}`, ...more });
+      const { queue, queueOffset } = await this.#producer.send({ topic, body: `${name} ${rest}`, ...more });
+      const isDelayed = kind === 'timed' || kind === 'delayed';
+      if (!isDelayed) this.model.stored(name, { queueId: queue.queueId, queueOffset }, this.#servers.now());
       this.model.acknowledged(topic, name);
     });
   }
@@ -249,12 +275,13 @@ export class Month {
     return new TransactionProducer({
       ...this.#clientOptions(group),
       topics: QUIET_TOPICS,
+      retryTimesWhenSendFailed: 0,
       compressMsgBodyOverHowmuch: FILE_BYTES,
       check: async (message) => (nameOf(message).includes('ROLLBACK') ? 'ROLLBACK_MESSAGE' : 'COMMIT_MESSAGE'),
     });
   }
 
-  /** Repeats a send under a new name until it is acknowledged, as after a failover or a copy. Returns that name. */
+  /** Repeats a send under a new name until it is acknowledged, as after a failover. Returns that name. */
   async #attempts(kind: string, send: (name: string) => Promise<void>): Promise<string> {
     let name = '';
     let failure: unknown;
@@ -266,6 +293,7 @@ export class Month {
           failure = error;
           // A refused send takes seconds of real time, and a broker first looks for old files a minute after its start.
           if (String(error).includes('the disk is full')) await this.#servers.advance('30s');
+          await this.#springTrap();
           return false;
         },
       );
@@ -299,13 +327,73 @@ export class Month {
       const hasRoom = 100 * member.disk.usedFraction('/') <= config.diskMaxUsedSpaceRatio;
       return hasRoom || watermarks.minimum === Math.max(...starts());
     };
-    const keepUp = () => members.every(keepsUp);
+    const keepUp = async () => {
+      await this.#springTrap();
+      return members.every(keepsUp);
+    };
     const obstacles = () => members.map((member) => brokerOf(member).internals.store.retention.obstacle);
     await this.#until('the slaves have deleted what their master has', keepUp, () => `${starts()}; ${obstacles()}`);
   }
 
-  async #fail(): Promise<void> {
-    await this.#interrupt();
+  get #master(): TestBroker | TestMember {
+    return 'members' in this.#servers ? this.#servers.master() : this.#servers;
+  }
+
+  #setTrap(): void {
+    if (this.#trap !== undefined) return;
+    const disk = diskOf(this.#master);
+    const path = pick(this.#random, [/kept\/next/, /kept\/index/]);
+    const trap = { owner: this.#master, hold: disk.hold('sync', path), isReached: false };
+    disk.onOperation = (operation, touched) => {
+      trap.isReached ||= operation === 'sync' && path.test(touched);
+    };
+    this.#trap = trap;
+  }
+
+  #endTrap(): void {
+    this.#trap?.hold.end();
+    this.#trap = undefined;
+  }
+
+  async #springTrap(): Promise<void> {
+    if (!this.#trap?.isReached) return;
+    const servers = this.#servers;
+    const { owner } = this.#trap;
+    this.#trace('power cut during a move');
+    this.reached.cutMoves++;
+    this.#trap = undefined;
+    await this.#fail(async () => {
+      if (!('members' in servers)) return await servers.restart('power cut');
+      await servers.restart(owner as TestMember, 'power cut');
+      await servers.waitUntilReady({ timeoutMs: WAIT_MS });
+    });
+  }
+
+  /** Each slave loses its disk, and one must then take over with only what it has fetched. */
+  async #replaceDisk(): Promise<void> {
+    const servers = this.#servers;
+    if (!('members' in servers)) return;
+    const slaves = servers.members.filter((member) => member !== servers.master());
+    this.#trace('new disk');
+    if (brokerOf(servers.master()).internals.store.kept.all.length > 0) this.reached.newDisks++;
+    for (const slave of slaves) {
+      const disk = diskOf(await servers.kill(slave));
+      const root = brokerOf(slave).internals.store.config.storePathRootDir;
+      for (const name of disk.list(root)) if (name !== 'brokerIdentity') disk.removeTree(`${root}/${name}`);
+      await servers.restart(slave);
+      await servers.waitUntilReady({ timeoutMs: WAIT_MS });
+    }
+    await servers.failover();
+  }
+
+  async #fail(interrupt: () => Promise<void>): Promise<void> {
+    this.#endTrap();
+    const before = this.#master;
+    const hasKept = brokerOf(before).internals.store.kept.all.length > 0;
+    this.model.failed();
+    await interrupt();
+    this.model.failed();
+    if (hasKept && this.#master !== before) this.reached.failovers++;
     this.#limitDisks();
     // The consumers are back within seconds, and not half a day later.
     for (const one of GROUPS) if (this.#consumers.has(one.group)) await this.#greet(one);
@@ -329,8 +417,7 @@ export class Month {
 
   /** A large backlog fills the disk. Sends are refused in its name, and resume when it is consumed. */
   async #outageOfLiveGroup(): Promise<void> {
-    // The other backlogs become old enough to be copied.
-    await this.#servers.advance('150h');
+    this.#endTrap();
     // The test's clock cannot leap while a transaction is open, so only this one stays open while the whole log is replaced.
     await this.#transact(pick(this.#random, QUIET_TOPICS), 'UNKNOW');
     await this.#traffic();
@@ -352,7 +439,7 @@ export class Month {
     this.#trace(`refused: ${refusal}`);
     await this.#come(LIVE);
     await this.#caughtUp(LIVE);
-    await this.#fail();
+    await this.#fail(() => this.#interrupt());
     this.#returnedProducer = this.#newProducer('till');
     await this.#returnedProducer.start();
   }
@@ -361,6 +448,7 @@ export class Month {
 
   /** Every group returns, and the dead letters are replayed. All that was acknowledged must then arrive. */
   async #lastDay(): Promise<void> {
+    this.#endTrap();
     this.#isLastDay = true;
     for (const one of GROUPS) if (!this.#consumers.has(one.group)) await this.#come(one);
     await this.#servers.advance('72h');

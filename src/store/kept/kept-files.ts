@@ -29,6 +29,8 @@ import {
 } from './names.ts';
 
 const CACHE_BYTES = 8 * 1024 * 1024;
+/** On a full disk, a new kept file must leave this share of its own size free. */
+const RESERVE_ON_FULL_DISK = 1 / 8;
 const FETCH_BYTES = 1024 * 1024;
 /** All checksums are checked this often. Files with lost bytes are tried again after RETRY_PAUSE_MS. */
 const CHECK_PAUSE_MS = 24 * HOUR_MS;
@@ -36,6 +38,8 @@ const RETRY_PAUSE_MS = 5 * 60_000;
 
 export interface KeptDependencies extends RepairDependencies, LogParts {
   readonly root: string;
+  /** Whether the disk is above the limit at which sends are refused. */
+  isDiskFull(): boolean;
 }
 
 /** `added` is shown to readers in place of `removed`. */
@@ -116,11 +120,15 @@ export class KeptFiles {
     await Promise.all([this.#checks.idle(), this.#work.ended]);
   }
 
-  /** Tells whether a new file of this size leaves at least as much free, for acknowledgements and commands. */
+  /**
+   * Tells whether a new file of this size leaves at least as much free, for sends, acknowledgements and commands. A
+   * full disk takes no sends, and only a move can free it. So there a small reserve is enough.
+   */
   hasRoomFor(bytes: number): boolean {
-    const { fs, root } = this.#deps;
+    const { fs, isDiskFull, root } = this.#deps;
     const [used, all] = [fs.usedFraction(root), fs.partitionBytes(root)];
-    return used < 0 || all < 0 || 2 * bytes <= (1 - used) * all;
+    const reserve = isDiskFull() ? bytes * RESERVE_ON_FULL_DISK : bytes;
+    return used < 0 || all < 0 || bytes + reserve <= (1 - used) * all;
   }
 
   /**

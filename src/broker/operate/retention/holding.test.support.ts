@@ -67,9 +67,9 @@ export class HoldingBroker {
   }
 
   /** The power fails, and the broker starts again. */
-  async afterPowerCut(): Promise<HoldingBroker> {
+  async afterPowerCut(seed = 1): Promise<HoldingBroker> {
     const { clock, fs } = this.broker;
-    fs.powerCut(new SeededRandom(1));
+    fs.powerCut(new SeededRandom(seed));
     const survivor = fs.successor();
     fs.failInterrupted();
     await this.#close().catch(() => {});

@@ -170,7 +170,10 @@ for (const topic of [retryTopic('billing'), `${retryTopic('billing')}_orders`, `
     await b.traffic(3);
     await b.age(100);
     await b.clean();
-    assert.deepEqual([await b.bodies(topic), (await b.findings())[0]?.figures['group']], [[TOO_LARGE_TO_MOVE], 'billing']);
+    assert.deepEqual(
+      [await b.bodies(topic), (await b.findings())[0]?.figures['group']],
+      [[TOO_LARGE_TO_MOVE], 'billing'],
+    );
   });
 }
 

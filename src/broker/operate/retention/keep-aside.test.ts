@@ -195,7 +195,8 @@ test('nothing is moved while a replica could not fetch it', async (t) => {
   assert.ok((await onShortDisk(b)).removedFiles >= 29);
 });
 
-const damageIn = ({ broker }: HoldingBroker) => broker.logger.lines.flatMap(({ level, text }) => (text.includes('pass over it') ? `${level}: ${text}` : []));
+const damageIn = ({ broker }: HoldingBroker) =>
+  broker.logger.lines.flatMap(({ level, text }) => (text.includes('pass over it') ? `${level}: ${text}` : []));
 
 function flip({ broker: { fs } }: HoldingBroker, path: string, at: (bytes: Buffer) => number): void {
   const bytes = Buffer.from(readWhole(fs, path)!);
@@ -208,7 +209,10 @@ test('a corrupt record is named, and costs no other message, also when the index
   const { path } = before.context.store.kept.all[0]!;
   flip(before, path, (bytes) => bytes.indexOf('key-b'));
   assert.deepEqual(await before.bodies('trial'), ['a0', 'c0']);
-  assert.match(damageIn(before).join(), /^error: .*kept\/[\w-]+ is corrupt at byte \d+, where the message at offset \d+/);
+  assert.match(
+    damageIn(before).join(),
+    /^error: .*kept\/[\w-]+ is corrupt at byte \d+, where the message at offset \d+/,
+  );
   flip(before, `${path}.index`, ({ length }) => length - 20);
   const b = await before.afterPowerCut();
   assert.deepEqual(
@@ -246,3 +250,31 @@ test('a store that has lost its queues gives out no offset of a kept message aga
   await b.put('trial', 'next');
   assert.deepEqual(await b.bodies('trial'), ['a0', 'b0', 'c0', 'next']);
 });
+
+for (const what of ['move', 'rewrite']) {
+  test(`a power cut at any step of a ${what} loses nothing`, async (t) => {
+    for (let step = 1, isReached = true; isReached; step++) {
+      const before = await withBacklog(t, 'G');
+      const from = what === 'move' ? 0 : 2;
+      if (what === 'rewrite') await onShortDisk(before);
+      for (const queueId of [0, 1]) before.context.offsets.commit('test', 'G', 'trial', queueId, from);
+      await before.context.offsets.saved();
+      const backlog = await before.messages('trial', 0, from);
+      const { fs } = before.broker;
+      let left = step;
+      before.disk = 0.1;
+      await before.pass(61_000);
+      fs.onOperation = (_, path) => /kept|journal|commitlog\/0{20}/.test(path) && --left === 0 && fs.powerOffAfter(0);
+      before.disk = SHORT;
+      before.context.store.retention.request();
+      for (let turn = 0; turn < 3000 && !fs.isDown; turn++) await before.turns(1);
+      isReached = left <= 0;
+      const b = await before.afterPowerCut(step);
+      assert.deepEqual(await b.messages('trial', 0, from), backlog, `step ${step}`);
+      await onShortDisk(b);
+      const after = [await b.messages('trial', 0, from), b.removedFiles >= 29, filesOf(b).length, damageIn(b)];
+      assert.deepEqual(after, [backlog, true, 2, []], `step ${step}`);
+      if (!isReached) assert.ok(step > 15, `only ${step} steps`);
+    }
+  });
+}
