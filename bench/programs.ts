@@ -19,6 +19,7 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
   segments: { file: 'store/segments', quick: '--seconds 0.2 --rounds 1' },
   'self-repair': { file: 'store/self-repair', quick: '--rounds 8' },
   'store-tools': { file: 'store/store-tools', quick: '--quick' },
+  'keep-aside': { file: 'store/keep-aside', quick: '--file-mib 32' },
   'cold-tier': { file: 'bucket/cold-tier', quick: '--megabytes 32' },
   restore: { file: 'bucket/restore', quick: '--mib 32' },
   'replicas-start': { file: 'replicas/replicas-start' },

@@ -63,7 +63,7 @@ export const PropertyName = {
   FAILED_POP: 'GANTRY_FAILED_POP',
   /** Gantry's own: the queue in which an ordered dead letter was, and to which a replay returns it. */
   FIRST_QUEUE_ID: 'GANTRY_FIRST_QUEUE_ID',
-  /** Gantry's own: when the original of a copy was stored, if retention has made the copy to free an old file. */
+  /** Gantry's own: when the original of a copy was stored, if version 0.12.0 has made the copy to free an old file. */
   FIRST_STORED_MS: 'GANTRY_FIRST_STORED_MS',
   /** Gantry's own: a second send with this id is not stored while the broker remembers the first. */
   DEDUPLICATION_ID: 'GANTRY_DEDUPLICATION_ID',

@@ -3,7 +3,7 @@
 
 /** The topic ended here when its last group left it. The messages before this are given up, but can still be read. */
 export const RELEASED_MARK = 'CID_RMQ_SYS_GANTRY_RELEASED';
-/** The messages before this are hidden, because those that still wait have a newer copy in the same queue. */
+/** The messages before this are hidden, because Gantry 0.12.0 has copied those that still waited to the queue's end. */
 export const COPIED_MARK = 'CID_RMQ_SYS_GANTRY_COPIED';
 /** The messages before this are hidden, because an operator has purged them. */
 export const PURGED_MARK = 'CID_RMQ_SYS_GANTRY_PURGED';

@@ -13,13 +13,8 @@ import {
 import { UnrecoverableError } from '../../src/client/message/handler-errors.ts';
 import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
 import { type Hold, MemoryFileSystem } from '../../src/io/index.ts';
-import {
-  startBroker,
-  startCluster,
-  type TestBroker,
-  type TestCluster
-} from '../../src/testing/index.ts';
 import type { TestMember } from '../../src/testing/cluster-member.ts';
+import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
 import { brokerOf, diskOf } from '../../src/testing/whole.test.support.ts';
 import { pick } from '../sim/brokers/model/feature.ts';
 import { Model } from './model.ts';
@@ -342,7 +337,7 @@ export class Month {
   #setTrap(): void {
     if (this.#trap !== undefined) return;
     const disk = diskOf(this.#master);
-    const path = pick(this.#random, [/kept\/next/, /kept\/index/]);
+    const path = pick(this.#random, [/kept\/next/, /kept\/.*index/]);
     const trap = { owner: this.#master, hold: disk.hold('sync', path), isReached: false };
     disk.onOperation = (operation, touched) => {
       trap.isReached ||= operation === 'sync' && path.test(touched);

@@ -53,7 +53,7 @@ export class KeptFiles {
   readonly #fileDeps: KeptFileDependencies;
   readonly #repair: KeptRepair;
   readonly #listeners: KeptListener[] = [];
-  /** Changes of the folder run one at a time. */
+  /** Changes of the folder run one at a time. A rewrite may need an index built again, so that is not one of them. */
   readonly #work = new WorkQueue();
   readonly #reindexing = new Map<KeptFile, Promise<void>>();
   readonly #checks: Rounds;
@@ -117,18 +117,21 @@ export class KeptFiles {
     this.#isStopped = true;
     this.#checks.stop();
     this.#waiter.wakeAll();
-    await Promise.all([this.#checks.idle(), this.#work.ended]);
+    await Promise.allSettled([this.#checks.idle(), this.#work.ended, ...this.#reindexing.values()]);
   }
 
   /**
    * Tells whether a new file of this size leaves at least as much free, for sends, acknowledgements and commands. A
-   * full disk takes no sends, and only a move can free it. So there a small reserve is enough.
+   * full disk takes no sends, and only a move can free it. So there a small reserve is enough. If the log is on another
+   * disk, a move frees nothing on this one, and must not make it short.
    */
   hasRoomFor(bytes: number): boolean {
-    const { fs, isDiskFull, root } = this.#deps;
+    const { config, fs, isDiskFull, log, root } = this.#deps;
     const [used, all] = [fs.usedFraction(root), fs.partitionBytes(root)];
-    const reserve = isDiskFull() ? bytes * RESERVE_ON_FULL_DISK : bytes;
-    return used < 0 || all < 0 || bytes + reserve <= (1 - used) * all;
+    if (used < 0 || all < 0) return true;
+    const isLogElsewhere = fs.stat(root)?.device !== fs.stat(log.files.at(-1)?.folder ?? root)?.device;
+    if (isLogElsewhere) return used + bytes / all <= config.diskMaxUsedSpaceRatio / 100;
+    return bytes + (isDiskFull() ? bytes * RESERVE_ON_FULL_DISK : bytes) <= (1 - used) * all;
   }
 
   /**
@@ -206,12 +209,10 @@ export class KeptFiles {
     const build = async (): Promise<void> => {
       if (file.isReplaced) return;
       this.#deps.logger.warn(`${why}; it is built again`);
-      const fresh = await this.#index(file);
+      const fresh = await this.#index(file, () => !file.isReplaced);
       if (!file.isReplaced) this.#swap(fresh, [file]);
     };
-    return this.#reindexing.getOrInsertComputed(file, () =>
-      this.#work.run(build).finally(() => this.#reindexing.delete(file)),
-    );
+    return this.#reindexing.getOrInsertComputed(file, () => build().finally(() => this.#reindexing.delete(file)));
   }
 
   #pathOf({ name }: KeptName): string {
@@ -264,11 +265,12 @@ export class KeptFiles {
     });
   }
 
-  async #index(name: KeptName): Promise<KeptFile> {
+  /** @throws GantryError IO, DISK_FULL, and REMOVED once `isWanted` returns false. */
+  async #index(name: KeptName, isWanted: () => boolean = () => true): Promise<KeptFile> {
     const { clock, config, fs, queueStores } = this.#deps;
     const path = this.#pathOf(name);
     const slice = new TimeSlice(clock, 1);
-    const fresh = `${this.#folder}/index.tmp`;
+    const fresh = `${path}${INDEX_SUFFIX}.tmp`;
     const directory = await this.#writeSynced(fresh, async (handle) => {
       const builder = new IndexBuilder(name, handle, {
         hasLightQueues: config.enableMultiDispatch,
@@ -278,9 +280,10 @@ export class KeptFiles {
           return slice.step() ? slice.next() : undefined;
         },
       });
-      for await (const frames of this.#scan(name, () => true)) await builder.add(frames);
+      for await (const frames of this.#scan(name, isWanted)) await builder.add(frames);
       return await builder.finish();
     });
+    if (!isWanted()) throw new GantryError('REMOVED', `${path} was replaced while its index was built`);
     fs.rename(fresh, path + INDEX_SUFFIX);
     await syncFolder(fs, this.#folder);
     // Another index of this file may have had other blocks under the same names.
@@ -301,6 +304,7 @@ export class KeptFiles {
   async #sweep(): Promise<void> {
     const { fs, root } = this.#deps;
     const inUse = new Set([...this.all, ...this.#prepared].flatMap(({ name }) => [name, name + INDEX_SUFFIX]));
+    for (const { name } of this.#reindexing.keys()) inUse.add(`${name}${INDEX_SUFFIX}.tmp`);
     const unused = fs.list(this.#folder).filter((name) => !inUse.has(name) && /^\d{20}-|\.tmp$/.test(name));
     for (const name of unused.sort().reverse())
       await promised((done) => fs.removeLater(`${this.#folder}/${name}`, done));

@@ -188,11 +188,15 @@ export class KeptReads implements KeptSource {
         return await read();
       } catch (error) {
         if (attempt === MAX_ATTEMPTS) throw error;
-        if (error instanceof IndexDamage) await this.#files.reindex(error.file, errorText(error));
-        else if (!(error instanceof GantryError && error.code === 'REMOVED')) throw error;
+        if (error instanceof IndexDamage) await this.#files.reindex(error.file, errorText(error)).catch(unlessRemoved);
+        else unlessRemoved(error);
       }
     }
   }
+}
+
+function unlessRemoved(error: unknown): void {
+  if (!(error instanceof GantryError && error.code === 'REMOVED')) throw error;
 }
 
 async function unitAt(section: KeptSection, number: number): Promise<Units> {

@@ -16,7 +16,7 @@ async function purge({ broker }: HoldingBroker, topic: string): Promise<void> {
 test('a purge frees the files that unread messages have held, as doctor advises', async (t) => {
   const b = await HoldingBroker.open(t);
   b.subscribe('billing', 'orders');
-  await b.put('orders', 'paid');
+  await b.put('orders', 'x'.repeat(10_000));
   await b.traffic(3);
   await b.age(100);
   await b.clean();
@@ -27,7 +27,7 @@ test('a purge frees the files that unread messages have held, as doctor advises'
   assert.deepEqual([b.removedFiles > 0, await b.findings(), b.context.unread.total], [true, [], 0]);
 });
 
-test('a purge frees the files of more timed messages than could be copied', async (t) => {
+test('a purge frees the files of more timed messages than could be kept aside', async (t) => {
   const b = await HoldingBroker.open(t);
   b.createTopic('orders');
   const timed = { REAL_TOPIC: 'orders', REAL_QID: '0', TIMER_OUT_MS: String(b.context.clock.now() + 30 * DAY_MS) };

@@ -232,6 +232,31 @@ test('a corrupt block of the index is built again while its reader waits', async
   assert.deepEqual([await reading, damageIn(b)], [['a0', 'b0', 'c0'], []]);
 });
 
+test('an index can be built again while a rewrite is under way, which may wait for it', async (t) => {
+  const b = await onShortDisk(await withBacklog(t, 'G'));
+  const { kept } = b.context.store;
+  const [whole] = kept.all;
+  const hold = b.broker.fs.hold('write', /next\.tmp/);
+  for (const queueId of [0, 1]) b.context.offsets.commit('test', 'G', 'trial', queueId, 2);
+  await b.pass(70_000);
+  const reindexed = kept.reindex(whole!, 'the test says that its index is corrupt');
+  await b.pass(1000);
+  assert.deepEqual([hold.waiting, whole!.isReplaced, await reindexed], [1, true, undefined]);
+  hold.end();
+  await b.pass(70_000);
+  assert.deepEqual([kept.all[0]!.size, filesOf(b).length, await b.bodies('trial', 0, 2)], [whole!.size / 3, 2, ['c0']]);
+});
+
+test('a full disk with room for little more than one file is freed, although its oldest file is all needed', async (t) => {
+  const b = await HoldingBroker.open(t);
+  for (let n = 0; n < 3; n++) await b.put('trial', 'x'.repeat(5000));
+  await b.traffic(20);
+  b.broker.fs.reportedBytes = 24 * FILE_BYTES;
+  b.disk = FULL;
+  await b.pass(70_000);
+  assert.deepEqual([b.removedFiles >= 20, (await b.bodies('trial')).length], [true, 3]);
+});
+
 test('corruption is found without a reader', async (t) => {
   const b = await onShortDisk(await withBacklog(t));
   flip(b, b.context.store.kept.all[0]!.path, () => 50);

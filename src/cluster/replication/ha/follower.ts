@@ -312,7 +312,7 @@ export class Follower {
     if (piece.offset > 0 || this.#store.watermarks.wrote > 0) await this.#store.replication.beginAt(piece.offset);
     if (piece.offset > 0 && beginAt === undefined && minimum === undefined) {
       this.#options.logger.warn(
-        `the master ${this.address} sends its log from ${piece.offset} on: this slave gets no older messages`,
+        `the master ${this.address} sends its log from ${piece.offset} on: this slave gets no older part of it`,
       );
     }
     return await this.#append(link, piece);

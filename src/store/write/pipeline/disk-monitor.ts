@@ -26,7 +26,7 @@ const PROBE_MS = 9000;
 const PROBE_BYTES = 64 * 1024;
 const MAX_FULL = 0.9;
 const MAX_FORCED = 0.85;
-/** A store that has a disk to itself keeps a tenth of it free, which is room for the copies of small backlogs. */
+/** A store that has a disk to itself keeps a tenth of it free, which is room for keeping small backlogs aside. */
 const FREE_PER_LOG_BYTE = 1 / 9;
 
 const DISK_PERCENTAGES = ['diskSpaceCleanForciblyRatio', 'diskSpaceWarningLevelRatio', 'gantryDiskFullRatio'];

@@ -66,7 +66,12 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
   };
   const fileUsers = accounts?.fromFile?.table;
   if (accounts !== undefined) accounts.isCopy = () => !isMaster();
-  const kept = keptKinds({ ...deps, note, beginSnapshot: () => state.beginSnapshot() });
+  const kept = keptKinds({
+    ...deps,
+    note,
+    beginSnapshot: () => state.beginSnapshot(),
+    isFollowing: () => state.isFollowing(),
+  });
   const registry = new StateRegistry(peerClock, [
     // A slave gets the epochs with the log.
     backupOnly('epochs', () =>

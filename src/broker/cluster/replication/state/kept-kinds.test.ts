@@ -82,6 +82,10 @@ test('a slave keeps its log until it has the kept file, even on a short disk, an
   diskOf(slave).reportedUsedFraction = 0.87;
   await clean([slave], () => hold.refusals >= 2);
   assert.deepEqual([startOf(slave), master.internals.heldLog.replicas.haveKept()], [0, false]);
+  await clean([master], () => slave.internals.heldLog.from > 0);
+  slave.internals.heldLog.forgetMaster();
+  assert.equal(slave.internals.heldLog.from, 0);
+  slave.internals.state.copyAgain();
   hold.isOn = false;
   await clean([slave], () => startOf(slave) === startOf(master) && master.internals.heldLog.replicas.haveKept());
   assert.deepEqual([namesOf(slave).length, namesOf(slave), slave.internals.unread.total], [1, namesOf(master), 0]);

@@ -19,12 +19,15 @@ export interface KeptKindDependencies extends PeerDependencies {
   readonly note: CopyNote;
   /** Keeps this copy from leading until the pass that is being adopted is complete. */
   beginSnapshot(): void;
+  isFollowing(): boolean;
 }
 
 /** A reader that asks for this kind can fetch kept files. */
 export const KEPT_LIST = 'kept';
 /** The list is one entry, so that a slave never sees a later start of the log without the files for it. */
 const KEY = 'files';
+/** The master has rewritten the file meanwhile, or one of the two brokers stops or changes its role. */
+const PASSING: readonly string[] = ['REMOVED', 'REMOTING_CLOSED', 'STORE_CLOSED'];
 
 /** `list` must come after the topics, and `files` between the ends of queues and the progress. */
 export function keptKinds(deps: KeptKindDependencies): { list: StateKind; files: StateKind } {
@@ -92,8 +95,7 @@ class KeptCopy {
       },
       (error: unknown) => {
         const isNews = errorText(error) !== this.#failure?.text;
-        // The master may have rewritten the file meanwhile, and its next answer then names the new one.
-        const level = error instanceof GantryError && error.code === 'REMOVED' ? 'debug' : 'warn';
+        const level = error instanceof GantryError && PASSING.includes(error.code) ? 'debug' : 'warn';
         if (isNews) logger[level](`a kept file cannot be copied from ${peer.address}: ${errorText(error)}`);
         this.#failure = { text: errorText(error), atMs: peerClock.monotonic() };
       },
@@ -110,12 +112,13 @@ class KeptCopy {
   }
 
   async #step(peer: PeerBroker): Promise<boolean> {
-    const { heldLog, store } = this.#deps;
+    const { heldLog, isFollowing, store } = this.#deps;
     const { files, to } = heldLog.ofMaster;
     // A master whose log still has the range of a file has not decided about it yet.
     const starts = new Set(files.map(({ start }) => start));
     const unused = store.kept.all.find(({ end, start }) => end <= to && !starts.has(start));
-    if (unused !== undefined) {
+    // A master with another history must not wipe out the only copy.
+    if (unused !== undefined && isFollowing()) {
       await store.kept.show(unused, undefined);
       return true;
     }

@@ -14,7 +14,6 @@ import { type Invoke, MASTER_ID, type Request, RequestCode, type RequestHandler 
 import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigManager } from '../../../base/config-manager.ts';
 import type { HandlerRegistry } from '../../../base/requests/handler-registry.ts';
-import { NO_KEPT_LIST } from '../../../state/unconsumed/held-log.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { type AdminChangeDependencies, asAdminChange, journalFirst } from './admin-changes.ts';
 import { ChangeFeed } from './change-feed.ts';
@@ -52,6 +51,8 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   hasForeignMaster = false;
   /** Returns how many slaves copy this master's log now. */
   countSlaves: () => number = () => 0;
+  /** Tells whether this slave copies its master's log, which shows that both have one history. */
+  isFollowing: () => boolean = () => false;
   readonly #deps: StateDependencies;
   readonly #feed: ChangeFeed;
   #copy: StateCopy | undefined;
@@ -198,7 +199,8 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   }
 
   follow(masterAddr: string, isFollowing: () => boolean): StateCopy {
-    this.#deps.heldLog.ofMaster = NO_KEPT_LIST;
+    this.#deps.heldLog.forgetMaster();
+    this.isFollowing = isFollowing;
     this.#copy = new StateCopy(this.#deps, this, this.peer(masterAddr), isFollowing);
     if (!isConfirmedByOthers(this.#deps.store.config)) this.#setLacksSnapshot(this.lacksSnapshot);
     return this.#copy;
@@ -209,6 +211,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     const { logger, recovery, store } = this.#deps;
     return this.registry.inTurn(async () => {
       this.#copy = undefined;
+      this.#deps.heldLog.forgetMaster();
       this.#leadsSinceMs = this.#deps.peerClock.monotonic();
       if (this.lacksSnapshot && store.replication.standing.lacksSnapshot) {
         logger.warn('this broker leads before it has copied all state of its master: it may lack topics and offsets');
