@@ -16,7 +16,7 @@ import type { MessageStore, Removal, RetentionFloor } from '../store/index.ts';
 import type { Uploader } from './backup/index.ts';
 import { type BackupRepair, checkLogObject } from './backup-repair.ts';
 import { type Catalog, checkSection, sectionKeys } from './cold/index.ts';
-import { BucketDamage, type BucketLog, manifestKey } from './format/index.ts';
+import { BucketDamage, type BucketLog, checkKeptPart, type KeptPart, keptParts, manifestKey } from './format/index.ts';
 import { RetryPause } from './retry-pause.ts';
 import { verifyBucket } from './verify/index.ts';
 
@@ -133,6 +133,8 @@ export class Scrub {
   #nextLogObject: number | undefined;
   /** The sections that the pass has yet to read. They are read after the last log object. */
   #sections: string[] = [];
+  /** The parts of kept files are read after the sections. */
+  #parts: KeptPart[] = [];
 
   constructor(deps: BackupChecksDependencies) {
     const perHour = (): number => deps.store.config.gantryBucketScrubRequestsPerHour;
@@ -191,6 +193,8 @@ export class Scrub {
     const { catalog, random } = this.#deps;
     const section = this.#sections.pop();
     if (section !== undefined) return await checkSection(log.bucket, section);
+    const part = this.#parts.pop();
+    if (part !== undefined) return await checkKeptPart(log.bucket, part);
     const { start, end } = log.manifest;
     const from = this.#nextLogObject ?? start + Math.floor(random.fraction() * (end - start));
     // If a page can't be read, the next step goes on with the next file.
@@ -201,5 +205,6 @@ export class Scrub {
     }
     this.#nextLogObject = start;
     this.#sections = catalog()?.chains().flatMap(sectionKeys) ?? [];
+    this.#parts = log.manifest.kept?.copies.flatMap(keptParts) ?? [];
   }
 }

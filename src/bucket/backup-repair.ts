@@ -4,11 +4,11 @@
 // The damage is found by a read, the indexer, the scrub, or the check before a file leaves the disk. The repair depends
 // on the kind of object:
 //
-//   a log object            is uploaded again from the disk
+//   a log object            is uploaded again from the disk, and so is a part of a kept file
 //   a page or a section     is rebuilt from the log objects
 //   a manifest or catalog   is replaced by a new version
 //
-// Log objects and pages get their old names and contents again. So any broker may store them, whoever is the writer.
+// Log objects, parts and pages get their old names and contents again. So any broker may store them, whoever is the writer.
 
 import {
   type BaseDependencies,
@@ -19,15 +19,20 @@ import {
   listText,
   nextTurn,
 } from '../common/index.ts';
-import { addChecksums, objectBytes, withPauses } from '../store/index.ts';
-import { readLocal, rebuildPage, type UploadDependencies, type Uploader } from './backup/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import { addChecksums, keptBytesAt, objectBytes, withPauses } from '../store/index.ts';
+import { keptObjectOf, readLocal, rebuildPage, type UploadDependencies, type Uploader } from './backup/index.ts';
 import { CATALOGS, type Catalog, checkSection } from './cold/index.ts';
 import {
   type BucketDamage,
   type BucketLog,
+  checkKeptPart,
   type Entry,
   endOfKey,
+  findKeptPart,
+  isIntactKeptFile,
   isLogObject,
+  KEPT,
   LogIndex,
   type LogObject,
   logObjectKey,
@@ -41,6 +46,7 @@ const FINDING = 'backup-damaged';
 const MAX_DAMAGED = 1000;
 
 export interface BackupRepairDependencies extends BaseDependencies {
+  readonly fs: FileSystem;
   readonly findings: Findings;
   readonly store: UploadDependencies['store'];
   readonly uploader: Pick<Uploader, 'manifest' | 'storeFullManifest'>;
@@ -74,6 +80,7 @@ export class BackupRepair {
   /** Tells whether an object has expired or was replaced. A read that began before that finds it missing. */
   isObsolete(key: string): boolean {
     if (key.startsWith(MANIFESTS) || key.startsWith(CATALOGS)) return false;
+    if (key.startsWith(KEPT)) return findKeptPart(this.#deps.uploader.manifest?.kept, key) === undefined;
     if (key.startsWith('cold/')) return this.#deps.catalog()?.hasSection(key) === false;
     return (endOfKey(key) ?? Infinity) <= (this.#deps.uploader.manifest?.start ?? 0);
   }
@@ -113,6 +120,7 @@ export class BackupRepair {
   async #repair(key: string, sections: SectionRepair): Promise<boolean> {
     if (key.startsWith(MANIFESTS)) return await this.#deps.uploader.storeFullManifest().then(() => true);
     if (key.startsWith(CATALOGS)) return await sections.saveCatalog();
+    if (key.startsWith(KEPT)) return await this.#repairKept(key);
     if (!key.startsWith('cold/')) return await this.repairLog(key);
     const { bucket } = await this.#deps.log();
     return this.isObsolete(key) || (await isIntact(checkSection(bucket, key))) || (await sections.rebuild(key));
@@ -131,7 +139,27 @@ export class BackupRepair {
       isIntact(isLogObject(entry) ? checkLogObject(log, entry) : new LogIndex(log.bucket).entriesOf(entry));
     if (await check()) return true;
     const object = isLogObject(entry) ? await this.#logObjectFromDisk(key, entry) : await rebuildPage(log, entry);
-    if (object === undefined) return false;
+    return object !== undefined && (await this.#storeAgain(log, key, object, check));
+  }
+
+  async #repairKept(key: string): Promise<boolean> {
+    const { clock, fs, store } = this.#deps;
+    const log = await this.#deps.log();
+    const [copy, part] = findKeptPart(log.manifest.kept, key) ?? [];
+    if (copy === undefined || part === undefined) return true;
+    const check = () => isIntact(checkKeptPart(log.bucket, part));
+    if (await check()) return true;
+    const own = store.kept?.all.find(({ name }) => name === copy.name);
+    if (own === undefined) return false;
+    const pause = (): Promise<void> => nextTurn(clock);
+    const file = keptBytesAt(fs, own.path, copy);
+    const bytes = await file.read(part.at, part.stored);
+    // New checksums would hide the damage of a corrupt file, and the part may still have what the file lacks.
+    if (!(await isIntactKeptFile(file, pause))) return false;
+    return await this.#storeAgain(log, key, await keptObjectOf(part, bytes, pause), check);
+  }
+
+  async #storeAgain(log: BucketLog, key: string, object: Uint8Array, check: () => Promise<boolean>): Promise<boolean> {
     await log.bucket.put(key, object);
     if (!(await check())) return false;
     this.#deps.logger.warn(`${key} in ${log.bucket.url} was lost or corrupt, and has been stored again`);

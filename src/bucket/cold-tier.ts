@@ -6,9 +6,9 @@
 // The catalog is the object that lists what the tier has (cold/catalog.ts). This file answers the store's reads from
 // it. cold-view.ts decides whether it is valid for this store, and cold-upkeep.ts makes the changes above.
 
-import { endsWithin, errorText, GantryError, peekI64, RateLimitedWarning, viewOf } from '../common/index.ts';
+import { endsWithin, errorText, GantryError, HOUR_MS, peekI64, RateLimitedWarning, viewOf } from '../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../message/index.ts';
-import type { GetRequest, KeyQuery, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
+import type { GetRequest, KeptFile, KeyQuery, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
 import { ByteCache } from '../store/index.ts';
 import { RemovalCheck, Scrub } from './backup-checks.ts';
 import { BackupRepair } from './backup-repair.ts';
@@ -24,6 +24,7 @@ import {
 import { ColdUpkeep, type ColdUpkeepDependencies } from './cold-upkeep.ts';
 import { ColdView, type ColdViewDependencies, MIN_REFRESH_MS, MissingBackup } from './cold-view.ts';
 import { BucketDamage, type BucketLog } from './format/index.ts';
+import { keptMs } from './repack/index.ts';
 import { intercept } from './target/index.ts';
 
 /** Retention waits at most this long for a newer catalog, so a bucket that hangs can't keep a disk full. */
@@ -91,6 +92,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     this.removalCheck = new RemovalCheck(checks);
     this.scrub = new Scrub(checks);
     store.older.add(this);
+    store.retention.olderKeepsHours = (file) => this.#keepsHours(file);
     store.retention.addFloor(this);
     store.retention.addFloor(this.removalCheck);
   }
@@ -141,6 +143,20 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return this.#view.logRange;
   }
 
+  /**
+   * A kept file stays as long as the bucket would keep the longest-lived of its topics. Only the catalog knows of a
+   * grace period, and only the settings know of a time that has just been lengthened.
+   */
+  #keepsHours(file: KeptFile): number {
+    const { keepMs, store } = this.#deps;
+    const catalog = this.#knownCatalog;
+    if (catalog === undefined || catalog.kept.size === 0) return Infinity;
+    return file.runs.reduce(
+      (hours, { topic }) => Math.max(hours, Math.max(keptMs(catalog, topic), keepMs(topic) ?? 0) / HOUR_MS),
+      store.config.gantryBucketReservedHours,
+    );
+  }
+
   /** A slave's catalog may be a minute old. So the slave loads it again before it holds a file back. */
   async prepare(file: { start: number; end: number }): Promise<void> {
     const { clock, isMaster } = this.#deps;
@@ -164,6 +180,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     if (catalog === 'none' || this.#deps.store.compaction?.has(topic)) return undefined;
     if (catalog === 'unknown') return 0;
     if (this.#view.isInDoubt(catalog) || this.#view.isUndeleted(catalog, topic)) return 0;
+    if (this.#view.awaitedKept(catalog) !== undefined) return 0;
     return this.#queue(catalog, topic, queueId)?.first ?? (this.#view.isBehind(catalog) ? 0 : undefined);
   }
 
@@ -172,6 +189,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return this.#reading<OlderRun>(place, { records: [], next: Infinity }, async (catalog) => {
       this.#refuseIfUndeleted(catalog, request.topic);
       const queue = this.#queue(catalog, request.topic, request.queueId);
+      if (request.offset < (queue?.first ?? Infinity)) this.#refuseIfLacksKept(catalog);
       if (queue !== undefined && request.offset < queue.first) return { records: [], next: queue.first };
       if (queue !== undefined && request.offset < queue.end) {
         const run = await this.#reads.read(catalog, queue, request);
@@ -192,6 +210,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       this.#refuseIfUndeleted(catalog, topic);
       const queue = this.#queue(catalog, topic, queueId);
       const offset = queue && (await this.#reads.firstSince(catalog, queue, time));
+      if (offset === undefined || offset <= queue!.first) this.#refuseIfLacksKept(catalog);
       if (offset !== undefined && offset < queue!.end) return offset;
       this.#refuseIfBehind(catalog);
       return undefined;
@@ -212,6 +231,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
   #recordAt(offset: number): Promise<Uint8Array | undefined> {
     return this.#reading(`${offset}`, undefined, async (catalog) => {
+      if (offset < catalog.log.from) this.#refuseIfLacksKept(catalog);
       const log = await this.#logUpTo(this.#deps.store.watermarks.minimum);
       // The writer can read all that it has uploaded. Other brokers can trust the log only up to the catalog's end.
       if (offset >= (this.#deps.uploader.isWriter ? log.manifest.end : catalog.log.to)) this.#refuseIfBehind(catalog);
@@ -275,6 +295,12 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   #refuseIfUndeleted(catalog: Catalog, topic: string): void {
     if (!this.#view.isUndeleted(catalog, topic)) return;
     throw new GantryError('BUCKET', `the index in ${this.#deps.bucket.url} still has the topic ${topic} as deleted`);
+  }
+
+  #refuseIfLacksKept(catalog: Catalog): void {
+    const copy = this.#view.awaitedKept(catalog);
+    if (copy !== undefined)
+      throw new GantryError('BUCKET', `this broker has not fetched the kept file ${copy.name} yet`);
   }
 
   #refuseIfBehind(catalog: Catalog): void {

@@ -16,14 +16,13 @@ import {
   HOUR_MS,
   nextTurn,
   type Random,
-  RateLimitedWarning,
   reportBroken,
   SharedRun,
   spareTime,
   type Timer,
 } from '../common/index.ts';
-import type { MessageStore } from '../store/index.ts';
-import { SpareBuffers } from '../store/index.ts';
+import type { MessageStore, QueueMove } from '../store/index.ts';
+import { overlaps, SpareBuffers } from '../store/index.ts';
 import type { Uploader } from './backup/index.ts';
 import type { BackupRepair } from './backup-repair.ts';
 import {
@@ -39,9 +38,12 @@ import {
 } from './cold/index.ts';
 import { type ColdView, MissingBackup } from './cold-view.ts';
 import { BucketDamage, type BucketLog, epochOf, type Manifest } from './format/index.ts';
+import { HeldExpiry, type HeldExpiryDependencies } from './held-expiry.ts';
+import { KeptFetch } from './kept-fetch.ts';
 import {
   type ExpiryDependencies,
   expire,
+  expiredLog,
   keptMs,
   nextExpired,
   nextKept,
@@ -49,28 +51,27 @@ import {
   reportShortened,
   sweep,
 } from './repack/index.ts';
-import { RetryPause } from './retry-pause.ts';
+import { MIN_COSTLY_BYTES, RetryPause } from './retry-pause.ts';
 import type { Bucket } from './target/index.ts';
 
 /** A broker that does not write the catalog asks this often for a newer one. */
 const REFRESH_MS = 60_000;
 /** `gantry restore --recent` must fetch all of the log that has no index, so no more than this may wait for one. */
 const MAX_UNINDEXED_BYTES = 16 * 1024 ** 3;
-/** If a step has read this much before it failed, the next attempt waits longer. */
-const MIN_COSTLY_BYTES = 256 * 1024;
 
 type Work = 'load' | 'index' | 'sweep' | 'expire';
 
-export interface ColdUpkeepDependencies extends BaseDependencies {
+export interface ColdUpkeepDependencies extends BaseDependencies, Pick<HeldExpiryDependencies, 'replicasHaveKept'> {
   readonly findings: Findings;
   readonly failStop: FailStop;
   readonly bucket: Bucket;
   readonly store: MessageStore;
-  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'expireBelow' | 'storeFullManifest'>;
+  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'expireBelow' | 'storeFullManifest' | 'storeKept'>;
   readonly repair: BackupRepair;
   readonly random: Random;
   readonly view: ColdView;
   readonly sections: SectionDependencies;
+  isMaster(): boolean;
   /** Returns the reader of the log in the bucket. It rejects if the bucket has no manifest. */
   log(): Promise<BucketLog>;
   /** Returns how long the bucket keeps a topic, or undefined if the topic has no retention time of its own. */
@@ -80,7 +81,8 @@ export interface ColdUpkeepDependencies extends BaseDependencies {
 export class ColdUpkeep {
   readonly #deps: ColdUpkeepDependencies;
   readonly #buffers = new SpareBuffers();
-  readonly #warnings: RateLimitedWarning;
+  readonly #held: HeldExpiry;
+  readonly #keptFetch: KeptFetch;
   readonly #retry: RetryPause;
   /**
    * This broker's id as the backup's writer, at the time when it last loaded the catalog. If the id has changed since,
@@ -101,7 +103,8 @@ export class ColdUpkeep {
 
   constructor(deps: ColdUpkeepDependencies) {
     this.#deps = deps;
-    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
+    this.#held = new HeldExpiry(deps);
+    this.#keptFetch = new KeptFetch({ ...deps, isStopped: () => this.#isStopped });
     this.#retry = new RetryPause(deps.clock);
     this.#token = this.#newToken();
   }
@@ -139,6 +142,7 @@ export class ColdUpkeep {
       // Another master may have dropped sections after a fork. Their numbers are used again, but not their names.
       this.#token = this.#newToken();
     }
+    void this.#keptFetch.check();
     while (this.#seenBy !== undefined && this.#seenBy === uploader.manifest?.writer && (await this.#step()));
     this.#succeeded();
   }
@@ -340,7 +344,7 @@ export class ColdUpkeep {
   }
 
   async #expireNext(catalog: Catalog, { fileSize, restored }: Manifest): Promise<boolean> {
-    const { bucket, clock, logger, store } = this.#deps;
+    const { bucket, clock, logger, store, view } = this.#deps;
     // This broker's store was restored, and that may turn out to be only a rehearsal. The original broker then still
     // needs the topics that were deleted here, and the files of the timed messages that were delivered here.
     if (clock.now() < (restored?.atMs ?? -Infinity) + store.config.gantryRetentionGraceHours * HOUR_MS) return false;
@@ -358,23 +362,39 @@ export class ColdUpkeep {
     if (expired === undefined) return false;
     const { topic, removal } = expired;
     const what = `${topic ?? 'the log'} from ${removal.start} to ${removal.end} in ${bucket.url}`;
-    const needer = topic === undefined ? await store.retention.whoNeedsOlder(removal) : undefined;
-    if (needer !== undefined) {
-      this.#warnings.warn('needed', `${what} is expired and stays: some of it is still needed by ${needer}`);
-      return false;
-    }
-    await this.#change(catalog, (pending) => expire(deps, pending, expired));
-    store.retention.announce({ ...removal, what });
+    // The offsets of a deleted topic would be taken for those of a new topic with its name. Every change prunes it.
+    const isDeleted = ({ queueId, topic: name }: QueueMove): boolean =>
+      catalog.find(name, queueId)!.last < store.deletedBelow(name);
+    if (removal.moves.some(isDeleted)) return await this.#change(catalog, async () => {});
+    // A move replaces the kept file of its range, and a fetch that ends later would undo that.
+    if (topic === undefined && view.unfetched.some((copy) => overlaps(copy, removal))) return false;
+    const release =
+      topic === undefined
+        ? await this.#held.release(
+            removal,
+            what,
+            () => expiredLog(deps, catalog, expired),
+            () => this.#requireWriter(),
+          )
+        : { lost: removal.moves, isValid: () => true };
+    if (release === undefined) return false;
+    await this.#change(catalog, (pending) => expire(deps, pending, expired), release.isValid);
+    store.retention.announce({ ...removal, moves: release.lost, what });
     logger.info(`${what} has expired${expired.kept.length > 0 ? ', except for the topics that are kept longer' : ''}`);
     return true;
   }
 
-  /** Lets `change` work on a pending copy of the catalog, and saves that pending catalog. */
-  async #change(catalog: Catalog, change: (pending: Catalog) => Promise<void>): Promise<true> {
+  /** Lets `change` work on a pending copy of the catalog, and saves that pending catalog if it `isValid` then. */
+  async #change(
+    catalog: Catalog,
+    change: (pending: Catalog) => Promise<void>,
+    isValid = (): boolean => true,
+  ): Promise<true> {
     const { uploader, view } = this.#deps;
     const pending = catalog.copy();
     await change(pending);
     await this.#pause();
+    if (!isValid()) throw new Ended();
     this.#prune(pending);
     pending.epoch = epochOf(uploader.manifest!.writer);
     await view.save(pending);
@@ -426,5 +446,5 @@ export class ColdUpkeep {
   }
 }
 
-/** Ends the background work without a finding, when the broker has stopped or is no longer the writer. */
+/** Ends the background work without a finding: the broker has stopped, is no longer the writer, or must think again. */
 class Ended extends Error {}

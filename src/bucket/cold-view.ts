@@ -3,11 +3,19 @@
 
 import { type Findings, GantryError, SharedRun } from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
-import type { MessageStore } from '../store/index.ts';
+import { type MessageStore, overlaps } from '../store/index.ts';
 import { hasBytes } from '../store/log/history/index.ts';
 import { compareLogs, divergenceOf, type UploadDependencies, type Uploader } from './backup/index.ts';
 import { Catalog, forkIn } from './cold/index.ts';
-import { type BucketLog, epochOf, firstForkAfter, type Manifest, readStoreNote } from './format/index.ts';
+import {
+  type BucketLog,
+  copiesInUse,
+  epochOf,
+  firstForkAfter,
+  type KeptCopy,
+  type Manifest,
+  readStoreNote,
+} from './format/index.ts';
 import type { Bucket } from './target/index.ts';
 
 /** Readers that fail or wait make the broker load the catalog again, but not more often than this. */
@@ -19,7 +27,7 @@ export interface ColdViewDependencies extends DiskDependencies, Pick<UploadDepen
   readonly findings: Findings;
   readonly bucket: Bucket;
   readonly store: MessageStore;
-  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'log' | 'requireLatest'>;
+  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'inventory' | 'log' | 'requireLatest'>;
   isMaster(): boolean;
   /** Returns whether a manifest has this broker's cluster name and broker name. */
   isOfGroup(manifest: Manifest): boolean;
@@ -33,6 +41,8 @@ export class MissingBackup extends GantryError {}
 export class ColdView {
   readonly #deps: ColdViewDependencies;
   #catalog: Catalog | 'unknown' | 'none' = 'unknown';
+  /** The reader of the log at the last load. Its manifest is at least as new as the catalog. */
+  #log: BucketLog | undefined;
   readonly #refreshing = new SharedRun();
   #refreshedAt = Number.NEGATIVE_INFINITY;
   /** The id of the backup whose bytes were found equal to this store's. */
@@ -109,6 +119,25 @@ export class ColdView {
    */
   isBehind(catalog: Catalog): boolean {
     return catalog.log.to < this.#deps.store.watermarks.minimum;
+  }
+
+  /** The kept files of this store's log that the backup has, and that the store has never had. */
+  get unfetched(): KeptCopy[] {
+    const { store, uploader } = this.#deps;
+    const catalog = this.#catalog;
+    const kept = typeof catalog === 'string' ? undefined : (this.#ownManifest(catalog) ?? this.#log?.manifest)?.kept;
+    if (kept === undefined) return [];
+    const end = Math.min(this.#matchedTo, store.watermarks.flushed);
+    return copiesInUse(kept).filter((copy) => copy.end <= end && !uploader.inventory.hasHad(copy));
+  }
+
+  /** Returns a kept file that readers must wait for: its range has expired, and the store has no form of it. */
+  awaitedKept(catalog: Catalog): KeptCopy | undefined {
+    const { kept, watermarks } = this.#deps.store;
+    return this.unfetched.find(
+      (copy) =>
+        copy.start < Math.min(catalog.log.from, watermarks.minimum) && !kept.all.some((own) => overlaps(own, copy)),
+    );
   }
 
   /** Returns whether the catalog may be wrong about some of the log that has left this disk. */
@@ -210,6 +239,7 @@ export class ColdView {
         : Object.assign(Catalog.empty(storeId, epochOf(writer), start), { number: found?.number ?? 0 });
     const truncations = this.#truncations;
     const matchedTo = await this.#match(catalog, log);
+    this.#log = log;
     // This broker may have saved a newer catalog meanwhile.
     if (typeof this.#catalog !== 'string' && this.#catalog !== known) return;
     this.#use(catalog, matchedTo, truncations);

@@ -1,5 +1,8 @@
 import { BackOff, type Clock } from '../common/index.ts';
 
+/** Work that has read this much in vain waits before its next attempt. */
+export const MIN_COSTLY_BYTES: number = 256 * 1024;
+
 /** Doubles the pause after each failure of work that downloads objects, since every attempt is billed. */
 export class RetryPause {
   readonly #clock: Clock;

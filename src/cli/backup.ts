@@ -10,7 +10,7 @@ import {
   verifyBucket,
   wholeFrom,
 } from '../bucket/index.ts';
-import { bytesText, countOf, durationText, errorText, timeText } from '../common/index.ts';
+import { bytesText, countOf, durationText, errorText, sumBy, timeText } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import { PROMPT_MS, promptReport } from '../monitoring/survey/index.ts';
 import { CommandFailure, facts, Progress, print, printJson, safeText } from '../server/terminal/index.ts';
@@ -55,14 +55,15 @@ export function verifyBackup(options: BucketOptions): Promise<void> {
     const report = await verifyBucket(bucket, { quick: options.quick, progress }).finally(() => bar.end());
     if (report === undefined) throw noBackup(bucket);
     const { manifest, ...found } = report;
-    const { manifests, pieces, problemCount, problems, sectionBytes, sections } = found;
+    const { keptFiles, manifests, pieces, problemCount, problems, sectionBytes, sections } = found;
     if (options.json) printJson({ ...summaryOf(bucket, manifest), ...found, requests: bucket.counts });
     else {
       print(factsOf(bucket, manifest));
       for (const { text, range } of problems) {
         print(safeText(`corrupt: ${text}${range === undefined ? '' : ` (the log from ${range[0]} to ${range[1]})`}`));
       }
-      const checked = `${countOf(pieces, 'piece')} and ${countOf(manifests, 'manifest')}`;
+      const kept = keptFiles === 0 ? '' : `, ${countOf(keptFiles, 'kept file')}`;
+      const checked = `${countOf(pieces, 'piece')}${kept} and ${countOf(manifests, 'manifest')}`;
       const cold =
         sections === 0 ? '' : `, and ${countOf(sections, 'section')} of the cold tier (${bytesText(sectionBytes)})`;
       if (problemCount === 0) print(`All is ${options.quick ? 'there' : 'intact'}: ${checked}${cold}.`);
@@ -95,6 +96,7 @@ async function statusOfBrokers(cluster: Cluster): Promise<void> {
     numberColumn('WAITING', (row) => ifKnown(row, row.behindBytes), bytesText),
     numberColumn('LOG', (row) => ifKnown(row, row.bytes), bytesText),
     numberColumn('COLD', (row) => row.coldBytes, bytesText),
+    numberColumn('KEPT', (row) => row.keptBytes, bytesText),
     numberColumn('PUTS', (row) => row.counts?.puts),
   ]);
   for (const { broker, gapBytes } of rows) {
@@ -147,9 +149,22 @@ function noBackup(bucket: Bucket): CommandFailure {
 }
 
 function summaryOf({ url }: Bucket, manifest: Manifest): object {
-  const { storeId, cluster, brokerName, term, timeMs, completeMs, start, end, gaps, forks } = manifest;
+  const { storeId, cluster, brokerName, term, timeMs, completeMs, start, end, gaps, forks, kept } = manifest;
   const epoch = epochOf(manifest.writer);
-  return { url, storeId, cluster, brokerName, epoch, term, timeMs, completeMs, start, end, gaps, forks };
+  return { url, storeId, cluster, brokerName, epoch, term, timeMs, completeMs, start, end, gaps, forks, kept };
+}
+
+function keptText({ kept }: Manifest): string | undefined {
+  const { copies = [], lacking = [] } = kept ?? {};
+  const groups = [
+    [copies.filter(({ retiredMs }) => retiredMs === undefined), 'in use'],
+    [copies.filter(({ retiredMs }) => retiredMs !== undefined), 'only for a restore to an earlier time'],
+    [lacking, 'not uploaded yet'],
+  ] as const;
+  const texts = groups.flatMap(([files, state]) =>
+    files.length === 0 ? [] : `${files.length} ${state} (${bytesText(sumBy(files, ({ size }) => size))})`,
+  );
+  return texts.join(', ') || undefined;
 }
 
 function factsOf({ url }: Bucket, manifest: Manifest): string {
@@ -161,6 +176,7 @@ function factsOf({ url }: Bucket, manifest: Manifest): string {
     ['last change', timeText(timeMs)],
     ['complete up to', completeMs === 0 ? 'the first upload has not caught up yet' : timeText(completeMs)],
     ['log', `${bytesText(end - start)}, from ${start} to ${end}`],
+    ['kept files', keptText(manifest)],
     ['gaps', gaps.length === 0 ? undefined : `${gapText}; a restore begins at ${wholeFrom(manifest)}`],
     [
       'truncated',

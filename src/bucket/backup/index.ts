@@ -1,5 +1,6 @@
 export { compareLogs, divergenceOf } from './compare-logs.ts';
 export { delimitLogObject } from './delimit-log-object.ts';
+export { keptObjectOf } from './kept-copier.ts';
 export { rebuildPage } from './rebuild-page.ts';
 export {
   type CompactedSource,

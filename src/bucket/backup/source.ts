@@ -49,7 +49,8 @@ export interface UploadDependencies extends DiskDependencies {
   readonly findings: Findings;
   readonly failStop: FailStop;
   readonly bucket: Bucket;
-  readonly store: Pick<MessageStore, 'config' | 'watermarks' | 'readRaw' | 'flushLog' | 'watchLog'>;
+  readonly store: Pick<MessageStore, 'config' | 'watermarks' | 'readRaw' | 'flushLog' | 'watchLog'> &
+    Partial<Pick<MessageStore, 'kept'>>;
   readonly random: Random;
   /** The settings are read at each use. */
   readonly config: {

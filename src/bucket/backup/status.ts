@@ -25,11 +25,13 @@ export interface UploadStatus {
   readonly bytes: number;
   /** The bytes of the cold tier's index and repacked topics, which `bytes` does not include. Only a master has this. */
   readonly coldBytes?: number | undefined;
+  /** The bytes of the copies of kept files, which `bytes` does not include. */
+  readonly keptBytes?: number | undefined;
   /** The number of objects that the master knows to be lost or corrupt, and has not repaired. */
   readonly damagedObjects?: number | undefined;
   /** The bytes of the log that left the disk before their upload. */
   readonly gapBytes: number;
-  /** The confirmed bytes that no manifest has yet. */
+  /** The confirmed bytes, of the log and of kept files, that no manifest has yet. */
   readonly behindBytes: number;
   /** The age of the oldest change that a restore could lack. It is 0 if all messages are uploaded and nothing fails. */
   readonly behindMs: number;

@@ -1,8 +1,18 @@
 // Removes objects that are no longer needed. It decides only by committed manifests (writer.ts), which every later
 // writer builds on. So it does no harm even if its own writer has been fenced meanwhile.
 
-import { COMPACTED, endOfKey, LOG_OBJECTS, type Manifest, manifestKey, manifestNames, PAGES } from '../format/index.ts';
-import { listAll } from '../target/index.ts';
+import {
+  COMPACTED,
+  endOfKey,
+  KEPT,
+  LOG_OBJECTS,
+  type Manifest,
+  manifestKey,
+  manifestNames,
+  PAGES,
+  writerOfKeptFolder,
+} from '../format/index.ts';
+import { folderOf, listAll } from '../target/index.ts';
 import type { UploadDependencies } from './source.ts';
 
 /**
@@ -17,18 +27,23 @@ const THIN_EVERY_MS = 3_600_000;
 
 export class Sweeper {
   readonly #deps: UploadDependencies;
+  readonly #usesKept: (folder: string) => boolean;
   readonly #check: () => void;
   #replaced: Array<{ key: string; sequence: number; atMs: number }> = [];
   /** The log objects and pages below this physical offset have been removed. */
   #expiredTo = 0;
   /** All copies of the compaction logs that are older than the copy in this folder have been removed. */
   #onlyCompacted: string | undefined;
+  /** The copies of kept files that this list lacks have been removed. */
+  #onlyKept: Manifest['kept'];
   #thinnedAtMs: number;
   /** Before the full manifest with this key, all manifests that are not full have been removed. */
   #thinnedFrom: string | undefined;
 
-  constructor(deps: UploadDependencies, check: () => void) {
+  /** `usesKept` tells whether a later manifest of this writer names a folder of `kept/`, or may come to. */
+  constructor(deps: UploadDependencies, usesKept: (folder: string) => boolean, check: () => void) {
     this.#deps = deps;
+    this.#usesKept = usesKept;
     this.#check = check;
     this.#thinnedAtMs = deps.clock.monotonic();
   }
@@ -49,7 +64,10 @@ export class Sweeper {
     }
     const hasExpired = manifest.expiredMs !== undefined && manifest.start > this.#expiredTo;
     if (hasExpired) for (const prefix of [LOG_OBJECTS, PAGES]) await this.#removeBelow(prefix, manifest);
-    if (hasExpired || now - this.#thinnedAtMs >= THIN_EVERY_MS) {
+    const isDue = now - this.#thinnedAtMs >= THIN_EVERY_MS;
+    // An upload that was given up changes no list.
+    if (isDue || manifest.kept !== this.#onlyKept) await this.#removeKept(manifest);
+    if (hasExpired || isDue) {
       await this.#thin(manifest, hasExpired);
       this.#thinnedAtMs = now;
     }
@@ -61,6 +79,17 @@ export class Sweeper {
       await this.#delete(key);
     }
     this.#onlyCompacted = folder;
+  }
+
+  async #removeKept({ kept, writer }: Manifest): Promise<void> {
+    const named = new Set(kept?.copies.map(({ folder }) => folder));
+    for await (const { key } of listAll(this.#deps.bucket, KEPT)) {
+      const folder = folderOf(key).slice(0, -1);
+      const owner = writerOfKeptFolder(folder);
+      if (owner !== undefined && owner <= writer && !named.has(folder) && !this.#usesKept(folder))
+        await this.#delete(key);
+    }
+    this.#onlyKept = kept;
   }
 
   /**

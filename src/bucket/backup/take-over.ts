@@ -60,7 +60,7 @@ export class Refusal extends GantryError {
 /** The state that a new writer takes over from its predecessor. */
 export interface Inheritance
   extends PendingLogStart,
-    Pick<Manifest, 'storeId' | 'parent' | 'restored' | 'forks' | 'expiredMs' | 'compacted'> {
+    Pick<Manifest, 'storeId' | 'parent' | 'restored' | 'forks' | 'expiredMs' | 'compacted' | 'kept'> {
   readonly writer: string;
   readonly progress: TableCopy;
 }
@@ -159,6 +159,8 @@ export async function takeOver(
     // The copy of the compaction logs is kept even if it has messages of the abandoned history, because a restored
     // store removes those at its start.
     compacted: head.compacted && { ...head.compacted, covers: Math.min(head.compacted.covers, parent.end) },
+    // A kept file beyond the shared log has records of the abandoned history.
+    kept: head.kept && { ...head.kept, copies: head.kept.copies.filter(({ end }) => end <= sharedEnd) },
     progress: await progressWithin(deps, head, parent.end),
   };
 }

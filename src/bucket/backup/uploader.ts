@@ -10,11 +10,13 @@ import {
   RateLimitedWarning,
   reportBroken,
   SharedRun,
+  sumBy,
   type Timer,
 } from '../../common/index.ts';
 import { BucketLog, epochOf, type Manifest } from '../format/index.ts';
 import { type Bucket, directoryOfBucket, faultOf } from '../target/index.ts';
 import { AnswerWatch } from './answer-watch.ts';
+import { KeptInventory } from './kept-inventory.ts';
 import type { UploadDependencies } from './source.ts';
 import type { UploadStatus } from './status.ts';
 import { Refusal, takeOver } from './take-over.ts';
@@ -67,6 +69,7 @@ interface MasterTerm {
 }
 
 export class Uploader {
+  readonly inventory: KeptInventory;
   readonly #deps: UploadDependencies;
   /** Readers use the bucket itself, since their requests say nothing about the upload. */
   readonly #bucket: Bucket;
@@ -83,6 +86,7 @@ export class Uploader {
     this.#answers = new AnswerWatch(deps.bucket, deps.clock);
     this.#deps = { ...deps, bucket: this.#answers.bucket };
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
+    this.inventory = new KeptInventory(deps.store);
     deps.store.watchLog({
       truncated: (offset) => {
         if (this.#term?.writer?.survivesCut(offset) !== false) return;
@@ -111,10 +115,11 @@ export class Uploader {
   get status(): UploadStatus {
     const { bucket, clock, config, store } = this.#deps;
     const term = this.#term;
-    const { start = 0, end = 0, gaps = [], writer } = this.#manifest ?? {};
+    const { start = 0, end = 0, gaps = [], kept, writer } = this.#manifest ?? {};
     const error = term?.failure?.error;
     const { confirmed, minimum } = store.watermarks;
-    const behindBytes = term === undefined ? 0 : Math.max(0, confirmed - Math.max(end, minimum));
+    const lackingBytes = sumBy(kept?.lacking ?? [], ({ size }) => size);
+    const behindBytes = term === undefined ? 0 : Math.max(0, confirmed - Math.max(end, minimum)) + lackingBytes;
     const isBehind = term !== undefined && (behindBytes > 0 || error !== undefined);
     const gapBytes = gaps.reduce((sum, [from, to]) => sum + to - from, 0);
     const working = this.isWriter ? 'uploading' : 'starting';
@@ -128,6 +133,7 @@ export class Uploader {
       start,
       end,
       bytes: end - start - gapBytes,
+      keptBytes: kept && sumBy(kept.copies, ({ size }) => size),
       gapBytes,
       behindBytes,
       behindMs: isBehind ? Math.max(0, clock.now() - term.completeMs) : 0,
@@ -200,6 +206,12 @@ export class Uploader {
     return this.uploadNow();
   }
 
+  /** Uploads the kept files that the bucket lacks, and then runs a round. @throws as `uploadNow`. */
+  async storeKept(): Promise<void> {
+    await this.#term?.writer?.kept.upload();
+    await this.uploadNow();
+  }
+
   /** Replaces a manifest that is lost or corrupt. @throws as `uploadNow`. */
   storeFullManifest(): Promise<void> {
     this.#term?.writer?.distrustManifests();
@@ -256,7 +268,7 @@ export class Uploader {
       if (this.#term !== term) throw notMaster();
     };
     const goesOn = (): boolean => clock.monotonic() < term.roundAtMs;
-    term.writer ??= new Writer(this.#deps, await takeOver(this.#deps, term.fenced, check), check);
+    term.writer ??= new Writer(this.#deps, await takeOver(this.#deps, term.fenced, check), this.inventory, check);
     const { writer } = term;
     check();
     if (!isAsked && goesOn() && term.failure === undefined) {
@@ -275,13 +287,14 @@ export class Uploader {
     term.timesFenced = 0;
     for (const id of FINDINGS) findings.clear(id);
     if (isFirst) logger.info(`the backup goes to ${bucket.url}, in epoch ${epochOf(writer.id)}`);
-    const failure = writer.compacted.takeFailure();
-    if (failure !== undefined && !reportBroken(failStop, failure.error)) {
+    for (const [what, copier] of [
+      ['compacted topics', writer.compacted],
+      ['kept files', writer.kept],
+    ] as const) {
+      const failure = copier.takeFailure();
+      if (failure === undefined || reportBroken(failStop, failure.error)) continue;
       const cause = errorText(failure.error);
-      this.#warnings.warn(
-        'compacted',
-        `compacted topics cannot be copied, so the bucket's log stays (${cause}); tried again`,
-      );
+      this.#warnings.warn(what, `${what} cannot be copied, so the bucket's log stays (${cause}); tried again`);
     }
     void this.#sweep(term, writer);
   }

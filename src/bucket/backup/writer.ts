@@ -12,9 +12,11 @@
 // back, warns, and begins again as a new writer (take-over.ts).
 
 import { GantryError, pause } from '../../common/index.ts';
-import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../format/index.ts';
+import { encodeManifest, LogIndex, type Manifest, manifestKey, saveStoreNote, wholeFrom } from '../format/index.ts';
 import { CompactedCopier } from './compacted-copier.ts';
 import { answer, type EpochMarkers, readEpochMarkers } from './epoch-markers.ts';
+import { KeptCopier } from './kept-copier.ts';
+import type { KeptInventory } from './kept-inventory.ts';
 import { PendingLog } from './pending-log.ts';
 import { type PackedTable, PendingTables } from './pending-tables.ts';
 import type { UploadDependencies } from './source.ts';
@@ -38,6 +40,7 @@ export class Writer {
   readonly log: PendingLog;
   readonly sweeper: Sweeper;
   readonly compacted: CompactedCopier;
+  readonly kept: KeptCopier;
   /** The newest committed manifest. */
   manifest: Manifest | undefined;
   readonly #deps: UploadDependencies;
@@ -51,10 +54,13 @@ export class Writer {
   #expiredMs: number | undefined;
 
   /** `check` throws once the broker is no longer master. */
-  constructor(deps: UploadDependencies, inherited: Inheritance, check: () => void) {
+  constructor(deps: UploadDependencies, inherited: Inheritance, inventory: KeptInventory, check: () => void) {
     this.id = inherited.writer;
     this.log = new PendingLog(deps, this.id, inherited, check);
-    this.sweeper = new Sweeper(deps, check);
+    this.kept = new KeptCopier(deps, inventory, inherited, check);
+    const usesKept = (folder: string): boolean =>
+      this.kept.uses(folder) || this.manifest?.kept?.copies.some((copy) => copy.folder === folder) === true;
+    this.sweeper = new Sweeper(deps, usesKept, check);
     this.compacted = new CompactedCopier(deps, this.id, inherited.compacted, check);
     this.#deps = deps;
     this.#inherited = inherited;
@@ -86,6 +92,7 @@ export class Writer {
   async round(expireBelow: number, goesOn: () => boolean): Promise<number> {
     const { bucket, clock, config, store } = this.#deps;
     const { log } = this;
+    this.kept.follow();
     await this.#tables.copy();
     for (let poll = 0; poll < CONFIRM_POLLS && store.watermarks.confirmed < this.#tables.logEnd; poll++) {
       await pause(clock, CONFIRM_POLL_MS);
@@ -94,18 +101,20 @@ export class Writer {
     await log.uploadTo(this.#tables.logEnd, goesOn);
     await this.#expire(expireBelow);
     const tables = this.#tables.choose(log.end);
+    this.kept.choose(wholeFrom(log), this.#tables.progress.timeMs);
     const last = this.manifest;
     const isSame =
       last?.start === log.start &&
       last.end === log.end &&
       last.term === this.#deps.term() &&
       last.maxLagMs === config.gantryBucketMaxLagMillis &&
-      last.compacted === this.compacted.copy;
+      last.compacted === this.compacted.copy &&
+      last.kept === this.kept.list;
     const hasNews = !isSame || this.#isInDoubt || !this.#tables.isStored(tables);
     const markers = hasNews ? await this.#publish(tables) : await this.requireLatest();
     this.#check();
     await answer(bucket, markers);
-    return this.#tables.progress.timeMs;
+    return this.kept.list?.lacking.length ? 0 : this.#tables.progress.timeMs;
   }
 
   /**
@@ -182,9 +191,10 @@ export class Writer {
       maxLagMs: config.gantryBucketMaxLagMillis,
       expiredMs: this.#expiredMs,
       compacted: this.compacted.copy,
+      kept: this.kept.list,
     };
     this.#isInDoubt = true;
-    await bucket.put(key, [encodeDocument(manifest), ...layout.parts]);
+    await bucket.put(key, [encodeManifest(manifest), ...layout.parts]);
     const markers = await this.requireLatest(key);
     this.#check();
     if (this.manifest === undefined) {

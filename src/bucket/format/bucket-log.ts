@@ -7,6 +7,7 @@ import type { Bucket, ScanOptions, TakeBytes } from '../target/index.ts';
 import { scanBlocks } from './blocks.ts';
 import { BucketDamage } from './damage.ts';
 import { newestManifest } from './find-manifest.ts';
+import { readKept } from './kept.ts';
 import { LogIndex } from './log-index.ts';
 import { firstForkAfter, type LogObject, type Manifest } from './manifest.ts';
 import { epochOf, logObjectKey, manifestKey } from './names.ts';
@@ -110,6 +111,14 @@ export class BucketLog {
         }
       }
     }
+  }
+
+  /** Returns up to `length` bytes of a kept file, and none if the backup lacks it. @throws BucketError, BucketDamage */
+  async readKept(name: string, at: number, length: number): Promise<Uint8Array> {
+    const find = () => this.#manifest.kept?.copies.find((copy) => copy.name === name);
+    if (find() === undefined) await this.refresh();
+    const copy = find();
+    return copy === undefined ? new Uint8Array(0) : await readKept(this.bucket, copy, at, length);
   }
 
   /** Returns where the log ended at `timeMs`: before the first record that was stored later, or at its present end. */

@@ -3,12 +3,27 @@ export { BucketLog, sharedEnd } from './bucket-log.ts';
 export { COMPACTED_LIST, type CompactedQueue, mayPredate, readCompactedList, readCompactedQueue } from './compacted.ts';
 export { BucketDamage, getNeeded, unlessDamaged } from './damage.ts';
 export { earlierManifests, manifestNames, newestManifest } from './find-manifest.ts';
+export {
+  checkKeptPart,
+  copiesInUse,
+  findKeptPart,
+  isCrcOf,
+  isIntactKeptFile,
+  type KeptCopy,
+  type KeptList,
+  type KeptPart,
+  keptPartAt,
+  keptParts,
+  readKept,
+  salvageKept,
+} from './kept.ts';
 export { LogIndex } from './log-index.ts';
 export {
   type CompactedCopy,
   decodeDocument,
   type Entry,
   encodeDocument,
+  encodeManifest,
   firstForkAfter,
   isEntryList,
   isLogObject,
@@ -25,6 +40,8 @@ export {
   EPOCHS,
   endOfKey,
   epochOf,
+  KEPT,
+  keptFolder,
   LOG_OBJECTS,
   logObjectFolder,
   logObjectKey,
@@ -34,6 +51,7 @@ export {
   pageKey,
   rangeOfKey,
   writerId,
+  writerOfKeptFolder,
   writerOfMarker,
 } from './names.ts';
 export { adoptStoreNote, readStoreNote, type StoreNote, saveStoreNote } from './store-note.ts';

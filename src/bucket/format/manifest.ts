@@ -7,9 +7,12 @@ import { crc32, errorText, GantryError, isRecord, viewOf } from '../../common/in
 import type { Epoch } from '../../store/log/history/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { BucketDamage, getNeeded } from './damage.ts';
+import { copiesInUse, isKeptList, type KeptList } from './kept.ts';
 import { type ManifestName, manifestKey, parseManifestKey, type Range, WRITER } from './names.ts';
 
-export const FORMAT_VERSION = 1;
+const FIRST_VERSION = 1;
+/** A manifest that needs kept files has this version, so that Gantry 0.12.0 refuses it instead of ignoring them. */
+const KEPT_VERSION = 2;
 /** These are the letters GBKT. */
 const MAGIC = 0x47424b54;
 const HEAD_BYTES = 16;
@@ -141,10 +144,11 @@ export interface Manifest extends ManifestName {
    */
   readonly expiredMs?: number | undefined;
   readonly compacted?: CompactedCopy | undefined;
+  readonly kept?: KeptList | undefined;
 }
 
 /** Returns the physical offset from which the bucket has the log without a gap. A restored log begins there. */
-export function wholeFrom(manifest: Manifest): number {
+export function wholeFrom(manifest: Pick<Manifest, 'start' | 'gaps'>): number {
   return Math.max(manifest.start, manifest.gaps.at(-1)?.[1] ?? 0);
 }
 
@@ -153,11 +157,18 @@ export function firstForkAfter({ forks }: Manifest, epoch: number): number {
   return Math.min(...forks.filter((fork) => fork.epoch > epoch).map(({ at }) => at));
 }
 
-/** Returns the head and the JSON of a manifest or a page. */
-export function encodeDocument(value: unknown): Uint8Array {
+/** Returns the head and the JSON of a manifest. */
+export function encodeManifest(manifest: Manifest): Uint8Array {
+  const { completeMs, kept } = manifest;
+  const needsKept = copiesInUse(kept, completeMs).length + (kept?.lacking.length ?? 0) > 0;
+  return encodeDocument(manifest, needsKept ? KEPT_VERSION : FIRST_VERSION);
+}
+
+/** Returns the head and the JSON of a page, a list or a catalog. */
+export function encodeDocument(value: unknown, version: number = FIRST_VERSION): Uint8Array {
   const json = deflateRawSync(JSON.stringify(value));
   const bytes = Buffer.concat([Buffer.alloc(HEAD_BYTES), json]);
-  for (const [i, field] of [MAGIC, FORMAT_VERSION, json.length, crc32(json)].entries()) {
+  for (const [i, field] of [MAGIC, version, json.length, crc32(json)].entries()) {
     bytes.writeInt32BE(field, 4 * i);
   }
   return bytes;
@@ -172,8 +183,8 @@ export function documentBytes(url: string, key: string, bytes: Uint8Array): numb
   if (bytes.length < HEAD_BYTES || view.getInt32(0) !== MAGIC) throw new BucketDamage(url, key, 'has no valid head');
   const version = view.getInt32(4);
   const length = view.getInt32(8);
-  if (version !== FORMAT_VERSION) {
-    const text = `${key} in ${url} has version ${version} of the format, and this Gantry knows only ${FORMAT_VERSION}`;
+  if (version !== FIRST_VERSION && version !== KEPT_VERSION) {
+    const text = `${key} in ${url} has version ${version} of the format, and this Gantry knows only ${FIRST_VERSION} and ${KEPT_VERSION}`;
     throw new GantryError('CONFIG_UNSUPPORTED', text);
   }
   if (length < 0 || length > MAX_JSON_BYTES) throw new BucketDamage(url, key, 'has no valid head');
@@ -237,7 +248,8 @@ function isTableRef(value: unknown): boolean {
 function isManifest(value: unknown): value is Manifest {
   const numbers = ['sequence', 'timeMs', 'term', 'fileSize', 'start', 'end', 'progressAt', 'completeMs'];
   if (!hasCounts(value, ...numbers) || value['fileSize'] === 0 || !isRecord(value['settings'])) return false;
-  const { compacted, elections = [], gaps, forks, log, tables } = value;
+  const { compacted, elections = [], gaps, forks, kept, log, tables } = value;
+  if (kept !== undefined && !isKeptList(kept)) return false;
   if (compacted !== undefined && !(hasCounts(compacted, 'covers') && Array.isArray(compacted['topics']))) return false;
   return (
     ['writer', 'storeId', 'cluster', 'brokerName'].every((name) => typeof value[name] === 'string') &&

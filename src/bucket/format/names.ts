@@ -6,6 +6,7 @@ export const MANIFESTS = 'manifests/';
 export const LOG_OBJECTS = 'log/';
 export const PAGES = 'index/';
 export const COMPACTED = 'compacted/';
+export const KEPT = 'kept/';
 
 const MAX_COUNT = 9_999_999_999;
 const MAX_TOKEN = 99_999_999;
@@ -87,6 +88,16 @@ export function pageKey({ start, end, writer, level }: Range & { readonly level:
 /** Returns the folder for one attempt to copy the compaction logs. The folders of later attempts sort later. */
 export function compactedFolder(covers: number, writer: string, attempt: number): string {
   return `${COMPACTED}${writer}-${digits(attempt, 10)}-${covers}`;
+}
+
+/** Returns the folder for one attempt to copy a kept file. A late removal of an earlier copy can't harm this one. */
+export function keptFolder(writer: string, attempt: number, name: string): string {
+  return `${KEPT}${writer}-${digits(attempt, 10)}-${name}`;
+}
+
+/** Returns undefined if `folder` is not that of a kept file. */
+export function writerOfKeptFolder(folder: string): string | undefined {
+  return /^kept\/(\d{10}-\d{8})-[\da-f-]+$/.exec(folder)?.[1];
 }
 
 /** Returns what the name of a log object or page says, or undefined if the key names neither. */

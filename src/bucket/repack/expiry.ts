@@ -32,6 +32,13 @@ export interface Expired {
   readonly removal: Removal;
 }
 
+/** All files of the shared log that have expired. */
+export interface ExpiredLog {
+  readonly end: number;
+  /** `end` must be the end of a file. */
+  removalUpTo(end: number): Promise<Removal>;
+}
+
 /** Returns the next thing to expire, or undefined. Repacked topics come first, since they are older than the log. */
 export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): Promise<Expired | undefined> {
   for (const [topic, chain] of catalog.packs) {
@@ -67,6 +74,22 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
     return { topic: undefined, last, kept: [...kept], removal: await removalOf(chain, last, losing) };
   }
   return undefined;
+}
+
+/** Returns how far the shared log could expire now, beginning with `first`. A damaged section ends that early. */
+export async function expiredLog(deps: ExpiryDependencies, catalog: Catalog, first: Expired): Promise<ExpiredLog> {
+  const chain = catalog.log;
+  const find = (passes: (section: Section) => boolean) => Section.first(deps, chain, first.last.number, passes);
+  const stays = ({ head }: Section): boolean =>
+    head.newest > deps.nowMs - deps.reservedMs || head.to > deps.localMinimum;
+  const to = (await unlessDamaged(find(stays).then((section) => section?.head.from ?? chain.to))) ?? 0;
+  const losing = [...catalog.queues()].filter(({ topic }) => !first.kept.includes(topic));
+  const removalUpTo = async (end: number): Promise<Removal> => {
+    const found = await unlessDamaged(find(({ head }) => head.to >= end));
+    const last = found && (await intactSection(deps, chain, found.number));
+    return await removalOf(chain, last ?? first.last, losing);
+  };
+  return { end: Math.max(first.removal.end, to - (to % deps.fileSize)), removalUpTo };
 }
 
 async function firstYoung(deps: SectionDependencies, chain: Chain, since: number): Promise<Section | undefined> {

@@ -4,14 +4,16 @@
 // time. If the PUT of a manifest takes effect over a day late, the manifests with its tables may be gone. A restore
 // then warns, and uses an earlier one.
 
-import { type Clock, GantryError, type Logger, timeText } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { countOf, GantryError, type Logger, timeText } from '../../common/index.ts';
+import type { DiskDependencies, FileSystem } from '../../io/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_GROUP } from '../../protocol/index.ts';
 import { indexedLog } from '../cold/index.ts';
 import {
   type BucketDamage,
   BucketLog,
+  copiesInUse,
   earlierManifests,
+  type KeptCopy,
   type LogObject,
   type Manifest,
   openSealed,
@@ -30,7 +32,7 @@ export interface RestoreSpec {
   readonly recent?: boolean | undefined;
   /** Marks the store so that its broker reads from the bucket, but never writes to it. */
   readonly isRehearsal?: boolean | undefined;
-  /** These physical offsets leave out a damaged part of the bucket. */
+  /** These physical offsets leave out a damaged part of the bucket. With `logStart`, kept files may be lost too. */
   readonly logStart?: number | undefined;
   readonly logEnd?: number | undefined;
   /** Opens the sealed tables. */
@@ -51,14 +53,21 @@ export interface RestorePlan {
   /** The manifest whose tables are restored. Its progress lies within `end`, unless the bucket has no such manifest. */
   readonly tablesOf: Manifest;
   readonly tables: ReadonlyMap<string, Uint8Array>;
+  /** The kept files that are restored, the oldest first. */
+  readonly kept: readonly KeptCopy[];
+  /** Whether the restore goes on without kept messages that the bucket lacks. */
+  readonly takesLosses: boolean;
 }
 
+type LogPlan = Omit<RestorePlan, 'kept' | 'takesLosses'>;
+
 /** Damage that the plan can work around is logged. @throws BucketError, BucketDamage, GantryError CONFIG_VALUE */
-export async function planRestore(
-  bucket: Bucket,
-  spec: RestoreSpec,
-  { fs, clock, logger }: { fs: FileSystem; clock: Clock; logger: Logger },
-): Promise<RestorePlan> {
+export async function planRestore(bucket: Bucket, spec: RestoreSpec, deps: DiskDependencies): Promise<RestorePlan> {
+  const plan = { ...(await planLog(bucket, spec, deps)), takesLosses: spec.logStart !== undefined };
+  return { ...plan, kept: chooseKept(plan, deps.logger) };
+}
+
+async function planLog(bucket: Bucket, spec: RestoreSpec, { fs, clock, logger }: DiskDependencies): Promise<LogPlan> {
   const whole = await planWhole(bucket, spec, fs, logger);
   const isWanted = (name: string): boolean => !spec.withoutUsers || !name.replace(SEALED, '').startsWith(USERS);
   const wanted = [...whole.tables].filter(([name]) => isWanted(name));
@@ -91,6 +100,45 @@ export async function planRestore(
   return { ...plan, from, leavesOlder: from > plan.from };
 }
 
+/**
+ * Returns the files that the restored progress needs, the oldest first. They come from the newest manifest, since the
+ * log that an earlier one names may have expired into kept files since.
+ * @throws GantryError BUCKET if the bucket lacks some, unless the plan takes losses.
+ */
+function chooseKept(plan: Omit<RestorePlan, 'kept'>, logger: Logger): KeptCopy[] {
+  const { end, from, log, newest, tablesOf } = plan;
+  const { goneMs = 0, lacking = [] } = newest.kept ?? {};
+  const lacks = (text: string, otherwise: string): void => {
+    if (!plan.takesLosses) throw lackOfKept(plan, text, otherwise);
+    logger.warn(text);
+  };
+  if (lacking.length > 0) {
+    const files = countOf(lacking.length, 'kept file');
+    lacks(
+      `${log.bucket.url} lacks old waiting messages: the broker had ${files} left to upload`,
+      'let the broker finish',
+    );
+  }
+  if (tablesOf !== newest && tablesOf.completeMs < goneMs) {
+    const gone = `some old messages that were waiting at that point have since been consumed or removed`;
+    lacks(`${gone}, and have left ${log.bucket.url}`, `choose a point after ${timeText(goneMs)}`);
+  }
+  const needed = copiesInUse(newest.kept, tablesOf.completeMs).filter((copy) => copy.start < from && copy.end <= end);
+  const chosen: KeptCopy[] = [];
+  // A rewrite only leaves records out, so the longest file of a range has all of them.
+  for (const copy of needed.sort((a, b) => a.start - b.start || b.size - a.size)) {
+    if (copy.start >= (chosen.at(-1)?.end ?? 0)) chosen.push(copy);
+  }
+  return chosen;
+}
+
+export function lackOfKept({ newest }: Pick<RestorePlan, 'newest'>, text: string, otherwise: string): GantryError {
+  return new GantryError(
+    'BUCKET',
+    `${text}; ${otherwise}, or add --log-start ${wholeFrom(newest)} to do without those messages`,
+  );
+}
+
 function firstOpenHalf({ tables }: Pick<RestorePlan, 'tables'>): number {
   const offsets = Object(jsonOf(tables.get('config/consumerOffset.json'))['offsetTable']);
   return Number(offsets[`${ROCKSDB_TRANS_HALF_TOPIC}@${TRANS_GROUP}`]?.[0] ?? 0);
@@ -106,7 +154,7 @@ async function planWhole(
   spec: RestoreSpec,
   fs: FileSystem,
   logger: Logger,
-): Promise<Omit<RestorePlan, 'leavesOlder'>> {
+): Promise<Omit<LogPlan, 'leavesOlder'>> {
   const passOver = (damage: BucketDamage): void => logger.warn(`${damage.message}; an earlier manifest is used`);
   const log = await BucketLog.open(bucket, passOver);
   if (log === undefined) throw new GantryError('BUCKET', noBackupText(bucket, fs));

@@ -1,12 +1,12 @@
 // Makes a store out of a bucket, and never changes the bucket.
 //
-//   plan ──► write the tables ──┬─► fetch the log ─────────────┬─► build queues, index and timer ──► let brokers in
-//                               └─► check and sum its records ─┘
+//   plan ─► write tables and kept files ─┬─► fetch the log ─────────────┬─► build queues, index, timer ─► let brokers in
+//                                        └─► check and sum its records ─┘
 //
 // Every attempt makes a new plan from the newest manifest, and keeps what an earlier one has done as far as it fits.
 // So an attempt may be killed at any step, and the next may even ask for another point in time.
 
-import { bytesText, crc32, GantryError, type Logger, silentLogger, viewOf } from '../../common/index.ts';
+import { bytesText, crc32, GantryError, type Logger, silentLogger, sumBy, viewOf } from '../../common/index.ts';
 import type { DiskDependencies, FileSystem } from '../../io/index.ts';
 import { BLANK_BYTES, headBytesAt } from '../../message/index.ts';
 import type { StoreSettings } from '../../offline/index.ts';
@@ -20,6 +20,7 @@ import { planRestore, type RestorePlan, type RestoreSpec } from './plan.ts';
 import { settingsFor } from './settings.ts';
 import { WorkDirectory } from './work-directory.ts';
 import { writeCompacted } from './write-compacted.ts';
+import { writeKept } from './write-kept.ts';
 import { writeTables } from './write-tables.ts';
 
 export interface RestoreOptions extends RestoreSpec {
@@ -45,6 +46,8 @@ export interface Restored extends BuiltStore {
   readonly logEnd: number;
   /** This many bytes of the log were left in the bucket, and a broker reads them from there. */
   readonly olderBytes: number;
+  /** The size of the kept files, which hold the waiting messages from before the log. */
+  readonly keptBytes: number;
   /** An earlier attempt had fetched this many bytes of the log. */
   readonly resumedBytes: number;
   /** When the manifest with the topics, groups and offsets was written. */
@@ -80,7 +83,8 @@ export async function restoreStore(
     throw new GantryError('CONFIG_VALUE', `an earlier restore into ${root} is complete, so the store can be used`);
   }
 
-  const recipe = `${newest.storeId} ${from} ${end} ${manifestKey(tablesOf)} ${checksumOf(settings.store)}${plan.isRehearsal ? ' rehearsal' : ''}`;
+  const checksum = checksumOf([settings.store, plan.kept.map(({ name }) => name), plan.takesLosses]);
+  const recipe = `${newest.storeId} ${from} ${end} ${manifestKey(tablesOf)} ${checksum}${plan.isRehearsal ? ' rehearsal' : ''}`;
   const isFetched = work.state?.step === 'building' && work.state.recipe === recipe;
   const resumedBytes = (isFetched ? end : work.keptFor(plan)) - from;
   if (!isFetched) {
@@ -88,6 +92,7 @@ export async function restoreStore(
     work.begin(plan, recipe);
     for (const name of await writeTables(deps, root, plan)) logger.warn(`the unknown table ${name} is left out`);
     await writeCompacted(fs, settings.store, plan);
+    await writeKept(deps, root, plan);
     const { saveEveryBytes = SAVE_EVERY_BYTES, rangeBytes = RANGE_BYTES } = options;
     const fetch = new LogFetch(plan, work, { fs, logger, progress, saveEveryBytes, rangeBytes });
     let summed = from;
@@ -112,6 +117,7 @@ export async function restoreStore(
     logStart: from,
     logEnd: end,
     olderBytes: plan.leavesOlder ? from - wholeFrom(newest) : 0,
+    keptBytes: keptBytesOf(plan),
     resumedBytes,
     tablesMs: tablesOf.timeMs,
     settings: settings.needed,
@@ -147,21 +153,26 @@ async function firstEntryFile({ end, from, log, newest }: RestorePlan): Promise<
   return entries * fileSize;
 }
 
-function checksumOf(settings: StoreSettings): number {
-  return crc32(Buffer.from(JSON.stringify(settings)));
+function checksumOf(value: unknown): number {
+  return crc32(Buffer.from(JSON.stringify(value)));
+}
+
+function keptBytesOf({ kept }: RestorePlan): number {
+  return sumBy(kept, ({ size }) => size);
 }
 
 /**
  * Refuses a restore for which the disk has no room, so that it does not fail hours later. A resumed restore is not
  * checked, because the space that its files already take up is not known.
  */
-function requireRoom(fs: FileSystem, work: WorkDirectory, { from, end }: RestorePlan): void {
+function requireRoom(fs: FileSystem, work: WorkDirectory, plan: RestorePlan): void {
+  const bytes = plan.end - plan.from + keptBytesOf(plan);
   let folder = work.onlyLogFolder;
   if (folder === undefined || work.state !== undefined) return;
   while (fs.stat(folder) === undefined && folder.includes('/')) folder = folder.slice(0, folder.lastIndexOf('/'));
   const total = fs.partitionBytes(folder);
   const used = fs.usedFraction(folder);
-  if (total < 0 || used < 0 || end - from <= total * (1 - used)) return;
-  const lack = `the log has ${bytesText(end - from)}, and ${folder} has room for ${bytesText(total * (1 - used))}`;
+  if (total < 0 || used < 0 || bytes <= total * (1 - used)) return;
+  const lack = `${plan.kept.length > 0 ? 'log and kept files have' : 'the log has'} ${bytesText(bytes)}, and ${folder} has room for ${bytesText(total * (1 - used))}`;
   throw new GantryError('DISK_FULL', `${lack}; --recent fetches only the newest part`);
 }

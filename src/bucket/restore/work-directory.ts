@@ -14,6 +14,7 @@ import {
   allFolders,
   type FolderList,
   folderToWrite,
+  keptFolderOf,
   logFoldersOf,
   protectNewStore,
   RESTORE_STATE,
@@ -43,7 +44,7 @@ export interface RestoreState {
 
 export const KEEPS_JAVA_OUT = 'restore-is-not-finished';
 const NOT_DATA = new Set(['lost+found', 'lock', 'pid', 'restore.json.tmp', KEEPS_JAVA_OUT]);
-/** All that a restore makes in the store's directory, apart from the log and the folder `gantry`. */
+/** All that a restore makes in the store's directory, apart from the log and the folders `gantry` and `kept`. */
 const BUILT =
   /^((batch)?consumequeue\w*|index|checkpoint|abort|config|compaction|timer(log|wheel.*)|rocksdbstore|kvStore|epochFile.*)$/;
 const LOG_FILE = /^\d{20}$/;
@@ -107,7 +108,7 @@ export class WorkDirectory {
     return Math.max(from, Math.min(fetched, end, firstForkAfter(newest, epochOf(state.writer))));
   }
 
-  /** Clears the directory, except for the log up to `keptFor(plan)` and the two files that keep brokers out. */
+  /** Clears the directory, except for the log up to `keptFor(plan)`, the plan's kept files, and what keeps brokers out. */
   begin(plan: RestorePlan, recipe: string): void {
     const fs = this.#fs;
     const { storeId, writer } = plan.newest;
@@ -120,6 +121,8 @@ export class WorkDirectory {
     this.#save({ step: 'fetching', storeId, writer, from: plan.from, fetched, folders: this.#foldersText, recipe });
 
     this.#remove(this.#root, (name) => BUILT.test(name));
+    const kept = new Set(plan.kept.map(({ name }) => name));
+    this.#remove(keptFolderOf(this.#root), (name) => !kept.has(name));
     this.#remove(`${this.#root}/gantry`, (name) => name !== 'pid' && `gantry/${name}` !== RESTORE_STATE);
     for (const name of fs.list(this.#root).filter((one) => one.startsWith('dledger-'))) {
       this.#remove(`${this.#root}/${name}`, (one) => one !== 'data');

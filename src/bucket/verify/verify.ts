@@ -1,7 +1,7 @@
 // Checks that a backup can be restored, and that its cold tier can be read. It only reads, and a broker may go on
 // writing meanwhile.
 
-import { GantryError } from '../../common/index.ts';
+import { crc32On, GantryError, sumBy } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
 import { objectBytes } from '../../store/index.ts';
 import { delimitLogObject } from '../backup/index.ts';
@@ -9,7 +9,13 @@ import {
   BucketDamage,
   BucketLog,
   type Entry,
+  findKeptPart,
+  isCrcOf,
   isLogObject,
+  KEPT,
+  type KeptCopy,
+  type KeptPart,
+  keptParts,
   LogIndex,
   type LogObject,
   logObjectKey,
@@ -18,6 +24,7 @@ import {
   manifestNames,
   readCompactedList,
   readCompactedQueue,
+  readKept,
   readManifest,
   readTable,
 } from '../format/index.ts';
@@ -25,9 +32,9 @@ import { type Bucket, folderOf, listAll } from '../target/index.ts';
 import { ColdObjects } from './cold-objects.ts';
 
 export interface VerifyOptions {
-  /** Only compares the log objects and sections with a listing, and reads no manifest but the newest. */
+  /** Only compares the log objects, sections and kept files with a listing, and reads no manifest but the newest. */
   readonly quick?: boolean | undefined;
-  /** Called with the number of bytes of the log and the cold tier that are checked so far, and the total. */
+  /** Called with the number of bytes of the log, the cold tier and the kept files that are checked so far, and the total. */
   readonly progress?: ((done: number, total: number) => void) | undefined;
 }
 
@@ -47,6 +54,9 @@ export interface BucketReport {
   /** The number of the cold tier's sections, and their size. They hold its index and the repacked topics. */
   readonly sections: number;
   readonly sectionBytes: number;
+  /** The number of the copies of kept files, and their size. */
+  readonly keptFiles: number;
+  readonly keptBytes: number;
   /** Only the first `MAX_PROBLEMS` are listed. `problemCount` counts them all. */
   readonly problems: readonly BucketProblem[];
   readonly problemCount: number;
@@ -75,6 +85,7 @@ class Verification {
   #manifests = 1;
   #checkedBytes = 0;
   #sectionBytes = 0;
+  readonly #keptBytes: number;
   /** The sizes of the objects in the folder that was listed last. */
   #listed = { folder: '', sizes: new Map<string, number>() };
 
@@ -82,6 +93,7 @@ class Verification {
     this.#log = log;
     this.#bucket = log.bucket;
     this.#manifest = log.manifest;
+    this.#keptBytes = sumBy(log.manifest.kept?.copies ?? [], ({ size }) => size);
     this.#options = options;
     this.#index = new LogIndex(log.bucket);
   }
@@ -98,6 +110,8 @@ class Verification {
       if (!quick || size === undefined) await cold.check(key);
       this.#advance(size ?? 0);
     });
+    const copies = manifest.kept?.copies ?? [];
+    await inParallel(copies.values(), quick ? 1 : READS_AT_ONCE, (copy) => this.#checkKept(copy));
     if (!quick) {
       await this.#checkCompacted();
       const names = manifestNames(this.#bucket, manifestKey(manifest));
@@ -105,7 +119,8 @@ class Verification {
     }
     const counts = { manifests: this.#manifests, pieces: this.#logObjects, problemCount: this.#problemCount };
     const ofColdTier = { sections: cold.sections.length, sectionBytes: this.#sectionBytes };
-    return { manifest, ...counts, ...ofColdTier, problems: this.#problems };
+    const ofKept = { keptFiles: copies.length, keptBytes: this.#keptBytes };
+    return { manifest, ...counts, ...ofColdTier, ...ofKept, problems: this.#problems };
   }
 
   /** Yields all log objects that can be found, and notes each range that has no log object and is not a known gap. */
@@ -163,7 +178,31 @@ class Verification {
 
   #advance(bytes: number): void {
     this.#checkedBytes += bytes;
-    this.#options.progress?.(this.#checkedBytes, this.#manifest.end - this.#manifest.start + this.#sectionBytes);
+    const { end, start } = this.#manifest;
+    this.#options.progress?.(this.#checkedBytes, end - start + this.#sectionBytes + this.#keptBytes);
+  }
+
+  async #checkKept(copy: KeptCopy): Promise<void> {
+    let crc: number | undefined = 0;
+    for (const part of keptParts(copy)) {
+      const isListed = this.#options.quick && (await this.#listedSize(part.key, KEPT)) === objectBytes(part.stored);
+      const bytes = isListed ? undefined : await this.#readPart(copy, part);
+      crc = bytes === undefined || crc === undefined ? undefined : crc32On(crc, bytes) >>> 0;
+      this.#advance(part.stored);
+    }
+    if (crc === undefined || isCrcOf(copy, crc)) return;
+    this.#note(new BucketDamage(this.#bucket.url, copy.folder, 'holds a kept file that was corrupt before its upload'));
+  }
+
+  async #readPart(copy: KeptCopy, { at, key, stored }: KeptPart): Promise<Uint8Array | undefined> {
+    try {
+      return await readKept(this.#bucket, copy, at, stored);
+    } catch (error) {
+      if (!(error instanceof BucketDamage)) throw error;
+      await this.#log.refresh();
+      if (findKeptPart(this.#log.manifest.kept, key) !== undefined) this.#note(error);
+      return undefined;
+    }
   }
 
   async #checkCompacted(): Promise<void> {
@@ -180,8 +219,7 @@ class Verification {
     }
   }
 
-  async #listedSize(key: string): Promise<number | undefined> {
-    const folder = folderOf(key);
+  async #listedSize(key: string, folder: string = folderOf(key)): Promise<number | undefined> {
     if (this.#listed.folder !== folder) {
       this.#listed = { folder, sizes: new Map() };
       for await (const object of listAll(this.#bucket, folder)) this.#listed.sizes.set(object.key, object.size);

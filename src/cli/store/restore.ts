@@ -149,6 +149,7 @@ function printRestored(root: string, { url }: Bucket, restored: Restored, isRehe
     facts([
       ['holds', `${countOf(messages, 'message')}, ${countOf(topics, 'topic')} and ${countOf(groups, 'group')}`],
       ['log', `${bytesText(logEnd - logStart)}${resumed}`],
+      ['kept files', restored.keptBytes > 0 ? bytesText(restored.keptBytes) : undefined],
       ['older', olderBytes > 0 ? `${bytesText(olderBytes)} stay in the bucket; keep gantryBucket=${url}` : undefined],
       ['newest record', restored.newestMs === undefined ? undefined : timeText(restored.newestMs)],
       ['offsets as of', timeText(restored.tablesMs)],

@@ -109,6 +109,7 @@ export class ColdBroker {
     this.cold = new ColdTier({
       ...{ ...common, bucket: coldBucket, uploader: this.uploader },
       isMaster: () => this.term !== undefined,
+      replicasHaveKept: () => true,
       isOfGroup: () => true,
       keepMs: (topic) => disk.keepMs.get(topic),
     });
@@ -201,6 +202,7 @@ export class ColdBroker {
         return disk.watermarks;
       },
       older,
+      kept: { all: [], settled: [], whenChanged: () => {} },
       readRaw: disk.readRaw.bind(disk),
       flushLog: () => disk.flushLog(),
       watchLog: disk.watchLog.bind(disk),

@@ -1,4 +1,4 @@
-// Offers the log in a bucket as a source for repairs.
+// Offers the log and the kept files in a bucket as a source for repairs.
 
 import type { BucketLog } from '../../../../bucket/index.ts';
 import type { LogSource } from '../../../../store/index.ts';
@@ -16,6 +16,9 @@ export function bucketSource(open: () => Promise<BucketLog | undefined>): LogSou
       if (offset + length > log.manifest.end) await log.refresh();
       const end = Math.min(offset + length, log.manifest.end);
       return end > offset && log.has(offset, end) ? await log.read(offset, end) : new Uint8Array(0);
+    },
+    async readKept(name, at, length) {
+      return (await (await open())?.readKept(name, at, length)) ?? new Uint8Array(0);
     },
   };
 }
