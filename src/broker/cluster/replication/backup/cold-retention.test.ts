@@ -196,7 +196,8 @@ test('the bucket keeps what a timer still needs', async (t) => {
   await world.group.send(world.broker, { TIMER_DELAY_SEC: String(5 * 3600) }, 'Timed');
   await world.freeze();
   await pass(world, 2 * HOUR_MS);
-  assert.ok(world.logged(/is expired and stays: some of it is still needed by/));
+  const { manifest } = world.broker.internals.backup!.uploader;
+  assert.deepEqual([manifest!.start, manifest!.kept?.copies.length], [FILE_BYTES, 1]);
   world.group.aheadMs += 4 * HOUR_MS;
   await world.group.until(() => stored(world.broker, 'Timed') === 1);
 });
