@@ -9,7 +9,6 @@ import { compareLogs, divergenceOf, type UploadDependencies, type Uploader } fro
 import { Catalog, forkIn } from './cold/index.ts';
 import {
   type BucketLog,
-  copiesInUse,
   epochOf,
   firstForkAfter,
   type KeptCopy,
@@ -33,6 +32,7 @@ export interface ColdViewDependencies extends DiskDependencies, Pick<UploadDepen
   isOfGroup(manifest: Manifest): boolean;
 }
 
+const NO_COPIES: readonly KeptCopy[] = [];
 const ABSENT = { id: 'backup-failing', subject: 'slave' };
 
 /** The bucket answers, but it is empty or holds the backup of another store. */
@@ -122,19 +122,21 @@ export class ColdView {
   }
 
   /** The kept files of this store's log that the backup has, and that the store has never had. */
-  get unfetched(): KeptCopy[] {
+  get unfetched(): readonly KeptCopy[] {
     const { store, uploader } = this.#deps;
     const catalog = this.#catalog;
     const kept = typeof catalog === 'string' ? undefined : (this.#ownManifest(catalog) ?? this.#log?.manifest)?.kept;
-    if (kept === undefined) return [];
-    const end = Math.min(this.#matchedTo, store.watermarks.flushed);
-    return copiesInUse(kept).filter((copy) => copy.end <= end && !uploader.inventory.hasHad(copy));
+    const copies = kept === undefined ? NO_COPIES : uploader.inventory.neverHad(kept);
+    if (copies.length === 0) return copies;
+    return copies.filter(({ end }) => end <= Math.min(this.#matchedTo, store.watermarks.flushed));
   }
 
   /** Returns a kept file that readers must wait for: its range has expired, and the store has no form of it. */
   awaitedKept(catalog: Catalog): KeptCopy | undefined {
+    const { unfetched } = this;
+    if (unfetched.length === 0) return undefined;
     const { kept, watermarks } = this.#deps.store;
-    return this.unfetched.find(
+    return unfetched.find(
       (copy) =>
         copy.start < Math.min(catalog.log.from, watermarks.minimum) && !kept.all.some((own) => overlaps(own, copy)),
     );
