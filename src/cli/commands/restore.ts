@@ -23,7 +23,7 @@ AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in ~/.aws, or of the pod's role.`,
     .option('--rehearse', 'only try the backup out: a broker on this store reads the bucket, but never writes to it')
     .option(
       '--log-start <offset>',
-      'leave out the log before this physical offset, to get around corruption',
+      'leave out the log before this physical offset, and lost kept messages, to get around corruption',
       zeroOrMore,
     )
     .option(

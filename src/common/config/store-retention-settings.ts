@@ -62,7 +62,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: 'h',
     min: 0,
     live: true,
-    text: 'How long the old retention stays in force after it was shortened, so that the change can be undone. Without gantryBucket, this delays a lower gantryLocalReservedBytes. With gantryBucket, it delays a lower gantryBucketReservedHours and a shorter retention of a topic. A lower fileReservedTime always acts at once. The delay is ignored by a request to remove expired files, and when the disk is fuller than diskSpaceCleanForciblyRatio. For this long after a restore, nothing expires in the bucket.',
+    text: 'How long the old retention stays in force after it was shortened, so that the change can be undone. Without gantryBucket, this delays a lower gantryLocalReservedBytes. With gantryBucket, it delays a lower gantryBucketReservedHours and a shorter retention of a topic. A lower fileReservedTime always acts at once. The delay is ignored by a request to remove expired files, and when the disk is fuller than diskSpaceCleanForciblyRatio. For this long after a restore, nothing expires in the bucket. The bucket also keeps its copy of a removed kept file this long, for a restore to an earlier time.',
   },
   gantryBucketScrubRequestsPerHour: {
     type: 'int',
