@@ -12,7 +12,15 @@
 // back, warns, and begins again as a new writer (take-over.ts).
 
 import { GantryError, pause } from '../../common/index.ts';
-import { encodeManifest, LogIndex, type Manifest, manifestKey, saveStoreNote, wholeFrom } from '../format/index.ts';
+import {
+  encodeManifest,
+  LogIndex,
+  type Manifest,
+  manifestKey,
+  needsKept,
+  saveStoreNote,
+  wholeFrom,
+} from '../format/index.ts';
 import { CompactedCopier } from './compacted-copier.ts';
 import { answer, type EpochMarkers, readEpochMarkers } from './epoch-markers.ts';
 import { KeptCopier } from './kept-copier.ts';
@@ -162,12 +170,17 @@ export class Writer {
     // diverge.
     if (store.watermarks.flushed < log.end) await store.flushLog();
     this.#check();
-    const isFull = clock.monotonic() - this.#fullAtMs >= FULL_EVERY_MS;
+    const { progress } = this.#tables;
+    // A reader of the first version could not fetch the tables that lie in a manifest of the second.
+    const leavesKept =
+      this.manifest !== undefined &&
+      needsKept(this.manifest) &&
+      !needsKept({ completeMs: progress.timeMs, kept: this.kept.list });
+    const isFull = leavesKept || clock.monotonic() - this.#fullAtMs >= FULL_EVERY_MS;
     const name = { writer: this.id, sequence: this.#sequence++, timeMs: clock.now(), isFull };
     const key = manifestKey(name);
     const layout = this.#tables.layOut(tables, key, isFull);
     const { storeId, parent, restored, forks } = this.#inherited;
-    const { progress } = this.#tables;
     const manifest: Manifest = {
       ...name,
       storeId,

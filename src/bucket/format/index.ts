@@ -29,6 +29,7 @@ export {
   isLogObject,
   type LogObject,
   type Manifest,
+  needsKept,
   type Page,
   readManifest,
   type TableRef,

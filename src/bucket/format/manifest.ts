@@ -157,11 +157,14 @@ export function firstForkAfter({ forks }: Manifest, epoch: number): number {
   return Math.min(...forks.filter((fork) => fork.epoch > epoch).map(({ at }) => at));
 }
 
+/** Tells whether a restore of this manifest needs kept files. */
+export function needsKept({ completeMs, kept }: Pick<Manifest, 'completeMs' | 'kept'>): boolean {
+  return copiesInUse(kept, completeMs).length + (kept?.lacking.length ?? 0) > 0;
+}
+
 /** Returns the head and the JSON of a manifest. */
 export function encodeManifest(manifest: Manifest): Uint8Array {
-  const { completeMs, kept } = manifest;
-  const needsKept = copiesInUse(kept, completeMs).length + (kept?.lacking.length ?? 0) > 0;
-  return encodeDocument(manifest, needsKept ? KEPT_VERSION : FIRST_VERSION);
+  return encodeDocument(manifest, needsKept(manifest) ? KEPT_VERSION : FIRST_VERSION);
 }
 
 /** Returns the head and the JSON of a page, a list or a catalog. */

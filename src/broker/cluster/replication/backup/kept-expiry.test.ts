@@ -48,6 +48,7 @@ test('a small backlog outlasts its log in the bucket unchanged, and leaves the b
   world.consume('T', 8);
   await world.shrink();
   assert.deepEqual([world.keys('kept/').length, world.version], [1, 1]);
+  assert.deepEqual(new Set(world.manifest.tables.map(({ key }) => world.versionOf(key))), new Set([1]));
   world.group.aheadMs += DAY_MS;
   await world.untilSettled(() => world.keys('kept/').length === 0);
 });

@@ -35,7 +35,11 @@ export class KeptWorld extends BucketBrokers {
 
   /** The version of the newest manifest's format. */
   get version(): number {
-    return Buffer.from(this.bucket.objects.get(this.keys('manifests/')[0]!)!).readInt32BE(4);
+    return this.versionOf(this.keys('manifests/')[0]!);
+  }
+
+  versionOf(key: string): number {
+    return Buffer.from(this.bucket.objects.get(key)!).readInt32BE(4);
   }
 
   keptNames(broker: Broker = this.broker): string[] {
