@@ -169,8 +169,8 @@ test('a range is checked block by block, and verify names what is missing, cut o
   assert.deepEqual(await named(false), [altered, cut, missing, swapped]);
   assert.deepEqual(await named(true), [cut, missing]);
   const newest = objects.get(manifestKey(log.manifest))!;
-  newest[7] = 2;
-  await assert.rejects(verifyBucket(q.bucket), /has version 2 of the format/);
+  newest[7] = 3;
+  await assert.rejects(verifyBucket(q.bucket), /has version 3 of the format/);
 });
 
 test('damage on the disk waits a minute for a repair, and then keeps no later message out of the bucket', async () => {
