@@ -313,7 +313,7 @@ export async function continueBatchQueues(
   const queueStores = await openQueues(input, { queues: false, isBatchTopic: () => true });
   try {
     for (const { topic, queueId, minOffset } of queues) {
-      queueStores.continueAt(queueStores.batch.findOrCreate(topic, queueId), minOffset, logStart);
+      queueStores.batch.beginAt(queueStores.batch.findOrCreate(topic, queueId), minOffset, logStart);
     }
     while (queueStores.sweep());
     await promised((done) => queueStores.flush(done));

@@ -45,6 +45,8 @@ test('a small backlog outlasts its log in the bucket unchanged, and leaves the b
   assert.deepEqual([world.keys('kept/').length, world.version], [1, 2]);
   assert.ok(!world.logged(/unread messages are removed/));
 
+  await world.setTopic('New');
+  await world.settle();
   world.consume('T', 8);
   await world.shrink();
   assert.deepEqual([world.keys('kept/').length, world.version], [1, 1]);

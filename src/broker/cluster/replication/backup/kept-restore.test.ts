@@ -82,7 +82,8 @@ for (const attributes of ['', '+queue.type=BatchCQ']) {
     const { fs, messages } = await world.restore();
     world.broker = await world.add({ fs, config: TAKES_OVER });
     assert.deepEqual([stored(world.broker, 'Q'), await world.numbers('Q')], [5, range(0, 5)]);
-    assert.ok(messages >= 10, `${messages}`);
+    const busy = stored(world.broker, 'Busy') - world.broker.internals.store.older.localMin('Busy', 0);
+    assert.equal(messages, 8 + 2 + busy);
   });
 }
 
