@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import { SeededRandom, silentLogger, systemClock } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
@@ -56,7 +57,7 @@ async function open(t: TestContext, fileBytes: number, isNeeded: (topic: string,
     fs.reportedUsedFraction = 0.87;
     while (store.watermarks.wrote - store.watermarks.minimum > fileBytes) {
       store.retention.request();
-      await new Promise((resolve) => systemClock.after(5, () => resolve(undefined)));
+      await setTimeout(5);
     }
   };
   /** Returns the records of a queue from an offset on, by their queue offsets. */

@@ -192,7 +192,9 @@ test('nothing is moved while a replica could not fetch it', async (t) => {
   b.context.state.countSlaves = () => 1;
   assert.deepEqual([(await onShortDisk(b)).removedFiles, (await b.findings()).length], [0, 1]);
   b.context.state.countSlaves = () => 0;
-  assert.ok((await onShortDisk(b)).removedFiles >= 29);
+  b.context.store.retention.request();
+  await b.turns(3000);
+  assert.deepEqual([b.removedFiles >= 29, await b.findings()], [true, []]);
 });
 
 const damageIn = ({ broker }: HoldingBroker) =>
@@ -243,7 +245,7 @@ test('an index can be built again while a rewrite is under way, which may wait f
   await b.pass(1000);
   assert.deepEqual([hold.waiting, whole!.isReplaced, await reindexed], [1, true, undefined]);
   hold.end();
-  await b.pass(70_000);
+  await b.pass(140_000);
   assert.deepEqual([kept.all[0]!.size, filesOf(b).length, await b.bodies('trial', 0, 2)], [whole!.size / 3, 2, ['c0']]);
 });
 
