@@ -6,6 +6,7 @@ import type { MessageStore } from '../index.ts';
 import type { Appended, Appender } from './appender.ts';
 import { type Head, type KeyHeads, type LastOfKey, positionOf } from './key-heads.ts';
 import { type NewMessage, refuse, refuseOtherFields } from './new-message.ts';
+import { hasExpired } from './reads.ts';
 
 /** The options of `Store.commit`. */
 export interface CommitOptions {
@@ -51,8 +52,7 @@ export class Commits {
   }
 
   #lastOf({ id }: Head): string | null {
-    const { minimum } = this.#store.watermarks;
-    return id == null || (minimum > 0 && positionOf(id) < minimum) ? null : id;
+    return id == null || (this.#store.watermarks.minimum > 0 && hasExpired(this.#store, positionOf(id))) ? null : id;
   }
 }
 

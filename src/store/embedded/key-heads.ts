@@ -61,7 +61,7 @@ export class KeyHeads {
     }
   }
 
-  /** Call this when a write has failed, because its messages may be gone. */
+  /** Call this when messages may be gone, as after a failed write. */
   forget(): void {
     this.generation++;
     this.#heads.clear();

@@ -1,4 +1,5 @@
-// Reads a queue, or the messages of a key, page by page. A read yields an unbroken run of messages, or it fails.
+// Reads a queue, or the messages of a key, page by page. A read yields an unbroken run of messages, or it fails. Only
+// the gaps between kept messages are passed over: a broker has let those messages go because nobody needed them.
 
 import { bufferOf, type Clock, errorText, GantryError, mark, TimeSlice, type Warn } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
@@ -66,6 +67,8 @@ export class QueueRead {
   /** The read ends at this physical offset, which lies between two commits. */
   #endPosition = Number.POSITIVE_INFINITY;
   #isAtEnd = false;
+  /** The queue has no message from `#offset` up to this offset, as the index of its kept files says. */
+  #gapEnd = 0;
 
   constructor(source: ReadSource, topic: string, options: ReadOptions, follower?: Follower) {
     this.#source = source;
@@ -138,6 +141,15 @@ export class QueueRead {
     const place = { topic: this.#topic, queueId: this.#queueId, offset };
     await cursor.select({ ...place, maxMessages, maxBytes: PAGE_BYTES, filter: MATCH_ALL });
     if (offset < result.minOffset) return undefined;
+    const { kept, older } = this.#source.store;
+    const next = result.nextBeginOffset;
+    if (result.count + result.batched < next - offset && offset < older.wholeFrom(this.#topic, this.#queueId)) {
+      // Only the read of a single record tells a gap from a corrupt record.
+      if (maxMessages > 1) return await this.#read(1);
+      const isEmpty = older.gapsIn(this.#topic, this.#queueId, offset, next) === next - offset;
+      const gapEnd = result.count > 0 ? result.queueOffsets[0]! : isEmpty ? next : 0;
+      this.#gapEnd = kept.all.some(({ lacksRecords }) => lacksRecords) ? 0 : gapEnd;
+    }
     if (result.nextBeginOffset <= offset) {
       const status = getStatusName(result.status);
       throw new GantryError('STORE_DAMAGED', `cannot read ${this.#name} at offset ${offset}: ${status}`);
@@ -183,7 +195,7 @@ export class QueueRead {
   #skipTo(next: number): void {
     if (next <= this.#offset) return;
     this.#passExpired();
-    if (this.#offset < next && this.#options.onCorrupt !== 'skip') {
+    if (Math.max(this.#offset, this.#gapEnd) < next && this.#options.onCorrupt !== 'skip') {
       throw new GantryError('STORE_DAMAGED', `the message at offset ${this.#offset} of ${this.#name} is corrupt`);
     }
     this.#offset = next;
@@ -236,8 +248,7 @@ export class KeyRead {
   async #candidates(limit?: number): Promise<number[]> {
     const { store } = this.#source;
     const positions = await store.keyCandidates(this.#topic, this.#key, limit);
-    const first = Math.max(store.watermarks.minimum, store.deletedBelow(this.#topic));
-    return positions.filter((position) => position >= first);
+    return positions.filter((position) => position >= store.deletedBelow(this.#topic));
   }
 
   *#messagesOf(decoder: PageDecoder, positions: number[], starts: number[]): Generator<StoreMessage, void> {
@@ -247,16 +258,21 @@ export class KeyRead {
       if (message?.topic === this.#topic && message.keys.includes(this.#key)) {
         this.#hasYielded = true;
         yield message;
-      } else if (message === undefined || !hasHash(message, queryHash(this.#topic, this.#key, 'K'))) {
+      } else if (message === undefined || !this.#isStranger(message, positions[i]!)) {
         this.#passMissing(positions[i]!);
       }
     }
   }
 
+  /** Tells whether a candidate is an intact message with other keys. A checksum covers all of a kept record. */
+  #isStranger(message: StoreMessage, position: number): boolean {
+    return position < this.#source.store.watermarks.minimum || hasHash(message, queryHash(this.#topic, this.#key, 'K'));
+  }
+
   #passMissing(position: number): void {
     const { store, warn } = this.#source;
     const what = `a message of ${this.#topic} with the key ${this.#key}`;
-    if (position < store.watermarks.minimum) {
+    if (hasExpired(store, position)) {
       if (this.#hasYielded) throw new GantryError('OFFSET_RANGE', `${what} has expired during the read`);
       return;
     }
@@ -264,6 +280,11 @@ export class KeyRead {
     if (this.#options.onCorrupt !== 'skip') throw new GantryError('STORE_DAMAGED', text);
     warn(text);
   }
+}
+
+/** Tells whether a record that was in the log or in a kept file has gone with its file. */
+export function hasExpired({ kept, watermarks }: MessageStore, position: number): boolean {
+  return position < watermarks.minimum && !kept.all.some(({ start, end }) => start <= position && position < end);
 }
 
 /** A body that cannot be decompressed counts as corrupt. */

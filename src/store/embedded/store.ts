@@ -17,7 +17,13 @@ import {
 } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
-import { MessageStore, type MessageStoreConfig, refuseHalfChangedStore, type StoreDependencies } from '../index.ts';
+import {
+  MessageStore,
+  type MessageStoreConfig,
+  type Readers,
+  refuseHalfChangedStore,
+  type StoreDependencies,
+} from '../index.ts';
 import { type Appended, Appender } from './appender.ts';
 import { BrokerTables } from './broker-tables.ts';
 import { type CommitOptions, Commits } from './commits.ts';
@@ -66,6 +72,18 @@ const DEFAULTS: Partial<MessageStoreConfig> = {
   enabledAppendPropCRC: true,
   ...PAGE_LIMITS,
 };
+/**
+ * A `Store` knows of no consumer, so every message counts as unread. It makes no kept files, and those of a broker stay
+ * until a limit takes them.
+ */
+const NEEDS_ALL: Readers = {
+  hasUnread: ({ moves }) => moves.length > 0,
+  unreadIn:
+    () =>
+    ({ from, to }) =>
+      to - from,
+  held() {},
+};
 const QUEUE_ID = is.whole(0, MAX_QUEUE_ID);
 const READ_RULES: Rules<ReadOptions> = {
   queueId: QUEUE_ID,
@@ -110,6 +128,9 @@ export class Store {
     });
     this.#appender = new Appender(store, clock, heads, tables);
     this.#commits = new Commits(store, this.#appender, heads);
+    // When a key's last message expires, an older one in a kept file takes its place.
+    store.retention.onDropped = () => store.kept.all.length > 0 && heads.forget();
+    store.retention.readers = NEEDS_ALL;
     store.onProgress(() => this.#wake());
     store.watchLog({ truncated: () => this.#wake() });
     void store.failed.then(() => this.#wake());
@@ -195,7 +216,8 @@ export class Store {
   }
 
   /**
-   * Yields the messages that a queue has when the iteration begins, without a gap.
+   * Yields the messages that a queue has when the iteration begins, without a gap. Only where a broker has kept some
+   * messages of an expired file aside, it passes over the others.
    * @throws GantryError OFFSET_RANGE if the queue does not have `from`, or messages expire before their turn;
    * STORE_CLOSED if the store closes before the end, and STORE_DAMAGED as `onCorrupt` says.
    */
