@@ -97,6 +97,10 @@ test('capacity tells when the disk is full, and which retention fits', async () 
   assert.equal(forecastOf(afterADay, { hours: 72 }, growth)!.daysUntilFull, undefined);
   const { daysUntilFull, hoursThatFit } = forecastOf(afterADay, { hours: 168 }, growth)!;
   assert.deepEqual([daysUntilFull!.toFixed(3), hoursThatFit], ['3.000', 95]);
+  const retention = { ...now.retention, kept: { files: 1, bytes: 100e9, holders: [] } };
+  const [without, withKept] = [afterADay, { ...afterADay, retention }].map((one) => forecastOf(one, {}, growth)!);
+  const added = (['neededBytes', 'roomBytes'] as const).map((name) => Math.round(withKept![name] - without![name]));
+  assert.deepEqual([withKept!.keptFileBytes, ...added], [100e9, 100e9, 100e9]);
   assert.match(await gantry.run('capacity --rate 10MB --copies 3'), /3 copies .* TiB.*\nfull +in 1\d h/s);
   await gantry.run('config set fileReservedTime 72');
   assert.doesNotMatch(await gantry.run('capacity --rate 10MB'), /\nunread /);

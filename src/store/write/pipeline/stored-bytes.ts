@@ -10,9 +10,15 @@ import type { IndexService } from '../../derived/index-file/index.ts';
 import { CombinedQueues } from '../../derived/rocksdb-queues/index.ts';
 import type { CommitLog } from '../../log/commit-log/index.ts';
 
-/** Returns the bytes of log, queues and index together. */
-export function storedBytes(log: CommitLog, queueStores: QueueStores, index: IndexService | undefined): number {
+/** Returns the bytes of log, kept files, queues and index together. */
+export function storedBytes(
+  log: CommitLog,
+  queueStores: QueueStores,
+  index: IndexService | undefined,
+  kept: ReadonlyArray<{ readonly diskBytes: number }>,
+): number {
   let bytes = log.files.length * log.fileSize + (index?.storedBytes ?? 0) + queueStores.queues.storedBytes;
+  for (const { diskBytes } of kept) bytes += diskBytes;
   for (const queue of queueStores.batch.all()) for (const file of queue.stream.files) bytes += file.size;
   return bytes;
 }
