@@ -24,6 +24,7 @@ export {
   usesLightFile,
   versionOf,
 } from './layouts.ts';
+export { PackedRows } from './packed-rows.ts';
 export {
   awaitedTopicOf,
   type Bound,

@@ -2,6 +2,7 @@
 // packed into one base64 string.
 
 import { GantryError, type JsonObject, type PrettyBean } from '../../../common/index.ts';
+import { PackedRows } from '../../../store/tables/index.ts';
 import { readInteger, readList } from '../../base/json-fields.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { MAX_NAME_BYTES } from '../popped/key-names.ts';
@@ -9,7 +10,6 @@ import { MessageState } from '../popped/open-message.ts';
 import type { QueueKey } from './key-queue.ts';
 import { type KeyQueue, MAX_OPEN_KEYS } from './key-queue.ts';
 import { OpenKey } from './open-key.ts';
-import { PackedRows } from './packed-rows.ts';
 
 /**
  * The distinct error texts of a queue's sharding keys are saved up to this many characters in total. Further texts stay
