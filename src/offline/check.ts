@@ -62,6 +62,10 @@ export function fileFaults(store: StoreDirectory, logEnd: number): Fault[] {
     if (file.fault !== undefined && !isBeingSaved) fault(file.path, file.fault);
   }
   for (const path of log.foreign) if (/\/\d{20}$/.test(path)) fault(path, 'it is no file of this log');
+  for (const { path, size } of log.kept.files) {
+    const length = log.kept.lengthOf(path);
+    if (length !== size) fault(path, length === 0 ? 'it is missing or empty' : `it has ${length} bytes, not ${size}`);
+  }
   const size = fs.stat(marks.checkpoint.path)?.size || CHECKPOINT_BYTES;
   if (size < CHECKPOINT_BYTES) fault(marks.checkpoint.path, `it has ${size} bytes, not ${CHECKPOINT_BYTES}`);
   if (log.files.length === 0 && marks.checkpoint.physicMsgTimestamp > 0) {

@@ -6,6 +6,7 @@ import { HIDING_MARKS, isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetry
 import { isLightQueue } from '../store/index.ts';
 import { groupAt } from '../store/tables/index.ts';
 import { withTable } from './config-files.ts';
+import { keptQueues, queueKey } from './kept-queues.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { LogCursor, type QueueFiles } from './verify/index.ts';
 
@@ -53,7 +54,7 @@ export function hiddenEnds(
   return (topic, queueId) => ends.get(topic)?.get(queueId) ?? 0;
 }
 
-function splitReader(key: string): { topic: string; group: string } {
+export function splitReader(key: string): { topic: string; group: string } {
   const at = groupAt(key);
   return { topic: key.slice(0, at), group: key.slice(at + 1) };
 }
@@ -105,12 +106,13 @@ export function rebuiltOffsets(store: StoreDirectory, spec: OffsetSpec, progress
   }
   const { readers, popped } = tracesInLog(store, progress);
   const from = spec.since === undefined ? store.log.start : store.times.startOf(spec.since);
+  const kept = keptQueues(store, (_, { storeTimestamp }) => storeTimestamp >= (spec.since ?? 0));
   const guessed = [...readers, ...(spec.readers ?? [])].map(splitReader).flatMap(({ topic, group }) =>
     [...(queues.get(topic)?.values() ?? [])].map((queue) => ({
       topic,
       group,
       queueId: queue.queueId,
-      offset: queue.minOffset(from),
+      offset: kept.get(queueKey(queue))?.runs[0]?.[0] ?? queue.minOffset(from),
     })),
   );
   const possible = popped.filter(
@@ -122,7 +124,7 @@ export function rebuiltOffsets(store: StoreDirectory, spec: OffsetSpec, progress
 function tracesInLog({ log }: StoreDirectory, progress?: Progress): { readers: Set<string>; popped: GroupOffset[] } {
   const readers = new Set<string>();
   const popped = new Map<string, GroupOffset>();
-  const cursor = new LogCursor(log, log.start, { progress });
+  const cursor = new LogCursor(log, log.first, { progress });
   while (cursor.next()) {
     const stored = cursor.topic;
     if (!isRetryTopic(stored) && !isInternalTopic(stored)) continue;

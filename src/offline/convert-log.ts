@@ -1,5 +1,6 @@
 // Copies a log's records into the other layout, and compares the copy with the original.
 
+import { dirname } from 'node:path';
 import { GantryError, viewOf } from '../common/index.ts';
 import { type FileHandle, type FileSystem, makeDirectoryDurably } from '../io/index.ts';
 import {
@@ -21,15 +22,43 @@ import { LogCursor, refuseDamage } from './verify/index.ts';
 
 const BUFFER_BYTES = 1024 * 1024;
 
+/** A record that gets a new physical offset, and the queue offset and store time that are given here. */
+export interface MovedRecord extends Pick<RecordView, 'physicalOffset' | 'queueOffset' | 'storeTimestamp'> {
+  readonly bytes: Buffer;
+  readonly bornHostBytes: number;
+  /** Whether it ends with a property CRC, which must be computed again. */
+  readonly hasCrc: boolean;
+}
+
+export function movedRecord({ record, recordBytes: bytes }: Pick<LogCursor, 'record' | 'recordBytes'>): MovedRecord {
+  const { physicalOffset, queueOffset, storeTimestamp, bornHostStart, bornHostEnd } = record;
+  const bornHostBytes = bornHostEnd - bornHostStart;
+  return { physicalOffset, queueOffset, storeTimestamp, bytes, bornHostBytes, hasCrc: hasPropertyCrc(bytes) };
+}
+
+/** Sets the offsets and the time in the record's bytes at `target[at]`. */
+export function placeMoved(
+  record: MovedRecord,
+  target: Uint8Array,
+  at: number,
+  position: number,
+  view: DataView = viewOf(target),
+): void {
+  const { bytes, bornHostBytes, hasCrc, queueOffset, storeTimestamp } = record;
+  placeRecord(target, view, at, bytes.length, bornHostBytes, hasCrc, queueOffset, position, storeTimestamp);
+}
+
 /**
  * The new log begins past the end of the old one. So a message id that contains an old offset finds nothing, rather
  * than the wrong message.
  * Returns the number of records. @throws GantryError STORE_DAMAGED, MESSAGE, IO, DISK_FULL
  */
 export function copyLog(store: StoreDirectory, folder: string, hasEntries: boolean, progress?: Progress): number {
-  const writer = new LogWriter(store.writableFs, folder, store.log.limit, store.log.fileBytes, hasEntries);
+  makeDirectoryDurably(store.writableFs, folder);
+  const pathOf = (base: number): string => `${folder}/${segmentName(base)}`;
+  const writer = new LogWriter(store.writableFs, pathOf, store.log.limit, store.log.fileBytes, hasEntries);
   try {
-    for (const cursor of recordsOf(store, progress)) writer.add(cursor);
+    for (const cursor of recordsOf(store, progress)) writer.add(movedRecord(cursor));
     writer.finish();
   } finally {
     writer.close();
@@ -68,10 +97,12 @@ function hasPropertyCrc(record: Buffer): boolean {
   );
 }
 
-class LogWriter {
+/** Writes new files of a log, in either layout. */
+export class LogWriter {
   records = 0;
   readonly #fs: FileSystem;
-  readonly #folder: string;
+  readonly #pathOf: (base: number) => string;
+  #path = '';
   readonly #fileBytes: number;
   readonly #headBytes: number;
   #file: FileHandle | undefined;
@@ -82,41 +113,36 @@ class LogWriter {
   #buffer = new Uint8Array(BUFFER_BYTES);
   #view = viewOf(this.#buffer);
 
-  constructor(fs: FileSystem, folder: string, base: number, fileBytes: number, hasEntries: boolean) {
+  /** `pathOf` is called once for each file, before it is opened. */
+  constructor(fs: FileSystem, pathOf: (base: number) => string, base: number, fileBytes: number, hasEntries: boolean) {
     this.#fs = fs;
-    this.#folder = folder;
+    this.#pathOf = pathOf;
     this.#base = base;
     this.#fileBytes = fileBytes;
     this.#headBytes = hasEntries ? ENTRY_HEAD_BYTES : 0;
-    makeDirectoryDurably(fs, folder);
   }
 
-  add({ record, recordBytes }: LogCursor): void {
-    const { totalSize, physicalOffset, queueOffset, storeTimestamp } = record;
+  get end(): number {
+    return this.#base + this.#written + this.#buffered;
+  }
+
+  /** Returns the record's new physical offset. */
+  add(record: MovedRecord): number {
+    const { bytes, physicalOffset } = record;
+    const totalSize = bytes.length;
     const head = this.#headBytes;
     const size = head + totalSize;
     if (head > 0 && size > Math.min(MAX_ENTRY_BYTES, this.#fileBytes - BLANK_BYTES)) {
       throw new GantryError('MESSAGE', `the record at ${physicalOffset} has ${totalSize} bytes, too many for an entry`);
     }
-    if (this.#written + this.#buffered + size + BLANK_BYTES > this.#fileBytes) this.#nextFile();
+    if (this.#written + this.#buffered + size + BLANK_BYTES > this.#fileBytes) this.nextFile();
     const at = this.#reserve(size);
     const pos = this.#base + this.#written + at;
-    const hostBytes = record.bornHostEnd - record.bornHostStart;
-    const hasCrc = hasPropertyCrc(recordBytes);
     if (head > 0) writeEntryHead(this.#view, at, this.records, 0, pos, size);
-    this.#buffer.set(recordBytes, at + head);
-    placeRecord(
-      this.#buffer,
-      this.#view,
-      at + head,
-      totalSize,
-      hostBytes,
-      hasCrc,
-      queueOffset,
-      pos + head,
-      storeTimestamp,
-    );
+    this.#buffer.set(bytes, at + head);
+    placeMoved(record, this.#buffer, at + head, pos + head, this.#view);
     this.records++;
+    return pos + head;
   }
 
   /** Makes the current file durable. */
@@ -124,7 +150,7 @@ class LogWriter {
     const file = this.#write();
     file.truncateSync(this.#fileBytes);
     file.syncSync();
-    this.#fs.syncDirectory(this.#folder);
+    this.#fs.syncDirectory(dirname(this.#path));
   }
 
   close(): void {
@@ -132,7 +158,8 @@ class LogWriter {
     this.#file = undefined;
   }
 
-  #nextFile(): void {
+  /** Ends the current file with a filler, and makes it durable. */
+  nextFile(): void {
     const at = this.#reserve(BLANK_BYTES);
     writeFiller(this.#view, at, this.#fileBytes - this.#written - at, this.#headBytes > 0);
     this.finish();
@@ -152,7 +179,10 @@ class LogWriter {
   }
 
   #write(): FileHandle {
-    this.#file ??= this.#fs.open(`${this.#folder}/${segmentName(this.#base)}`, 'create');
+    if (this.#file === undefined) {
+      this.#path = this.#pathOf(this.#base);
+      this.#file = this.#fs.open(this.#path, 'create');
+    }
     this.#file.writeSync(this.#buffer, 0, this.#buffered, this.#written);
     this.#written += this.#buffered;
     this.#buffered = 0;

@@ -64,7 +64,7 @@ class Side {
     this.#options = options;
     const onDamage = ({ start, reason }: Damage): void => options.onFault(store.log.faultAt(start, reason));
     const progress = only === 'onlyLeft' ? options.progress : undefined;
-    this.cursor = new LogCursor(store.log, store.log.start, { onDamage, progress });
+    this.cursor = new LogCursor(store.log, store.log.first, { onDamage, onKeptFault: options.onFault, progress });
     this.lookup = new LogCursor(store.log);
     this.advance();
   }

@@ -76,7 +76,7 @@ export async function importMessages(
     // A broker accepts a queue that begins above offset 0 only if the log looks as if older files had expired. So a new
     // log with such a queue begins with its second file.
     const beginsLater = log.files.length === 0 && result.queues.some(({ from }) => from > 0);
-    const writer = new LogWriter(store, changes, beginsLater ? log.fileBytes : end);
+    const writer = new LogAppender(store, changes, beginsLater ? log.fileBytes : end);
     const encoder = new Encoder(store, settings);
     source.each((message) => writer.add(encoder.encode(message, (size) => writer.placeFor(size))));
     writer.flush();
@@ -179,7 +179,8 @@ function checkLimit(what: string, bytes: number, limit: number): void {
   if (bytes > limit) throw new GantryError('MESSAGE', `the ${what} has ${bytes} bytes, and the limit is ${limit}`);
 }
 
-class LogWriter {
+/** Writes behind the end of a plain log. */
+export class LogAppender {
   readonly #store: StoreDirectory;
   readonly #journal: Journal;
   /** The bytes of [#written, #end) wait in memory. They all belong to one file. */

@@ -1,5 +1,6 @@
 // These tools read, check, repair, rebuild, copy and compare a store directory that is not open.
 
+export { type AppendedKept, appendKept } from './append-kept.ts';
 export { checkStore } from './check.ts';
 export { convertStore } from './convert.ts';
 export { type Difference, diffStores } from './diff.ts';

@@ -1,13 +1,14 @@
-// Describes what a store holds. It reads the queues, but only the ends of the log.
+// Describes what a store holds. It reads the queues and the kept files, but only the ends of the log.
 
 import { dirname } from 'node:path';
-import { HOUR_MS } from '../common/index.ts';
+import { HOUR_MS, sumBy } from '../common/index.ts';
 import type { FileStat } from '../io/index.ts';
 import { isSystemGroup, MARKS } from '../protocol/index.ts';
-import { closedAt, type FolderUsage, firstStoreTime, usageOfFolders } from '../store/index.ts';
+import { closedAt, type FolderUsage, firstStoreTime, keptFolderOf, usageOfFolders } from '../store/index.ts';
 import { BROADCAST_SUFFIX, type TableLayout } from '../store/tables/index.ts';
 import { fileFaults } from './check.ts';
 import { hiddenEnds, queuesByTopic, savedOffsets } from './consumer-offsets.ts';
+import { type KeptQueue, keptFrom, keptQueues, queueKey } from './kept-queues.ts';
 import { otherDatabases } from './other-databases.ts';
 import { type QueueSummary, summarizeQueues } from './queue-summaries.ts';
 import { defaultSettings } from './settings.ts';
@@ -39,6 +40,10 @@ export interface Inspection {
    */
   readonly watermarks: Record<'minimum' | 'expired' | 'wrote', number> &
     Record<'flushed' | 'dispatched' | 'indexed', number | undefined>;
+  /** The messages that have left the log and still wait, with their topics, the largest first. */
+  readonly kept:
+    | { files: number; bytes: number; topics: ReadonlyArray<{ topic: string; messages: number }> }
+    | undefined;
   readonly checkpoint: Readonly<Record<string, number>> | undefined;
   /** `bytes` are the lengths of the files. A file that is not full uses less disk space than its length. */
   readonly parts: ReadonlyArray<{ name: string; files: number; bytes: number }>;
@@ -66,6 +71,8 @@ export function inspectStore(store: StoreDirectory, progress?: Progress): Inspec
   const numbers = Object.entries(marks.checkpoint).filter(([, value]) => typeof value === 'number');
   const fractions = log.folders.writable.map((folder) => store.writableFs.usedFraction(folder));
   const [diskUsed] = fractions.filter((used) => used >= 0).sort((a, b) => a - b);
+  const firstShown = hiddenEnds(store);
+  const kept = keptQueues(store, ({ topic, queueId, offset }) => offset >= firstShown(topic, queueId), progress);
   return {
     root,
     isClean: marks.isClean,
@@ -76,10 +83,11 @@ export function inspectStore(store: StoreDirectory, progress?: Progress): Inspec
     lacksLibrary: store.lacksLibrary,
     log: { start: log.start, end, files: log.files.length, firstTime, lastTime },
     watermarks: watermarksOf(store, end),
+    kept: keptOf(store, kept),
     checkpoint: marks.checkpoint.isAbsent ? undefined : Object.fromEntries(numbers),
     parts: partsOf(store),
-    queues: summarizeQueues(store, progress),
-    groups: groupsOf(store),
+    queues: summarizeQueues(store, kept, progress),
+    groups: groupsOf(store, kept),
     timerReadTime: marks.timer.lastReadTimeMs || undefined,
     diskUsed,
     folders: usageOfFolders(
@@ -88,6 +96,20 @@ export function inspectStore(store: StoreDirectory, progress?: Progress): Inspec
       log.files.map(({ path }) => dirname(path)),
     ),
     problems: fileFaults(store, end),
+  };
+}
+
+function keptOf({ log }: StoreDirectory, kept: ReadonlyMap<string, KeptQueue>): Inspection['kept'] {
+  const { files } = log.kept;
+  if (files.length === 0) return undefined;
+  const topics = Array.from(
+    Map.groupBy(kept.values(), ({ topic }) => topic),
+    ([topic, queues]) => ({ topic, messages: sumBy(queues, (queue) => keptFrom(queue, 0)) }),
+  );
+  return {
+    files: files.length,
+    bytes: sumBy(files, ({ size }) => size),
+    topics: topics.sort((a, b) => b.messages - a.messages),
   };
 }
 
@@ -129,6 +151,7 @@ function partsOf(store: StoreDirectory): Inspection['parts'] {
   const rocksdb = databases.flatMap(filesIn);
   const parts = {
     log: log.files,
+    ...(log.kept.files.length > 0 && { kept: filesIn(keptFolderOf(root)) }),
     queues: [...queues, ...copies].flatMap(({ bytes }) => bytes.files),
     index: listIndexFiles(fs, root),
     timer: [...new FileBytes(fs, `${root}/timerlog`, 1, 0).files, fs.stat(`${root}/timerwheel`) ?? []].flat(),
@@ -142,7 +165,7 @@ function partsOf(store: StoreDirectory): Inspection['parts'] {
   }));
 }
 
-function groupsOf(store: StoreDirectory): Inspection['groups'] {
+function groupsOf(store: StoreDirectory, kept: ReadonlyMap<string, KeptQueue>): Inspection['groups'] {
   const queues = queuesByTopic(store);
   const firstShown = hiddenEnds(store);
   const groups = new Map<string, { group: string; topic: string; lag: number }>();
@@ -151,7 +174,8 @@ function groupsOf(store: StoreDirectory): Inspection['groups'] {
     if (queue === undefined || isSystemGroup(group) || MARKS.includes(group) || group.endsWith(BROADCAST_SUFFIX))
       continue;
     const from = Math.max(offset, firstShown(topic, queueId));
-    const lag = from >= queue.maxOffset ? 0 : queue.maxOffset - Math.max(from, queue.minOffset(store.log.start));
+    const inLog = from >= queue.maxOffset ? 0 : queue.maxOffset - Math.max(from, queue.minOffset(store.log.start));
+    const lag = inLog + keptFrom(kept.get(queueKey(queue)), from);
     const key = `${topic}@${group}`;
     groups.set(key, { group, topic, lag: lag + (groups.get(key)?.lag ?? 0) });
   }

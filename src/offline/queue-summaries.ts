@@ -5,6 +5,7 @@ import { sumBy } from '../common/index.ts';
 import { isCounted, SysFlag, toMessage } from '../message/index.ts';
 import { BATCH_UNIT_BYTES, CQ_UNIT_BYTES } from '../store/index.ts';
 import { hiddenEnds } from './consumer-offsets.ts';
+import { type KeptQueue, keptFrom, queueKey } from './kept-queues.ts';
 import { offsetsTaken } from './message-json.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { LogCursor } from './verify/index.ts';
@@ -14,8 +15,10 @@ export interface QueueSummary {
   readonly queueId: number;
   minOffset: number;
   maxOffset: number;
-  /** The size of the queue's records in the log. */
+  /** The size of the queue's records, in the log and in kept files. */
   bytes: number;
+  /** The number of messages. It is below `maxOffset - minOffset` if kept files have only some of them. */
+  messages: number;
 }
 
 const UNITS_PER_REPORT = 65_536;
@@ -23,7 +26,11 @@ const MIN_READ_UNITS = 32;
 const MAX_READ_UNITS = 8192;
 
 /** Leaves out the messages that a broker hides, because they are purged or have a newer copy. */
-export function summarizeQueues(store: StoreDirectory, progress?: Progress): QueueSummary[] {
+export function summarizeQueues(
+  store: StoreDirectory,
+  kept: ReadonlyMap<string, KeptQueue>,
+  progress?: Progress,
+): QueueSummary[] {
   const firstShown = hiddenEnds(store);
   const total = sumBy(store.queues, ({ end, first }) => end - first);
   let done = 0;
@@ -41,9 +48,15 @@ export function summarizeQueues(store: StoreDirectory, progress?: Progress): Que
     }
     // A store may have many thousands of queues.
     if (isLong) queue.bytes.widen(MIN_READ_UNITS * unitBytes);
-    return { topic, queueId, minOffset: queue.unit(first)?.queueOffset ?? maxOffset, maxOffset, bytes };
+    return { topic, queueId, minOffset: queue.unit(first)?.queueOffset ?? maxOffset, maxOffset, bytes, messages: 0 };
   });
   if (!store.marks.isClean && store.savedQueues.isReadable) addUnlisted(store, summaries, firstShown);
+  for (const summary of summaries) {
+    const queue = kept.get(queueKey(summary));
+    summary.messages = summary.maxOffset - summary.minOffset + keptFrom(queue, 0);
+    summary.minOffset = queue?.runs[0]?.[0] ?? summary.minOffset;
+    summary.bytes += queue?.bytes ?? 0;
+  }
   return summaries;
 }
 
@@ -64,7 +77,14 @@ function addUnlisted(
     const { physicalOffset, queueId, queueOffset, sysFlag, totalSize } = record;
     if (!isCounted(sysFlag) || physicalOffset < marks.deleted.endOf(topic)) continue;
     const name = `${queueId} ${topic}`;
-    const summary = byName.get(name) ?? { topic, queueId, minOffset: queueOffset, maxOffset: queueOffset, bytes: 0 };
+    const summary = byName.get(name) ?? {
+      topic,
+      queueId,
+      minOffset: queueOffset,
+      maxOffset: queueOffset,
+      bytes: 0,
+      messages: 0,
+    };
     if (!byName.has(name)) summaries.push(byName.set(name, summary).get(name)!);
     if (queueOffset < summary.maxOffset) continue;
     summary.maxOffset =

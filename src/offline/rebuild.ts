@@ -3,9 +3,10 @@
 import { basename } from 'node:path';
 import { countOf, GantryError } from '../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../io/index.ts';
-import { isLightQueue, withTopicFolders } from '../store/index.ts';
+import { isLightQueue, type QueueEnd, withTopicFolders } from '../store/index.ts';
 import { type OffsetSpec, offsetsPath, offsetsText, rebuiltOffsets } from './consumer-offsets.ts';
 import type { Journal } from './journal.ts';
+import { keptQueues, queueKey } from './kept-queues.ts';
 import { queueKindsOf, requireSettings, settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { buildDerived, buildTimer, type QueueKind } from './verify/index.ts';
@@ -17,6 +18,8 @@ export interface RebuildOptions extends OffsetSpec {
   parts: readonly Part[];
   /** Set for a migration, which moves the queues between files and RocksDB. `DerivedChoice` explains `wholeBelow`. */
   move?: { to: QueueKind; wholeBelow: number };
+  /** Where the queues end, if the old ones describe another log than the present one. */
+  ends?: readonly QueueEnd[];
   progress?: Progress | undefined;
 }
 
@@ -98,6 +101,7 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
       index,
       kinds: move === undefined ? queueKindsOf(store) : [move.to],
       wholeBelow: move?.wholeBelow,
+      ends: queues ? (options.ends ?? lostEnds(store)) : undefined,
       hasTopic,
       isBatchTopic: (topic) => store.isBatchTopic(topic),
     });
@@ -123,6 +127,14 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
   // A read that failed during the work would have looked like the end of the log.
   requireLogFiles(store);
   return notes;
+}
+
+/** Returns the ends of the queues that only kept files still know. Their offsets must not be given out again. */
+function lostEnds(store: StoreDirectory): QueueEnd[] {
+  const old = new Map(store.queues.map((queue) => [queueKey(queue), queue.maxOffset]));
+  return [...keptQueues(store).values()]
+    .map(({ topic, queueId, runs }) => ({ topic, queueId, maxOffset: runs.at(-1)![1] }))
+    .filter((end) => (old.get(queueKey(end)) ?? 0) < end.maxOffset);
 }
 
 export async function rebuild(store: StoreDirectory, journal: Journal, options: RebuildOptions): Promise<string[]> {

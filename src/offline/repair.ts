@@ -42,6 +42,10 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
       : 'start Gantry, which takes what it needs from the log';
     plan.advice.push(`restore ${path} from a copy, or ${otherwise}`);
   }
+  for (const file of new Set(faults.filter(({ of }) => of === 'kept').map((fault) => fault.file))) {
+    const otherwise = 'give up its corrupt records with gantry store append-kept --skip-damaged';
+    plan.advice.push(`start Gantry, which repairs ${file} from a replica or the bucket, or ${otherwise}`);
+  }
   const obstacle = logObstacle(store, report, options.skipDamaged === true);
   if (obstacle !== undefined) return { ...plan, advice: [...plan.advice, obstacle] };
   plan.steps.push(...logSteps(store, report));

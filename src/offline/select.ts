@@ -1,4 +1,4 @@
-// Finds messages in a store, in the order of the log. Those that an operator has purged are left out.
+// Finds messages in a store, in the order of the log, so those of kept files come first. Those that an operator has purged are left out.
 
 import { errorText } from '../common/index.ts';
 import {
@@ -61,7 +61,18 @@ export class MessageFinder {
     const byPlace = /^([0-9A-F]{32}|[0-9A-F]{56})$/.test(id) ? (this.at(Number(`0x${id.slice(-16)}`)) ?? []) : [];
     const [start, end] = this.#bounds();
     if (byPlace[0]?.offsetMessageId === id) yield* byPlace.filter(({ physicalOffset }) => physicalOffset >= from);
-    else yield* this.#within([Math.max(from, start), end]);
+    else {
+      yield* this.#kept(from);
+      yield* this.#within([Math.max(from, start), end]);
+    }
+  }
+
+  /** Kept files are small, and no queue or index of the log lists their records, so they are scanned. */
+  *#kept(from: number): Generator<StoredMessage> {
+    const { log } = this.#store;
+    const { onFault, progress } = this.#options;
+    const cursor = new LogCursor(log, Math.max(from, log.first), { progress, onKeptFault: onFault });
+    while (cursor.nextKept()) if (this.#mayBeWanted(cursor)) yield* this.#wantedOf(cursor);
   }
 
   /** Returns the wanted messages of the record at a physical offset, or undefined if no intact record begins there. */
@@ -85,13 +96,10 @@ export class MessageFinder {
       const from =
         this.#plan.startOfLast(count * step, to) ??
         new LogCursor(this.#store.log).seek((record) => record.physicalOffset >= near);
-      let part: StoredMessage[] = [];
-      for (const message of this.#within([Math.max(start, from), to])) {
-        if (part.push(message) > 2 * count) part = part.slice(-count);
-      }
-      found = part.concat(found);
+      found = lastOf(this.#within([Math.max(start, from), to]), count).concat(found);
       to = from;
     }
+    if (this.#wanted.id === undefined && found.length < count) found = lastOf(this.#kept(0), count).concat(found);
     this.position = end;
     return found.slice(Math.max(0, found.length - count));
   }
@@ -125,17 +133,20 @@ export class MessageFinder {
 
   #nextCandidate(cursor: LogCursor, end: number): boolean {
     const { record } = cursor;
-    const { body } = this.#wanted;
     while (cursor.position < end && cursor.next() && record.physicalOffset < end) {
       this.position = cursor.position;
-      if (record.sysFlag & SysFlag.INNER_BATCH) return true;
-      const { bytes } = cursor;
-      if (this.#needle && !bytes.subarray(record.topicStart, record.propertiesEnd).includes(this.#needle)) continue;
-      if (!body || record.sysFlag & SysFlag.COMPRESSED || body(bytes.subarray(record.bodyStart, record.bodyEnd))) {
-        return true;
-      }
+      if (this.#mayBeWanted(cursor)) return true;
     }
     return false;
+  }
+
+  #mayBeWanted({ bytes, record }: LogCursor): boolean {
+    const { body } = this.#wanted;
+    if (record.sysFlag & SysFlag.INNER_BATCH) return true;
+    if (this.#needle && !bytes.subarray(record.topicStart, record.propertiesEnd).includes(this.#needle)) return false;
+    return (
+      !body || (record.sysFlag & SysFlag.COMPRESSED) !== 0 || body(bytes.subarray(record.bodyStart, record.bodyEnd))
+    );
   }
 
   #wantedOf({ bytes, record }: LogCursor): StoredMessage[] {
@@ -160,6 +171,13 @@ export class MessageFinder {
       return [stored];
     }
   }
+}
+
+/** Returns at least the last `count` messages. */
+function lastOf(messages: Iterable<StoredMessage>, count: number): StoredMessage[] {
+  let last: StoredMessage[] = [];
+  for (const message of messages) if (last.push(message) > 2 * count) last = last.slice(-count);
+  return last;
 }
 
 function isInPlace(message: StoredMessage, wanted: Selection): boolean {

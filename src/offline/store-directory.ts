@@ -189,6 +189,14 @@ export class StoreDirectory {
     return faultOfPath(this.root, allFolders(this.log.folders), path, reason);
   }
 
+  /** Returns the intact record that a kept file has for a physical offset, and where it lies. */
+  keptRecordAt(offset: number): { bytes: Buffer; file: string; byte: number } | undefined {
+    const cursor = new LogCursor(this.log);
+    return offset < this.log.start && cursor.at(offset)
+      ? { ...cursor.keptPlace, bytes: cursor.recordBytes }
+      : undefined;
+  }
+
   /** Returns where the log ends, and the store time of its last record. It reads only a few blocks. */
   logEnd(): { end: number; time: number | undefined } {
     const cursor = new LogCursor(this.log);

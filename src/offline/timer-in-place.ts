@@ -4,7 +4,7 @@ import { PropertyName, type StoredMessage, toMessage } from '../message/index.ts
 import { TIMER_TOPIC } from '../protocol/index.ts';
 import type { StoreSettings } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
-import { buildTimer, LogCursor, type QueueFiles } from './verify/index.ts';
+import { buildTimer, LogCursor, type LogFiles, type QueueFiles } from './verify/index.ts';
 
 /**
  * The queues must be complete. This may be repeated after a kill: the checkpoint is replaced last, and the new one
@@ -27,11 +27,17 @@ export async function buildTimerInPlace(store: StoreDirectory, settings: StoreSe
 }
 
 function* messagesOf({ log }: StoreDirectory, queue: QueueFiles): Generator<StoredMessage> {
-  const cursor = new LogCursor(log);
+  for (const { bytes, record } of recordsOf(log, queue)) {
+    const message = toMessage(bytes, record);
+    if (Number.isSafeInteger(Number(message.properties.get(PropertyName.TIMER_OUT_MS)))) yield message;
+  }
+}
+
+function* recordsOf(log: LogFiles, queue: QueueFiles): Generator<LogCursor> {
+  const cursor = new LogCursor(log, log.first);
+  while (cursor.nextKept()) if (cursor.topic === TIMER_TOPIC) yield cursor;
   for (let number = queue.firstFrom(log.start); number < queue.end; number++) {
     const offset = queue.unit(number)?.physicalOffset ?? -1;
-    if (offset < 0 || !cursor.at(offset)) continue;
-    const message = toMessage(cursor.bytes, cursor.record);
-    if (Number.isSafeInteger(Number(message.properties.get(PropertyName.TIMER_OUT_MS)))) yield message;
+    if (offset >= 0 && cursor.at(offset)) yield cursor;
   }
 }

@@ -1,7 +1,7 @@
 // Judges a store's directory for `gantry doctor` and `gantry migrate --check`. Both read only the ends of its files,
 // and what a start would check.
 
-import { bytesText, countOf, firstFindings, percentText } from '../../common/index.ts';
+import { bytesText, countOf, firstFindings, listText, percentText, shellWord } from '../../common/index.ts';
 import {
   defaultSettings,
   type Inspection,
@@ -37,6 +37,7 @@ export async function diagnoseStore(directory: string, options: StoreOptions): P
     ...libraryOf(inspection, 'warning'),
     ...diskOf(inspection, settings),
     ...backlogsOf(inspection),
+    ...keptOf(inspection),
     ...privacyFindings(store.fs, settings, allFolders(store.log.folders)),
     ...lastStopOf(inspection),
   ];
@@ -119,6 +120,18 @@ function* diskOf({ diskUsed = 0, folders = [], watermarks }: Inspection, setting
         'fileReservedTime is set. To keep these files, set a higher fileReservedTime, which then deletes unread messages of that age too.',
     };
   }
+}
+
+function* keptOf({ kept, root }: Inspection): Iterable<Remark> {
+  if (kept === undefined) return;
+  const named = kept.topics.map(({ messages, topic }) => `${countOf(messages, 'message')} of ${topic}`);
+  const among = named.length > 0 ? ` They hold ${listText(named, MAX_OF_A_KIND)}.` : '';
+  yield {
+    id: 'messages-kept',
+    severity: 'note',
+    text: `${bytesText(kept.bytes)} of waiting messages have left the CommitLog, and are in ${countOf(kept.files, 'kept file')}.${among}`,
+    advice: `Java cannot read kept files, so run "gantry store append-kept ${shellWord(root)}" before you return to it.`,
+  };
 }
 
 function* backlogsOf({ groups, isClean, log, queues, watermarks }: Inspection): Iterable<Remark> {

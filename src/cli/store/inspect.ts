@@ -45,7 +45,7 @@ export async function inspect(
 }
 
 function summary(found: Inspection): string {
-  const { isClean, isDLedger, hasRocksDbQueues, queueKinds, tableLayout, log, checkpoint, timerReadTime } = found;
+  const { isClean, isDLedger, hasRocksDbQueues, queueKinds, tableLayout, log, kept, checkpoint, timerReadTime } = found;
   const synced = (field: string): string => timeText(checkpoint?.[`${field}MsgTimestamp`] || undefined);
   return facts([
     ['store', found.root],
@@ -58,6 +58,7 @@ function summary(found: Inspection): string {
     ],
     ['log', `${bytesText(log.end - log.start)}, offsets ${log.start} to ${log.end}${isDLedger ? ', DLedger' : ''}`],
     ['messages', log.firstTime === undefined ? 'none' : `${timeText(log.firstTime)} to ${timeText(log.lastTime)}`],
+    ['kept', kept && `${bytesText(kept.bytes)} of older messages in ${countOf(kept.files, 'file')}`],
     [
       'queues',
       hasRocksDbQueues ? `in ${queueKinds.map((kind) => KIND_NAMES[kind]).join(', and a copy in ')}` : undefined,
@@ -112,7 +113,7 @@ function topics(found: Inspection): string {
   const rows = Array.from(byTopic, ([topic, queues]) => ({
     topic,
     count: queues.length,
-    messages: sumBy(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset),
+    messages: sumBy(queues, ({ messages }) => messages),
     bytes: sumBy(queues, ({ bytes }) => bytes),
   })).sort((a, b) => b.bytes - a.bytes);
   return listed(rows, false, [

@@ -63,15 +63,12 @@ function tableRows(): (message: StoredMessage) => string {
 }
 
 /** Describes the record at a physical offset, field by field. */
-export function recordText({ log }: StoreDirectory, offset: number, { json }: Format): string {
-  const size = log.read(offset, Buffer.alloc(4)).readInt32BE(0);
-  const isCredible = size >= MIN_RECORD_BYTES && size <= Math.min(log.fileBytes, MAX_RECORD_BYTES);
-  const bytes = log.read(offset, Buffer.alloc(isCredible ? size : GUESSED_BYTES));
+export function recordText(store: StoreDirectory, offset: number, { json }: Format): string {
+  const { bytes, file, byte } = store.keptRecordAt(offset) ?? bytesInLog(store, offset);
   const fields = describeRecord(bytes).map((field) => ({
     ...field,
     hex: bytes.toString('hex', field.start, field.start + field.length),
   }));
-  const { file, byte } = log.faultAt(offset, '');
   if (json) return safeText(JSON.stringify({ file, byte, fields }));
   const rows = table(fields, [
     { title: 'AT', text: ({ start }) => String(start), right: true },
@@ -80,4 +77,11 @@ export function recordText({ log }: StoreDirectory, offset: number, { json }: Fo
     { title: 'VALUE', text: ({ value }) => value },
   ]);
   return `${safeText(file)}: byte ${byte}\n${rows}\n`;
+}
+
+/** The record may be corrupt. */
+function bytesInLog({ log }: StoreDirectory, offset: number): { bytes: Buffer; file: string; byte: number } {
+  const size = log.read(offset, Buffer.alloc(4)).readInt32BE(0);
+  const isCredible = size >= MIN_RECORD_BYTES && size <= Math.min(log.fileBytes, MAX_RECORD_BYTES);
+  return { ...log.faultAt(offset, ''), bytes: log.read(offset, Buffer.alloc(isCredible ? size : GUESSED_BYTES)) };
 }

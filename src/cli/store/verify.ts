@@ -23,6 +23,7 @@ export function printReport(report: StoreReport): void {
     report;
   const lags = lag === 0 ? '' : `; ${lag} messages have none yet, which a start adds`;
   print(`log: ${records} records in ${files} files, ${start} to ${end}`);
+  if (report.keptFiles > 0) print(`kept: ${report.keptRecords} records in ${report.keptFiles} files`);
   print(`queues: ${units} units in ${queues} queues${extUnits === 0 ? '' : `, ${extUnits} ext units`}${lags}`);
   print(`index: ${report.indexUnits} units in ${report.indexFiles} files`);
   if (timerUnits > 0) print(`timer: ${timerUnits} units, ${report.timerSlots} slots that are not done`);

@@ -10,12 +10,13 @@ import {
   promised,
   silentLogger,
 } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
-import { Verify } from '../../message/index.ts';
+import { type FileSystem, makeDirectoryDurably, withFile } from '../../io/index.ts';
+import { MIN_RECORD_BYTES, Verify } from '../../message/index.ts';
 import {
   type AnyQueue,
   CombinedQueues,
   ConsumeQueueStore,
+  CQ_UNIT_BYTES,
   canBeFolder,
   continueExpiredQueues,
   FILES,
@@ -31,6 +32,7 @@ import {
   QUEUE_BACKENDS,
   type QueueBeginning,
   type QueueBounds,
+  type QueueEnd,
   type QueueStores,
   RangeReader,
   ReadScheduler,
@@ -41,7 +43,7 @@ import { startCrcThread } from './crc-thread.ts';
 import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
 import { findMisfiled, MAX_SUSPECTS } from './misfiled.ts';
-import type { QueueFiles } from './queue-files.ts';
+import { listQueues, type QueueFiles } from './queue-files.ts';
 import { ReadingDisk } from './reading-disk.ts';
 import { readBounds, readMarks, type SavedMarks } from './saved-marks.ts';
 import { type QueueKind, SavedQueues } from './saved-queues.ts';
@@ -50,6 +52,7 @@ import { type QueueKind, SavedQueues } from './saved-queues.ts';
 const SLICE_BYTES = 512 * 1024;
 /** A longer jump in queue offsets is treated as damage, because the filler units for it could fill the disk. */
 const MAX_GAP = 1_000_000;
+const UNIT_SIZE_AT = 8;
 const SYNC_LANES = 16;
 const NO_QUEUE = Number.MAX_SAFE_INTEGER;
 
@@ -74,6 +77,8 @@ export interface DerivedChoice {
    * the log after a crash is left to the next start.
    */
   wholeBelow?: number | undefined;
+  /** These queues continue at their `maxOffset` if the log has no record for them. */
+  ends?: readonly QueueEnd[] | undefined;
   index: boolean;
   /** A topic for which this is false gets no queues. */
   hasTopic: (topic: string) => boolean;
@@ -93,7 +98,26 @@ export async function buildDerived(
   // A Java broker with RocksDB does not update the part of the checkpoint that would show that the bounds are outdated.
   if (marks.flushed === undefined && queues.databasePath !== undefined) Object.assign(bounds, noBounds());
   const fs = withTopicFolders(input.fs, input.target, true);
-  return await build({ ...input, fs }, choice, { marks, queues, bounds }).finally(() => queues.close());
+  const built = await build({ ...input, fs }, choice, { marks, queues, bounds }).finally(() => queues.close());
+  if (choice.queues && input.log.start > 0) endWithExpiredUnits(fs, input.target);
+  return built;
+}
+
+/**
+ * A Java broker takes a filler at the end of a queue for a record that ends at 2 GiB. While its log is shorter, it then
+ * gives the queue's new messages no units. So that filler becomes the unit of a short record that has expired.
+ */
+function endWithExpiredUnits(fs: FileSystem, root: string): void {
+  const size = Buffer.alloc(4);
+  size.writeInt32BE(MIN_RECORD_BYTES);
+  for (const { bytes, end, last } of listQueues(fs, root, { folders: ['consumequeue'] })) {
+    if (last?.physicalOffset !== -1) continue;
+    const { file, byte } = bytes.place((end - 1) * CQ_UNIT_BYTES);
+    withFile(fs, file, 'write', (handle) => {
+      handle.writeSync(size, 0, size.length, byte + UNIT_SIZE_AT);
+      handle.syncSync();
+    });
+  }
 }
 
 /** What the original store has saved about its queues. */
@@ -127,6 +151,10 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
     });
     for (const [start, reason] of findMisfiled(log, old.queues.list(), suspects, nameRulesOf(input.fs))) {
       refuseDamage(log, { start, reason });
+    }
+    for (const { topic, queueId, maxOffset } of choice.ends ?? []) {
+      const queue = queueStores.findOrCreate(topic, queueId);
+      if (queue.maxOffset === 0) queueStores.continueAt(queue, maxOffset, log.start);
     }
     if (choice.queues && log.start > 0) continueExpiredQueues(queueStores, old.bounds, log.start, silentLogger);
     if (choice.queues && (log.start > 0 || choice.wholeBelow !== undefined))

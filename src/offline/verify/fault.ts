@@ -7,7 +7,7 @@ export const MAX_FAULTS = 100;
 /** An invalid place in a file. */
 export interface Fault {
   /** The part of the store that the file belongs to. */
-  readonly of: 'log' | 'queue' | 'index' | 'timer' | 'compaction' | 'pop' | 'config' | 'other';
+  readonly of: 'log' | 'kept' | 'queue' | 'index' | 'timer' | 'compaction' | 'pop' | 'config' | 'other';
   readonly file: string;
   readonly byte: number;
   /** Names the place if `file` is the folder of a RocksDB. */
@@ -32,6 +32,7 @@ export class DamagedRuns {
 const PARTS: ReadonlyArray<[RegExp, Fault['of']]> = [
   [/^(batch)?consumequeue/, 'queue'],
   [/^commitlog/, 'log'],
+  [/^kept/, 'kept'],
   [/^index/, 'index'],
   [/^(timer|config\/timercheck)/, 'timer'],
   [/^compaction/, 'compaction'],

@@ -1,7 +1,11 @@
-// Reads the intact records of a log in order, and steps over whatever lies between them.
+// Reads the intact records of a log in order, and steps over whatever lies between them. Before the log's start, it
+// reads those of the kept files.
 
+import { sumBy, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, CRC_PROPERTY_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from '../../store/index.ts';
+import type { Fault } from './fault.ts';
+import { KeptCursor } from './kept-cursor.ts';
 import type { LogFiles } from './log-files.ts';
 
 const FIRST_WINDOW_BYTES = 4096;
@@ -28,7 +32,7 @@ export interface Damage {
   readonly isTail: boolean;
 }
 
-type CursorOptions = { [Key in 'verify' | 'onDamage' | 'progress']?: LogCursor[Key] | undefined };
+type CursorOptions = { [Key in 'verify' | 'onDamage' | 'onKeptFault' | 'progress']?: LogCursor[Key] | undefined };
 
 export class LogCursor {
   /** The record that `next` has found. Its ranges point into `bytes`. Both are reused by the next call. */
@@ -38,18 +42,23 @@ export class LogCursor {
   position: number;
   verify: Verify;
   onDamage: (damage: Damage) => void;
+  onKeptFault: (fault: Fault) => void;
   /** Called periodically during long reads with the number of log bytes done. */
   progress: ((done: number, total: number) => void) | undefined;
   readonly #log: LogFiles;
   readonly #reader = new LogReader();
+  readonly #kept: KeptCursor;
+  #keptBytes = 0;
   #total: number | undefined;
   #hadPropertyCrc = false;
 
-  /** `from` must be the start of a file, or the start or end of a record. */
+  /** `from` must be the start of a file, or the start or end of a record. `log.first` includes the kept records. */
   constructor(log: LogFiles, from: number = log.start, options: CursorOptions = {}) {
     this.verify = options.verify ?? Verify.BODY_CRC;
     this.onDamage = options.onDamage ?? (() => {});
+    this.onKeptFault = options.onKeptFault ?? (() => {});
     this.progress = options.progress;
+    this.#kept = new KeptCursor(log.kept);
     this.#log = log;
     this.position = from;
   }
@@ -58,6 +67,11 @@ export class LogCursor {
   get recordBytes(): Buffer {
     const { propertiesEnd, totalSize } = this.record;
     return this.bytes.subarray(propertiesEnd - totalSize, propertiesEnd);
+  }
+
+  /** Returns the file and the byte at which the last kept record began. */
+  get keptPlace(): Pick<Fault, 'file' | 'byte'> {
+    return this.#kept.place;
   }
 
   /** Returns about how many bytes the log has. */
@@ -75,6 +89,7 @@ export class LogCursor {
    */
   next(): boolean {
     const log = this.#log;
+    if (this.position < log.start && this.nextKept()) return true;
     for (;;) {
       if (this.at(this.position + log.headBytesAt(this.position))) return true;
       if (log.headBytes > 0 && this.at(this.position)) return true;
@@ -82,9 +97,39 @@ export class LogCursor {
     }
   }
 
+  /** Works like `next`, but stops at the log's start. */
+  nextKept(): boolean {
+    const { kept, start } = this.#log;
+    if (this.position >= start) return false;
+    const isFound = this.#readKept(this.position, this.onKeptFault);
+    const { physicalOffset, totalSize } = this.record;
+    this.position = isFound ? physicalOffset + totalSize : start;
+    if (isFound && (this.#keptBytes % WINDOW_BYTES) + totalSize >= WINDOW_BYTES) {
+      const total = sumBy(kept.files, ({ size }) => size);
+      this.progress?.(Math.min(this.#keptBytes, total), total);
+    }
+    this.#keptBytes += totalSize;
+    return isFound;
+  }
+
+  /** Reads the first kept record at or after an offset. */
+  #readKept(offset: number, onFault: (fault: Fault) => void): boolean {
+    const found = this.#kept.from(offset, onFault);
+    if (found === undefined) return false;
+    if (found.length > this.bytes.length) this.bytes = Buffer.allocUnsafeSlow(found.length);
+    this.bytes.set(found);
+    this.#reader.length = 0;
+    const outcome = readRecord(this.bytes, viewOf(this.bytes), 0, found.length, Verify.STRUCTURE, this.record);
+    return outcome === RecordOutcome.RECORD && this.record.physicalOffset < this.#log.start;
+  }
+
   /** Moves to the record at exactly this offset. Returns false if there is no intact one. */
   at(offset: number): boolean {
-    if (this.#read(offset) !== undefined) return false;
+    const isFound =
+      offset < this.#log.start
+        ? this.#readKept(offset, () => {}) && this.record.physicalOffset === offset
+        : this.#read(offset) === undefined;
+    if (!isFound) return false;
     this.position = offset + this.record.totalSize;
     return true;
   }

@@ -15,6 +15,7 @@ import {
 } from '../../store/index.ts';
 import type { Fault } from './fault.ts';
 import { commonSize, readAt, SEGMENT_NAME } from './file-bytes.ts';
+import { KeptFolder } from './kept-cursor.ts';
 
 export interface LogFile {
   readonly path: string;
@@ -39,6 +40,8 @@ export class LogFiles {
   readonly folders: FolderList;
   /** The files are in the order of the log. */
   readonly files: readonly LogFile[];
+  /** Has the records that were still needed when the files before `start` were removed. */
+  readonly kept: KeptFolder;
   readonly fileBytes: number;
   /** The number of bytes before each record of `folder`. */
   readonly headBytes: number;
@@ -89,6 +92,7 @@ export class LogFiles {
     // If the newest file is empty, it was still being created, so ignore it.
     if (files.at(-1)?.size === 0) files.pop();
     this.files = files;
+    this.kept = new KeptFolder(fs, root, this.start);
     const { missing, warnings } = surveyFolders(fs, root, this.folders, this.fileBytes);
     this.warnings = warnings;
     // Duplicate files may be only a result of the wrong folder, so they are not reported.
@@ -106,6 +110,11 @@ export class LogFiles {
 
   get start(): number {
     return this.files[0]?.base ?? 0;
+  }
+
+  /** No record lies before this physical offset, not even in a kept file. */
+  get first(): number {
+    return this.kept.files[0]?.start ?? this.start;
   }
 
   /** Returns the end of the last file that is in use. */

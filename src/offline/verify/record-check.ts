@@ -118,7 +118,7 @@ export class RecordCheck {
     this.#index.damagedTo = end;
   }
 
-  end(end: number): Omit<StoreReport, 'files' | 'records' | 'start' | 'end' | 'damage'> {
+  end(end: number): Omit<StoreReport, 'files' | 'records' | 'keptFiles' | 'keptRecords' | 'start' | 'end' | 'damage'> {
     const { isClean, checkpoint } = this.#marks;
     const index = this.#index;
     const timer = this.#timer;

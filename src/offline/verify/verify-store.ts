@@ -3,7 +3,7 @@
 
 import type { FileSystem } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
-import { allFolders, nameRulesOf, withTopicFolders } from '../../store/index.ts';
+import { allFolders, hasIntactIndex, KEPT_INDEX_SUFFIX, nameRulesOf, withTopicFolders } from '../../store/index.ts';
 import { checkSecondKind } from './compare-saved.ts';
 import { type CrcResult, startCrcThread } from './crc-thread.ts';
 import { type Fault, faultOfPath } from './fault.ts';
@@ -35,6 +35,9 @@ export interface StoreReport {
   readonly records: number;
   readonly start: number;
   readonly end: number;
+  /** These count the kept files, and their intact records. */
+  readonly keptFiles: number;
+  readonly keptRecords: number;
   /** These count the plain, light and batch queues, their units, and the extended units. */
   readonly queues: number;
   readonly units: number;
@@ -86,8 +89,10 @@ async function compareAll(
   const derived = check.end(walked.end);
   const isIntact = saved.isReadable && derived.faults.every(({ of }) => of !== 'queue');
   const second = isIntact ? checkSecondKind(saved, log.start, marks.isClean) : { faults: [], notes: [] };
+  const kept = await checkKept(real, log, options);
   const faults = [
     ...[...problems].map(([path, reason]) => faultOfPath(root, allFolders(log.folders), path, reason)),
+    ...kept.faults,
     ...log.faults,
     ...walked.damage.map(({ start, reason, isTail }) =>
       log.faultAt(start, isTail ? `${reason}; nothing intact lies behind it` : reason),
@@ -100,9 +105,23 @@ async function compareAll(
     start: log.start,
     ...walked,
     ...derived,
+    keptFiles: log.kept.files.length,
+    keptRecords: kept.records,
     faults,
-    notes: [...derived.notes, ...second.notes],
+    notes: [...kept.notes, ...derived.notes, ...second.notes],
   };
+}
+
+/** No queue or index lists a kept record, so it has only its own checksum. */
+async function checkKept(real: FileSystem, log: LogFiles, { progress }: VerifyOptions) {
+  const found = { records: 0, faults: [] as Fault[], notes: [] as string[] };
+  const cursor = new LogCursor(log, log.first, { progress, onKeptFault: (fault) => found.faults.push(fault) });
+  while (cursor.nextKept()) found.records++;
+  for (const file of log.kept.files) {
+    if (await hasIntactIndex(real, file.path, file).catch(() => false)) continue;
+    found.notes.push(`${file.path}${KEPT_INDEX_SUFFIX} is missing or corrupt; a broker builds it again`);
+  }
+  return found;
 }
 
 async function walk(

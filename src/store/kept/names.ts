@@ -20,7 +20,7 @@ const NAME = /^(\d{20})-(\d{20})-(\d{10})-[0-9a-f]{8}$/;
  * Gantry 0.12.0 checks no format number, and would run without the kept messages. But it reads the journal with the
  * highest number before it opens a store, and fails if that is a folder.
  */
-const FORMAT_MARK = 'gantry/journal/999999999';
+export const FORMAT_MARK = 'gantry/journal/999999999';
 const FORMAT_TEXT =
   'This store has format 13: the folder "kept" holds messages that Gantry 0.12.0 cannot read.\n' +
   'Before you go back, run "gantry store append-kept" with a later version. It also removes this note.\n';

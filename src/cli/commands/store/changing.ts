@@ -40,7 +40,7 @@ The broker must be stopped for --yes.`,
       (await import('../../store/rebuild.ts')).rebuildStore(directory, options),
     );
 
-  storeCommand(parent, 'undo', 'Take back the last repair, rebuild or import.', {
+  storeCommand(parent, 'undo', 'Take back the last change that a store command has made.', {
     notes: 'This works until a broker has used the store. Repeat it to take back earlier changes.',
     failsIf: 'there is nothing that can be undone',
     examples: ['gantry store undo ~/store', 'gantry store undo ~/store --yes'],
@@ -60,10 +60,23 @@ The broker must be stopped for --yes.`,
       (await import('../../store/copy.ts')).importStore(directory, source, options),
     );
 
+  storeCommand(parent, 'append-kept', 'Put the messages of kept files back into the log.', {
+    notes: `Run this before a Java broker, or a Gantry that does not know kept files, gets the store.
+The broker must be stopped. The preview says which offsets and ids change.`,
+    failsIf: 'the store is in use or corrupt, has a bucket, or its disk has no room',
+    examples: ['gantry store append-kept ~/store', 'gantry store append-kept ~/store -c broker.conf --yes'],
+    shared: withSettings,
+  })
+    .option('--skip-damaged', 'leave out the corrupt records of kept files; their messages are lost')
+    .addOption(yesOption())
+    .action(async (directory: string, options) =>
+      (await import('../../store/append-kept.ts')).appendKeptFiles(directory, options),
+    );
+
   storeCommand(parent, 'convert', 'Copy a store with its log in the plain or the DLedger layout.', {
     notes: `The broker must be stopped. The original stays as it is, and the copy is compared with it.
 Queue offsets and consumers' progress stay. Offset ids of messages change.`,
-    failsIf: 'the store is in use or corrupt, or has compacted topics',
+    failsIf: 'the store is in use or corrupt, or has compacted topics or kept files',
     examples: [
       'gantry store convert ~/store --layout dledger --dLegerSelfId n0 --to ~/store-n0',
       'gantry store convert ~/store-n0 --layout plain --to ~/store-plain',
