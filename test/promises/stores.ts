@@ -41,6 +41,7 @@ import { withLibrary } from '../../src/io/rocksdb/rows.test.support.ts';
 import type { Break, Check, Outcome, Subject } from './check.ts';
 import { BROKER_NAME, type Deployment } from './deployment.ts';
 import { JobState } from './job-state.ts';
+import { keptAcrossRollback } from './kept-files.ts';
 import { KILLED_JOBS_CONF, rollBackKilledJobs } from './killed-jobs.ts';
 import { ACCESS_CONTROL, deploy, FILES, LAYOUTS, type Layout } from './layouts.ts';
 import { purgesAcrossRollback, purgesOfRelease } from './purges.ts';
@@ -253,6 +254,7 @@ export function rollbacks(subject: Subject): Check[] {
     ...checks(swapped, true),
     ...timerProgress(swapped),
     purgesAcrossRollback(subject),
+    ...keptAcrossRollback(subject),
   ];
 }
 
