@@ -20,7 +20,6 @@ import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
 import {
   MessageStore,
   type MessageStoreConfig,
-  type Readers,
   refuseHalfChangedStore,
   type StoreDependencies,
 } from '../index.ts';
@@ -72,18 +71,6 @@ const DEFAULTS: Partial<MessageStoreConfig> = {
   enabledAppendPropCRC: true,
   ...PAGE_LIMITS,
 };
-/**
- * A `Store` knows of no consumer, so every message counts as unread. It makes no kept files, and those of a broker stay
- * until a limit takes them.
- */
-const NEEDS_ALL: Readers = {
-  hasUnread: ({ moves }) => moves.length > 0,
-  unreadIn:
-    () =>
-    ({ from, to }) =>
-      to - from,
-  held() {},
-};
 const QUEUE_ID = is.whole(0, MAX_QUEUE_ID);
 const READ_RULES: Rules<ReadOptions> = {
   queueId: QUEUE_ID,
@@ -130,7 +117,6 @@ export class Store {
     this.#commits = new Commits(store, this.#appender, heads);
     // When a key's last message expires, an older one in a kept file takes its place.
     store.retention.onDropped = () => store.kept.all.length > 0 && heads.forget();
-    store.retention.readers = NEEDS_ALL;
     store.onProgress(() => this.#wake());
     store.watchLog({ truncated: () => this.#wake() });
     void store.failed.then(() => this.#wake());
