@@ -216,7 +216,8 @@ function requireRoom({ log, root, writableFs: fs }: StoreDirectory, logBytes: nu
     const [used, all] = [fs.usedFraction(path), fs.partitionBytes(path)];
     if (used < 0 || all < 0 || bytes <= (1 - used) * all) continue;
     const free = `the disk of ${path} has ${bytesText((1 - used) * all)} free`;
-    throw new GantryError('DISK_FULL', `${free}, and this needs about ${bytesText(bytes)}; nothing was changed`);
+    const advice = 'enlarge the disk, or copy the store to a larger one and run the command there';
+    throw new GantryError('DISK_FULL', `${free}, and this needs about ${bytesText(bytes)}; ${advice}`);
   }
 }
 

@@ -130,7 +130,7 @@ function* keptOf({ kept, root }: Inspection): Iterable<Remark> {
     id: 'messages-kept',
     severity: 'note',
     text: `${bytesText(kept.bytes)} of waiting messages have left the CommitLog, and are in ${countOf(kept.files, 'kept file')}.${among}`,
-    advice: `Java cannot read kept files, so run "gantry store append-kept ${shellWord(root)}" before you return to it.`,
+    advice: `Java and Gantry 0.12.0 cannot read kept files. Before you return to either, run "gantry store append-kept ${shellWord(root)}".`,
   };
 }
 

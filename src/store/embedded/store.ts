@@ -17,12 +17,7 @@ import {
 } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
-import {
-  MessageStore,
-  type MessageStoreConfig,
-  refuseHalfChangedStore,
-  type StoreDependencies,
-} from '../index.ts';
+import { MessageStore, type MessageStoreConfig, refuseHalfChangedStore, type StoreDependencies } from '../index.ts';
 import { type Appended, Appender } from './appender.ts';
 import { BrokerTables } from './broker-tables.ts';
 import { type CommitOptions, Commits } from './commits.ts';

@@ -43,7 +43,12 @@ async function open(t: TestContext, fileBytes: number, isNeeded: (topic: string,
     });
     const result = new PutResult();
     store.put(
-      Object.assign(request, { properties: Buffer.from(properties), propertiesEnd: properties.length, bornHost: HOST, storeHost: HOST }),
+      Object.assign(request, {
+        properties: Buffer.from(properties),
+        propertiesEnd: properties.length,
+        bornHost: HOST,
+        storeHost: HOST,
+      }),
       result,
     );
     assert.equal(result.reason, '');

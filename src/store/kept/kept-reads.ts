@@ -70,6 +70,22 @@ export class KeptReads implements KeptSource {
     );
   }
 
+  bytesIn(topic: string, queueId: number, from: number, to: number): Promise<number> {
+    return this.#reading(async () => {
+      let bytes = 0;
+      for (const run of this.#runsOf(topic, queueId)) {
+        if (run.from >= from && run.to <= to) bytes += run.bytes;
+        else if (run.from < to && run.to > from) {
+          const units = await (await run.section.index()).units(run.first, run.first + run.count);
+          for (let i = 0; i < units.length; i++) {
+            if (units.end(i) > from && units.end(i) <= to) bytes += units.size(i);
+          }
+        }
+      }
+      return bytes;
+    });
+  }
+
   read({ maxBytes, maxMessages, offset, queueId, topic }: Readonly<GetRequest>): Promise<OlderRun> {
     return this.#reading(async () => {
       const runs = this.#runsOf(topic, queueId);

@@ -24,8 +24,9 @@ export class QueueSizes {
   }
 
   /**
-   * Returns the bytes that the readable messages of a queue take in the local log. It returns undefined if the count has
-   * not ended by `untilMs` on the monotonic clock. The next call then continues it. @throws GantryError IO
+   * Returns the bytes that the readable messages of a queue take in the local log and in kept files. It returns
+   * undefined if the count has not ended by `untilMs` on the monotonic clock. The next call then continues it.
+   * @throws GantryError IO
    */
   async bytesOf(topic: string, queueId: number, untilMs: number): Promise<number | undefined> {
     const { clock, store } = this.#context;
@@ -38,7 +39,7 @@ export class QueueSizes {
       : this.#blocks.getOrInsertComputed(topic, newMap).getOrInsertComputed(queueId, newMap);
     for (const start of blocks.keys()) if (start < first) blocks.delete(start);
     const slice = new TimeSlice(clock);
-    let bytes = 0;
+    let bytes = await store.older.keptBytes(topic, queueId);
     for (let from = first; from < end;) {
       const to = Math.min(end, from - (from % BLOCK_UNITS) + BLOCK_UNITS);
       const known: number | undefined = blocks.get(from);

@@ -84,7 +84,7 @@ export function* messagesKept({ retention: { kept } }: BrokerSnapshot): Iterable
     id: 'messages-kept',
     severity: 'note',
     figures: { count: sumBy(holders, ({ count }) => count), bytes, files },
-    text: `${bytesText(bytes)} of waiting messages have left the CommitLog, and are in ${countOf(files, 'kept file')}.${among}`,
-    advice: `${release}Java cannot read kept files, so run "gantry store append-kept" before you return to it.`,
+    text: `Waiting messages have left the CommitLog. With their index, they take ${bytesText(bytes)} in ${countOf(files, 'kept file')}.${among}`,
+    advice: `${release}Java and Gantry 0.12.0 cannot read kept files. Before you return to either, stop the broker and run "gantry store append-kept DIRECTORY".`,
   };
 }

@@ -6,6 +6,7 @@ import { readWhole, writeWhole } from '../../../io/index.ts';
 import { COPIED_MARK, dlqTopic } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { type MessageStoreConfig, PutMessageStatus } from '../../../store/index.ts';
+import { QueueSizes } from '../admin/queue-sizes.ts';
 import { FILE_BYTES, FULL, HoldingBroker, SHORT } from './holding.test.support.ts';
 
 const NAMES = ['a', 'b', 'c'];
@@ -67,6 +68,16 @@ test('kept messages are found by time, by key and by id', async (t) => {
   const { records } = await store.queryMessage('trial', 'key-b', 32, 0, Number.MAX_SAFE_INTEGER, 'K');
   assert.deepEqual([records.length, records[0]], [2, await store.recordAt(second!.physicalOffset)]);
   assert.equal(await store.recordAt(second!.physicalOffset + 1), undefined);
+});
+
+test('the size of a queue includes its kept messages, but not those that are purged', async (t) => {
+  const b = await withBacklog(t);
+  const sizeOf = () => new QueueSizes(b.context).bytesOf('trial', 0, Number.POSITIVE_INFINITY);
+  const inLog = (await sizeOf())!;
+  await onShortDisk(b);
+  assert.deepEqual([b.removedFiles >= 29, await sizeOf()], [true, inLog]);
+  b.context.store.older.hideBefore('trial', new Map([[0, 1]]));
+  assert.equal(await sizeOf(), (inLog * 2) / 3);
 });
 
 test('only the open dead letters are kept, and their queue has gaps that count for nothing', async (t) => {

@@ -558,7 +558,7 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
   ],
   'messages-kept': [
     '共 {bytes} 等待中的消息已离开 CommitLog，保存在 {files} 个保留文件中。',
-    '请消费或放弃这些消息。Java 无法读取保留文件，相关命令：{commands}。',
+    '请消费或放弃这些消息。Java 和 Gantry 0.12.0 无法读取保留文件，相关命令：{commands}。',
   ],
   'log-folder': ['CommitLog 目录 {folder} 不存在，或其磁盘已满。', '请检查该磁盘是否已挂载，或扩容。'],
   'cold-reads': [
