@@ -16,7 +16,7 @@ export async function hasIntactIndex(fs: FileSystem, path: string, name: KeptNam
     directory,
   );
   try {
-    for (const section of file.sections) await section.check();
+    await file.checkIndex();
     return true;
   } catch (error) {
     if (error instanceof IndexDamage) return false;

@@ -1,15 +1,16 @@
-// Builds the index of a kept file from its records, one section at a time, so that its memory does not depend on the
-// file's length. A record is listed in the same queues as by dispatch (../derived/dispatch).
+// Builds the index of a kept file from its records, one section at a time. Only the filter of a finished section stays
+// in memory. A record is listed in the same queues as by dispatch (../derived/dispatch).
 //
-//   NAME.index   [ section ][ section ] … [ directory, JSON ][ its length, u32 ][ its CRC, u32 ]
+//   NAME.index   [ section ][ section ] … [ key filter ][ directory, JSON ][ its length, u32 ][ its CRC, u32 ]
 
 import { ByteTable, copyBytes, crc32, viewOf } from '../../common/index.ts';
 import { type FileHandle, writeAt } from '../../io/index.ts';
 import { parsePropertyBytes, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { furtherPlaces, innerRange, mayGoFurther, RecordProperties } from '../derived/dispatch/index.ts';
 import { type TopicSeeds, topicSeeds } from '../derived/index-file/index.ts';
-import { SectionBuilder, SpareBuffers, withPauses } from '../sections/index.ts';
+import { addChecksums, SectionBuilder, SpareBuffers, withPauses } from '../sections/index.ts';
 import { endOfFrame, type Frame } from './frames.ts';
+import { filterOf, interleave } from './key-filter.ts';
 import type { KeptName } from './names.ts';
 
 export const INDEX_VERSION = 1;
@@ -31,10 +32,13 @@ export interface SavedRun {
   newestMs: number;
 }
 
-export interface SavedSection {
-  /** Where it lies in the index, with its checksums. */
+/** Where a part lies in the index, with its checksums. */
+export interface SavedPart {
   readonly at: number;
   readonly length: number;
+}
+
+export interface SavedSection extends SavedPart {
   /** Its records begin at physical offsets in [from, to). */
   readonly from: number;
   readonly to: number;
@@ -47,6 +51,8 @@ export interface SavedDirectory {
   /** The length of the frames that were intact. */
   readonly intactBytes: number;
   readonly sections: readonly SavedSection[];
+  /** A file of one section has none. */
+  readonly filter?: SavedPart | undefined;
 }
 
 export interface IndexRules {
@@ -64,9 +70,9 @@ interface Topic {
 
 type OpenRun = SavedRun & { readonly id: number };
 
-/** Returns the name with which the checksums of a section begin. */
-export function sectionName(file: KeptName, number: number): string {
-  return `${file.name}/${number}`;
+/** Returns the name with which the checksums of a section, or those of the key filter, begin. */
+export function partName(file: KeptName, part: number | 'filter'): string {
+  return `${file.name}/${part}`;
 }
 
 export class IndexBuilder {
@@ -78,6 +84,7 @@ export class IndexBuilder {
   readonly #properties = new RecordProperties();
   readonly #topics = new ByteTable<Topic>();
   readonly #sections: SavedSection[] = [];
+  readonly #filters: Uint8Array[] = [];
   #builder: SectionBuilder;
   #runs: OpenRun[] = [];
   #runsByTopic = new Map<string, Map<number, OpenRun>>();
@@ -93,7 +100,10 @@ export class IndexBuilder {
   }
 
   async add(frames: readonly Frame[]): Promise<void> {
-    if (this.#builder.isFull) await this.#endSection(this.#lastPosition + 1);
+    if (this.#builder.isFull) {
+      this.#filters.push(filterOf(this.#builder));
+      await this.#endSection(this.#lastPosition + 1);
+    }
     for (const frame of frames) this.#take(frame);
     this.#intactBytes += endOfFrame(frames.at(-1)!) - frames[0]!.at;
     await this.#rules.pause();
@@ -101,12 +111,14 @@ export class IndexBuilder {
 
   /** Writes the rest of the index. It does not sync it. */
   async finish(): Promise<SavedDirectory> {
+    if (this.#filters.length > 0) this.#filters.push(filterOf(this.#builder));
     await this.#endSection(this.#file.end);
     const directory = {
       version: INDEX_VERSION,
       name: this.#file.name,
       intactBytes: this.#intactBytes,
       sections: this.#sections,
+      filter: this.#filters.length > 0 ? await this.#writeFilter() : undefined,
     };
     const json = Buffer.from(JSON.stringify(directory));
     const trailer = Buffer.alloc(INDEX_TRAILER_BYTES);
@@ -170,7 +182,7 @@ export class IndexBuilder {
   }
 
   async #endSection(to: number): Promise<void> {
-    const name = sectionName(this.#file, this.#sections.length);
+    const name = partName(this.#file, this.#sections.length);
     const steps = this.#builder.finishInSteps(
       () => name,
       0,
@@ -179,16 +191,28 @@ export class IndexBuilder {
       (run) => run.to,
     );
     const [, bytes] = await withPauses(steps, () => this.#rules.pause());
-    await writeAt(this.#target, bytes, this.#length);
+    const part = await this.#append(bytes);
     let units = 0;
     const runs = this.#runs.map(({ id: _, ...run }) => {
       units += run.count;
       return { ...run, first: units - run.count };
     });
-    this.#sections.push({ at: this.#length, length: bytes.length, from: this.#builder.from, to, runs });
-    this.#length += bytes.length;
+    this.#sections.push({ ...part, from: this.#builder.from, to, runs });
     this.#builder = new SectionBuilder(to, false, this.#buffers);
     this.#runs = [];
     this.#runsByTopic = new Map();
+  }
+
+  async #writeFilter(): Promise<SavedPart> {
+    const pause = (): Promise<void> | undefined => this.#rules.pause();
+    const { buffer, length } = await withPauses(interleave(this.#filters), pause);
+    return await this.#append(await withPauses(addChecksums(partName(this.#file, 'filter'), buffer, length), pause));
+  }
+
+  async #append(bytes: Uint8Array): Promise<SavedPart> {
+    const part = { at: this.#length, length: bytes.length };
+    await writeAt(this.#target, bytes, part.at);
+    this.#length += part.length;
+    return part;
   }
 }

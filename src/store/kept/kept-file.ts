@@ -16,11 +16,13 @@ import { FRAME_HEAD_BYTES, isIntactFrame, readOpen, readPadded } from './frames.
 import {
   INDEX_TRAILER_BYTES,
   INDEX_VERSION,
+  partName,
   type SavedDirectory,
+  type SavedPart,
   type SavedRun,
   type SavedSection,
-  sectionName,
 } from './index-builder.ts';
+import { mayHave, rowRange } from './key-filter.ts';
 import { INDEX_SUFFIX, type KeptName } from './names.ts';
 
 /** Records that are at most this far apart are fetched with one read, of at most MAX_READ_BYTES. */
@@ -61,6 +63,7 @@ export class KeptFile implements KeptName {
   /** It is set when another file, or none, has taken this one's place. Reads then fail with REMOVED. */
   isReplaced = false;
   readonly #deps: KeptFileDependencies;
+  readonly #filter: IndexPart | undefined;
 
   constructor(deps: KeptFileDependencies, path: string, name: KeptName, directory: SavedDirectory) {
     ({ name: this.name, start: this.start, end: this.end, size: this.size } = name);
@@ -68,6 +71,7 @@ export class KeptFile implements KeptName {
     this.lacksRecords = directory.intactBytes < name.size;
     this.#deps = deps;
     this.sections = directory.sections.map((saved, number) => new KeptSection(deps, this, saved, number));
+    this.#filter = directory.filter && new IndexPart(deps, this, directory.filter, 'filter');
   }
 
   get runs(): Run[] {
@@ -76,7 +80,7 @@ export class KeptFile implements KeptName {
 
   /** Its length with that of its index, apart from the directory. */
   get diskBytes(): number {
-    return this.size + sumBy(this.sections, ({ length }) => length);
+    return this.size + sumBy(this.sections, ({ length }) => length) + (this.#filter?.length ?? 0);
   }
 
   /** The time of its newest record. */
@@ -91,6 +95,17 @@ export class KeptFile implements KeptName {
       records[i] ??= await this.#deps.recover(this, units.at(i), units.position(i));
     }
     return records;
+  }
+
+  /** Returns the sections that may have a key with this hash. @throws IndexDamage, and GantryError IO or REMOVED */
+  async sectionsWith(hash: number): Promise<readonly KeptSection[]> {
+    const row = await this.#filter?.read(...rowRange(hash, this.sections.length));
+    return row === undefined ? this.sections : this.sections.filter((_, number) => mayHave(row, number, hash));
+  }
+
+  /** Reads every block of the index for its checksum. */
+  async checkIndex(): Promise<void> {
+    for (const part of [...this.sections, this.#filter]) await part?.check();
   }
 
   requireCurrent(): void {
@@ -120,31 +135,20 @@ export class KeptFile implements KeptName {
   }
 }
 
-export class KeptSection {
+/** A section or the key filter, which is read in blocks. */
+class IndexPart {
   readonly file: KeptFile;
-  /** Its records begin at physical offsets in [from, to). */
-  readonly from: number;
-  readonly to: number;
   /** Its bytes in the index. */
   readonly length: number;
-  readonly runs: readonly Run[];
   readonly #deps: KeptFileDependencies;
   readonly #at: number;
   readonly #name: string;
-  #index: SectionIndex | undefined;
 
-  constructor(deps: KeptFileDependencies, file: KeptFile, saved: SavedSection, number: number) {
-    ({ at: this.#at, from: this.from, length: this.length, to: this.to } = saved);
+  constructor(deps: KeptFileDependencies, file: KeptFile, saved: SavedPart, part: number | 'filter') {
+    ({ at: this.#at, length: this.length } = saved);
     this.file = file;
-    this.runs = saved.runs.map((run) => ({ ...run, section: this }));
     this.#deps = deps;
-    this.#name = sectionName(file, number);
-  }
-
-  /** Like the methods of its result, this throws IndexDamage, and GantryError IO or REMOVED. */
-  async index(): Promise<SectionIndex> {
-    this.#index ??= new LocalIndex(await this.#block(0), (from, to) => this.#read(from, to));
-    return this.#index;
+    this.#name = partName(file, part);
   }
 
   /** Reads every block for its checksum. */
@@ -152,7 +156,7 @@ export class KeptSection {
     for (let block = 0; block * STRIDE < this.length; block++) await this.#fetch(block);
   }
 
-  async #read(from: number, to: number): Promise<Buffer> {
+  async read(from: number, to: number): Promise<Buffer> {
     const parts: Buffer[] = [];
     for (let block = Math.floor(from / BLOCK_BYTES); block * BLOCK_BYTES < to; block++) {
       const base = block * BLOCK_BYTES;
@@ -174,6 +178,26 @@ export class KeptSection {
     );
     if (!isIntactBlock(bytes, seedOf(this.#name), block)) throw new IndexDamage(file, at);
     return bytes.subarray(0, -CHECKSUM_BYTES);
+  }
+}
+
+export class KeptSection extends IndexPart {
+  /** Its records begin at physical offsets in [from, to). */
+  readonly from: number;
+  readonly to: number;
+  readonly runs: readonly Run[];
+  #index: SectionIndex | undefined;
+
+  constructor(deps: KeptFileDependencies, file: KeptFile, saved: SavedSection, number: number) {
+    super(deps, file, saved, number);
+    ({ from: this.from, to: this.to } = saved);
+    this.runs = saved.runs.map((run) => ({ ...run, section: this }));
+  }
+
+  /** Like the methods of its result, this throws IndexDamage, and GantryError IO or REMOVED. */
+  async index(): Promise<SectionIndex> {
+    this.#index ??= new LocalIndex(await this.read(0, BLOCK_BYTES), (from, to) => this.read(from, to));
+    return this.#index;
   }
 }
 

@@ -4,6 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import { SeededRandom, silentLogger, systemClock } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
+import { queryHash } from '../derived/index-file/index.ts';
 import { MessageStore } from '../message-store.ts';
 import { GetResult } from '../read/index.ts';
 import type { QueueMove } from '../retention/index.ts';
@@ -122,7 +123,7 @@ test('a file with more records than one section holds is read across its section
   const count = 140_000;
   const { moveAll, put, read, store } = await open(t, 24 << 20, (topic) => topic === 'T');
   for (let n = 0; n < count; n++) {
-    put('T', 0, Buffer.from('x'), n % 10_000 === 0 ? 'KEYS\x01round\x02' : '');
+    put('T', 0, Buffer.from('x'), `KEYS\x01k${n}${n % 10_000 === 0 ? ' round' : ''}\x02`);
     if (n % 2000 === 0) await store.whenDispatched(store.watermarks.wrote);
   }
   await moveAll(2);
@@ -136,6 +137,12 @@ test('a file with more records than one section holds is read across its section
   }
   const { records } = await store.queryMessage('T', 'round', 32, 0, Number.MAX_SAFE_INTEGER, 'K');
   assert.equal(records.length, 14);
+  let suspects = 0;
+  for (let n = 0; n < count; n += 700) {
+    assert.equal((await store.queryMessage('T', `k${n}`, 32, 0, Number.MAX_SAFE_INTEGER, 'K')).records.length, 1);
+    suspects += (await store.kept.all[0]!.sectionsWith(queryHash('T', `absent${n}`, 'K'))).length;
+  }
+  assert.ok(suspects < 10, `200 absent keys cost ${suspects} reads of a section`);
 });
 
 test('a record of a batch queue is kept whole, and is found from any of its offsets', async (t) => {

@@ -346,7 +346,7 @@ export class KeptFiles {
       await this.#waiter.sleep((1000 * bytes) / config.gantryCheckBytesPerSecond);
     }
     if (!isWanted()) return;
-    for (const section of file.sections) await section.check();
+    await file.checkIndex();
     if (intactBytes < file.size) return;
     this.#repair.forget(file);
     if (file.lacksRecords) await this.reindex(file, `the index of ${file.path} lacks records that are repaired now`);

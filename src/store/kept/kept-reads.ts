@@ -161,7 +161,10 @@ export class KeptReads implements KeptSource {
     const wanted = runs.filter(({ newestMs, position }) => newestMs >= sinceMs && position < below);
     const bySection = [...Map.groupBy(wanted, ({ section }) => section)].sort(([a], [b]) => b.from - a.from);
     const hash = queryHash(topic, key, type);
+    const suspects = new Map<KeptFile, Promise<readonly KeptSection[]>>();
     for (const [section, own] of bySection) {
+      const ofFile = await suspects.getOrInsertComputed(section.file, (file) => file.sectionsWith(hash));
+      if (!ofFile.includes(section)) continue;
       for (const number of await (await section.index()).candidates(hash)) {
         if (!own.some(({ count, first }) => number >= first && number < first + count)) continue;
         const unit = await unitAt(section, number);

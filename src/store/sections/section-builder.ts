@@ -168,6 +168,12 @@ export class SectionBuilder {
     if (p.tagsEnd > p.tagsStart) this.#addKey(keyHash(seeds.tag, bytes, p.tagsStart, p.tagsEnd));
   }
 
+  /** Call this before the section is finished. */
+  forEachKeyHash(visit: (hash: number) => void): void {
+    const { length, view } = this.#keys;
+    for (let at = 0; at < length; at += KEY_BYTES) visit(view.getUint32(at));
+  }
+
   #addKey(hash: number): void {
     const at = this.#keys.grow(KEY_BYTES);
     this.#keys.view.setUint32(at, hash);
