@@ -13,6 +13,7 @@ import {
 import { UnrecoverableError } from '../../src/client/message/handler-errors.ts';
 import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
 import { type Hold, MemoryFileSystem } from '../../src/io/index.ts';
+import { decodeMessages } from '../../src/message/index.ts';
 import type { TestMember } from '../../src/testing/cluster-member.ts';
 import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
 import { brokerOf, diskOf } from '../../src/testing/whole.test.support.ts';
@@ -310,21 +311,27 @@ export class Month {
 
   /**
    * A slave learns in real time what it may delete, while the days pass in less than a second. The members need not
-   * begin at the same file, because each deletes at any hour only while its own disk is above diskMaxUsedSpaceRatio.
+   * begin at the same file, because each deletes at any hour only while its own disk is above diskMaxUsedSpaceRatio. It
+   * deletes a file that has not expired only while that disk is above diskSpaceCleanForciblyRatio.
    */
   async #slavesKeepUp(): Promise<void> {
     if (!('members' in this.#servers)) return;
     const { members } = this.#servers;
     const starts = () => members.map((member) => brokerOf(member).internals.store.watermarks.minimum);
-    const keepsUp = (member: (typeof members)[number]) => {
-      const { config, watermarks } = brokerOf(member).internals.store;
+    const keepsUp = async (member: (typeof members)[number]) => {
+      const { store } = brokerOf(member).internals;
+      const { config, watermarks } = store;
+      if (watermarks.minimum === Math.max(...starts())) return true;
+      const next = await store.recordAt(watermarks.minimum + FILE_BYTES);
+      const ageMs = next === undefined ? Infinity : this.#servers.now() - decodeMessages(next)[0]!.storeTimestamp;
+      const isExpired = ageMs >= config.fileReservedTime * HOUR_MS;
+      const limit = isExpired ? config.diskMaxUsedSpaceRatio : config.diskSpaceCleanForciblyRatio;
       assert.ok(member.disk instanceof MemoryFileSystem);
-      const hasRoom = 100 * member.disk.usedFraction('/') <= config.diskMaxUsedSpaceRatio;
-      return hasRoom || watermarks.minimum === Math.max(...starts());
+      return 100 * member.disk.usedFraction('/') <= limit;
     };
     const keepUp = async () => {
       await this.#springTrap();
-      return members.every(keepsUp);
+      return (await Promise.all(members.map(keepsUp))).every(Boolean);
     };
     const obstacles = () => members.map((member) => brokerOf(member).internals.store.retention.obstacle);
     await this.#until('the slaves have deleted what their master has', keepUp, () => `${starts()}; ${obstacles()}`);

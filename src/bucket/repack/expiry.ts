@@ -62,7 +62,7 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
     const last = await intactSection(deps, chain, number);
     if (last === undefined) continue;
     newest = Math.max(newest, last.head.newest);
-    if (newest > deps.nowMs - deps.reservedMs || last.head.to > deps.localMinimum) return undefined;
+    if (stays(deps, { newest, to: last.head.to })) return undefined;
     if (last.head.to % deps.fileSize !== 0) continue;
     // A topic that has been repacked before is repacked again in any case, or its queues would have a hole.
     const kept = new Set(
@@ -76,13 +76,17 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
   return undefined;
 }
 
+/** Tells whether a section of the shared log is too young to expire, or is still on the disk. */
+function stays(deps: ExpiryDependencies, { newest, to }: { newest: number; to: number }): boolean {
+  return newest > deps.nowMs - deps.reservedMs || to > deps.localMinimum;
+}
+
 /** Returns how far the shared log could expire now, beginning with `first`. A damaged section ends that early. */
 export async function expiredLog(deps: ExpiryDependencies, catalog: Catalog, first: Expired): Promise<ExpiredLog> {
   const chain = catalog.log;
   const find = (passes: (section: Section) => boolean) => Section.first(deps, chain, first.last.number, passes);
-  const stays = ({ head }: Section): boolean =>
-    head.newest > deps.nowMs - deps.reservedMs || head.to > deps.localMinimum;
-  const to = (await unlessDamaged(find(stays).then((section) => section?.head.from ?? chain.to))) ?? 0;
+  const staying = find(({ head }) => stays(deps, head));
+  const to = (await unlessDamaged(staying.then((section) => section?.head.from ?? chain.to))) ?? 0;
   const losing = [...catalog.queues()].filter(({ topic }) => !first.kept.includes(topic));
   const removalUpTo = async (end: number): Promise<Removal> => {
     const found = await unlessDamaged(find(({ head }) => head.to >= end));

@@ -99,7 +99,7 @@ for (const mode of ['controller', 'DLedger']) {
   }
 }
 
-test('a slave with a smaller disk has its master copy a small backlog, and keeps what is popped and unfinished', async (t) => {
+test('a slave with a smaller disk has its master keep a small backlog aside, with what is popped and unfinished', async (t) => {
   const { group, master, slaves } = await started(t, 'controller');
   const { fs, store } = slaves[0]!.internals;
   const { offsets } = master.internals;
@@ -112,15 +112,14 @@ test('a slave with a smaller disk has its master copy a small backlog, and keeps
   offsets.commit('test', GROUP, 'T', 0, 5);
   assert.equal((await group.pop(master)).code, ResponseCode.SUCCESS);
   const popped = master.internals.store.positionAtOnce('T', 0, 5)!;
+  const record = Buffer.from((await master.internals.store.recordAt(popped))!);
   await fill();
   offsets.commit('test', 'reader', 'T', 0, 6);
   offsets.commit('test', 'reader', 'Filler', 0, 18);
   (fs as MemoryFileSystem).reportedUsedFraction = 0.88;
   await pause(group.peerClock, 2 * LISTING_MS);
-  assert.deepEqual([store.minOffsetInQueue('Few', 0), store.maxOffsetInQueue('Few', 0)], [1, 2]);
-  assert.deepEqual(
-    [master.internals.store.watermarks.minimum, store.watermarks.minimum],
-    [0, popped - (popped % 65_536)],
-  );
-  assert.equal(slaves[0]!.internals.heldLog.from, popped);
+  assert.deepEqual([store.minOffsetInQueue('Few', 0), store.maxOffsetInQueue('Few', 0)], [0, 1]);
+  const namesOf = ({ kept }: typeof store) => kept.all.map(({ name }) => name);
+  assert.deepEqual([store.watermarks.minimum > popped, namesOf(store)], [true, namesOf(master.internals.store)]);
+  assert.ok(record.equals((await store.recordAt(popped))!));
 });
