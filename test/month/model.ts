@@ -29,6 +29,7 @@ export class Model {
   readonly #seen = new Set<string>();
   readonly #rolledBack = new Set<string>();
   #failures = 0;
+  #isFailing = false;
   /** What no group may have got. */
   readonly wrong: string[] = [];
   acknowledgedCount = 0;
@@ -54,8 +55,14 @@ export class Model {
     this.#rolledBack.add(name);
   }
 
-  /** A broker has stopped or crashed, so the groups may repeat what they have handled before. */
-  failed(): void {
+  /** A broker stops or crashes. Until `recovered`, the groups may repeat anything. */
+  failing(): void {
+    this.#isFailing = true;
+  }
+
+  /** The groups are served again. They may still repeat what they have handled so far, once. */
+  recovered(): void {
+    this.#isFailing = false;
     this.#failures++;
   }
 
@@ -84,7 +91,7 @@ export class Model {
     const handled = this.#handled.getOrInsertComputed(group, () => new Map());
     // A failure may also store a retry twice, and those come at any later time.
     const isRepeat = name.startsWith('plain') && this.#stored.has(name) && handled.get(name) === this.#failures;
-    if (isRepeat) this.wrong.push(`${group} has got ${name} again without a failure`);
+    if (isRepeat && !this.#isFailing) this.wrong.push(`${group} has got ${name} again without a failure`);
     handled.set(name, this.#failures);
   }
 

@@ -392,13 +392,13 @@ export class Month {
     this.#endTrap();
     const before = this.#master;
     const hasKept = brokerOf(before).internals.store.kept.all.length > 0;
-    this.model.failed();
+    this.model.failing();
     await interrupt();
-    this.model.failed();
     if (hasKept && this.#master !== before) this.reached.failovers++;
     this.#limitDisks();
     // The consumers are back within seconds, and not half a day later.
     for (const one of GROUPS) if (this.#consumers.has(one.group)) await this.#greet(one);
+    this.model.recovered();
   }
 
   async #interrupt(): Promise<void> {
