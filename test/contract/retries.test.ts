@@ -28,9 +28,10 @@ for (const attributes of ['', '+gantry.keep=30h']) {
     for (const hours of [40, 40, 1, 1, 40, 40]) await shop.passHours(hours);
     await shop.failOver();
     await shop.passHours(37);
+    // The ordered groups have not finished the original, so it is kept aside unless its topic has a limit.
     assert.deepEqual(
       (await s.operator.admin.topicStats(JOBS)).map((one) => one.maxOffset - one.minOffset),
-      [0, 0],
+      [0, attributes === '' ? 1 : 0],
     );
     assert.ok(s.cluster.storeOf(await s.master())!.watermarks.minimum > 100_000, 'the first copies have expired too');
     await shop.add(['a 2']);
