@@ -258,14 +258,14 @@ export class KeyRead {
       if (message?.topic === this.#topic && message.keys.includes(this.#key)) {
         this.#hasYielded = true;
         yield message;
-      } else if (message === undefined || !this.#isStranger(message, positions[i]!)) {
+      } else if (message === undefined || !this.#isHashCollision(message, positions[i]!)) {
         this.#passMissing(positions[i]!);
       }
     }
   }
 
   /** Tells whether a candidate is an intact message with other keys. A checksum covers all of a kept record. */
-  #isStranger(message: StoreMessage, position: number): boolean {
+  #isHashCollision(message: StoreMessage, position: number): boolean {
     return position < this.#source.store.watermarks.minimum || hasHash(message, queryHash(this.#topic, this.#key, 'K'));
   }
 

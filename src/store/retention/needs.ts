@@ -2,7 +2,7 @@
 // a queue, and the ranges are halved until each is needed whole or not at all. Only the timer names single records.
 
 import { type Clock, GantryError, TimeSlice } from '../../common/index.ts';
-import { type Cursor, GetResult, type TieredReads } from '../read/index.ts';
+import { type Cursor, EVERY_TAG, GetResult, type TieredReads } from '../read/index.ts';
 import { Places } from './places.ts';
 import type { QueueMove, Removal, RetentionFloor } from './removal.ts';
 
@@ -15,7 +15,6 @@ const SAMPLES = 8;
 const SAMPLE_MESSAGES = 32;
 const BATCH_RECORDS = 256;
 const BATCH_BYTES = 512 * 1024;
-const EVERY_TAG = { all: true, codes: new Set<number>() };
 
 /** Returns how many messages of a range are needed. It may be too high, but is 0 only if none is. */
 export type Counter = (range: QueueMove) => number;
