@@ -1,11 +1,12 @@
 // Runs `gantry topics purge`.
 
-import { applyPurge, expectMasters, type PurgePlan, planPurge } from '../client/index.ts';
+import { applyPurge, expectMasters, type PurgePlan, planPurge, previewRelease } from '../client/index.ts';
 import { countOf, sumBy, timeText } from '../common/index.ts';
 import { print, printJson, safeText, table } from '../server/terminal/index.ts';
 import { NotFound, warn } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
 import { numberColumn } from './commands/cluster-command.ts';
+import { printRelease } from './commands/release-preview.ts';
 
 export interface PurgeOptions {
   before?: number;
@@ -17,6 +18,8 @@ export async function purge(cluster: Cluster, topic: string, { before, yes = fal
   const plan = await planPurge(await cluster.scope(), topic, before);
   if (plan.brokers.length === 0) throw new NotFound(`there is no topic ${topic}; see "gantry topics"`);
   const rows = rowsOf(plan);
+  const addresses = plan.brokers.map(({ address }) => address);
+  const claims = await previewRelease(cluster, addresses, [topic], { beforeMs: before });
   const results = yes ? await applyPurge(cluster, plan) : undefined;
   const messages = sumBy<{ messages: number }>(results ?? rows, (one) => one.messages);
   const delayed = sumBy(plan.brokers, (one) => one.delayed);
@@ -26,7 +29,7 @@ export async function purge(cluster: Cluster, topic: string, { before, yes = fal
     warn(`retries of purged messages that are due behind other retries, and will still be delivered: ${retriesLeft}`);
   }
   if (cluster.options.json) {
-    return printJson({ topic, messages, delayed, retries, retriesLeft, queues: rows, written: yes });
+    return printJson({ topic, messages, delayed, retries, retriesLeft, queues: rows, claims, written: yes });
   }
   if (rows.length > 0) {
     print(
@@ -43,6 +46,7 @@ export async function purge(cluster: Cluster, topic: string, { before, yes = fal
   const waiting = `${countOf(delayed, 'delayed message')} and ${countOf(retries, 'waiting job')}`;
   const more = delayed + retries > 0 ? `, and up to ${waiting}` : '';
   print(safeText(`${yes ? 'Purged' : 'To purge:'} ${countOf(messages, 'message')} of ${topic}${more}.`));
+  await printRelease(cluster, claims);
   if (!yes) print('Nothing was changed. Add --yes to do this. It cannot be undone.');
 }
 

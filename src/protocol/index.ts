@@ -1,5 +1,6 @@
 export { type Checks, checksIn } from './access-checks.ts';
 export * from './broadcast-names.ts';
+export * from './claims.ts';
 export * from './deduplication.ts';
 export type * from './drain.ts';
 export * from './error-kinds.ts';

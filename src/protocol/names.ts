@@ -70,6 +70,12 @@ const NOT_ALLOWED_SEND: ReadonlySet<string> = new Set([
   ROCKSDB_TRANS_OP_HALF_TOPIC,
 ]);
 
+/**
+ * Proxies tell each other of their consumers in this topic, by the default of heartbeatSyncerTopicName. They create it
+ * like any other topic, but nothing in it is kept for anybody.
+ */
+export const PROXIES_TOPIC = 'DefaultHeartBeatSyncerTopic';
+
 const ALWAYS_SYSTEM = [
   AUTO_CREATE_TOPIC_KEY_TOPIC,
   SCHEDULE_TOPIC,

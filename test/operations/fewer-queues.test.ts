@@ -28,11 +28,11 @@ async function backlog(t: TestContext) {
   await gantry.run(`topics create ${topic} --queues 4`);
   await gantry.run(`groups create ${consumerGroup}`);
   for (const body of ['a', 'b']) await ok(ask('SEND_MESSAGE_V2', { ...sendFields(topic), e: 3 }, body));
-  const { holds, store, topics } = broker.internals;
+  const { claims, store, topics } = broker.internals;
   await until(() => store.maxOffsetInQueue(topic, 3) === 2);
   const commit = (commitOffset: number) =>
     ok(ask('UPDATE_CONSUMER_OFFSET', { consumerGroup, topic, queueId: 3, commitOffset }));
-  return { admin, ask, broker, commit, gantry, holds, queues: () => topics.select(topic)!.readQueueNums };
+  return { admin, ask, broker, commit, gantry, claims, queues: () => topics.select(topic)!.readQueueNums };
 }
 
 test('every way to lower the read queues is refused while a group has messages there', async (t) => {
@@ -78,13 +78,13 @@ test('a job that is popped and not finished keeps its queue', async (t) => {
 
 for (const hasGroup of [true, false]) {
   test(`discarded messages hold no log, ${hasGroup ? 'with' : 'without'} a group`, async (t) => {
-    const { admin, commit, gantry, holds, queues } = await backlog(t);
+    const { admin, commit, gantry, claims, queues } = await backlog(t);
     if (hasGroup) await commit(0);
     assert.match(await gantry.run('topics set orders --queues 2', 1), hasGroup ? /2 for billing/ : /2 that no group/);
-    assert.equal(holds.hasUnread([{ topic, queueId: 3, from: 0, to: 2 }]), true);
+    assert.equal(claims.hasUnread([{ topic, queueId: 3, from: 0, to: 2 }]), true);
     if (hasGroup) await gantry.run('topics set orders --queues 2 --discard');
     else await admin.createTopic(topic, { readQueueNums: 2, writeQueueNums: 2, discard: true });
-    assert.deepEqual([queues(), holds.hasUnread([{ topic, queueId: 3, from: 0, to: 2 }])], [2, false]);
+    assert.deepEqual([queues(), claims.hasUnread([{ topic, queueId: 3, from: 0, to: 2 }])], [2, false]);
   });
 }
 

@@ -1,7 +1,7 @@
 import { Argument, type Command, InvalidArgumentError } from 'commander';
-import { countOf, durationText, nearestName, shellWord } from '../../common/index.ts';
+import { countOf, durationText, listText, nearestName, shellWord } from '../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
-import { CommandFailure, facts, print, printJson, table } from '../../server/terminal/index.ts';
+import { CommandFailure, facts, isConfirmed, print, printJson, table } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import {
   applyPlan,
@@ -18,6 +18,7 @@ import {
 } from './cluster-command.ts';
 import { addSilence } from './events.ts';
 import { command } from './frame.ts';
+import { printRelease } from './release-preview.ts';
 
 /** Maps the options of `set` to RocketMQ's fields. */
 const FIELDS = {
@@ -84,11 +85,14 @@ export function addGroups(program: Command): void {
       examples: ['gantry groups unsubscribe billing orders'],
     },
   ).action(onCluster(unsubscribe));
-  clusterCommand(groups, 'delete <group>', 'Delete a group. Its dead letters stay.', {
-    examples: ['gantry groups delete billing'],
+  clusterCommand(groups, 'delete <groups...>', 'Delete groups, with their retries. Their dead letters stay.', {
+    notes: 'It first prints which messages the groups lose. If there are any, it asks on a terminal.',
+    failsIf: 'one of the groups does not exist; then none is deleted',
+    examples: ['gantry groups delete billing', 'gantry groups delete test-1 test-2 --dry-run'],
   })
     .option('--offsets <boolean>', 'whether its offsets are deleted, too', trueOrFalse, true)
-    .option('--yes', 'changes nothing: this command has no preview, and deletes at once')
+    .option('--dry-run', 'only print the preview')
+    .option('--yes', 'do not ask')
     .action(onCluster(remove));
 }
 
@@ -221,25 +225,54 @@ async function setMode(
 }
 
 async function unsubscribe(cluster: Cluster, group: string, topic: string): Promise<void> {
-  const { unsubscribeGroup } = await loadOperations();
+  const { previewRelease, unsubscribeGroup } = await loadOperations();
+  const masters = await cluster.mastersOf(group);
+  const preview = await previewRelease(cluster, masters, [topic], { groups: [group] });
   const unread = new Map<string, number>();
   const done = (address: string): string =>
     unread.has(address)
       ? `group ${group} leaves ${countOf(unread.get(address)!, 'message')} unread, and is unsubscribed from ${topic}`
       : `group ${group} has not read ${topic}`;
-  await changeEach(cluster, await cluster.mastersOf(group), done, async (address) => {
+  await changeEach(cluster, masters, done, async (address) => {
     const count = await unsubscribeGroup(cluster, address, group, topic);
     if (count !== undefined) unread.set(address, count);
   });
   if (unread.size === 0) {
     throw new CommandFailure(`group ${group} has no subscription to ${topic}; see "gantry lag ${shellWord(group)}"`);
   }
+  await printRelease(cluster, preview);
 }
 
-async function remove(cluster: Cluster, group: string, { offsets }: { offsets: boolean }): Promise<void> {
-  const { deleteGroup } = await loadOperations();
-  const masters = await cluster.findToRemove(() => cluster.mastersOf(group));
-  await changeEach(cluster, masters, `group ${group} is deleted`, (address) =>
-    deleteGroup(cluster, address, group, offsets),
-  );
+interface RemoveOptions {
+  offsets: boolean;
+  dryRun?: boolean;
+  yes?: boolean;
+}
+
+async function remove(cluster: Cluster, names: string[], { dryRun, offsets, yes }: RemoveOptions): Promise<void> {
+  const { deleteGroup, previewRelease, topicsOfGroup } = await loadOperations();
+  const groups = [...new Set(names)];
+  const places = new Map<string, string[]>();
+  for (const group of groups) places.set(group, await cluster.findToRemove(() => cluster.mastersOf(group)));
+  const topics = new Set<string>();
+  for (const [group, masters] of places) {
+    for (const topic of await topicsOfGroup(cluster, masters, group)) topics.add(topic);
+  }
+  const masters = [...new Set([...places.values()].flat())];
+  const preview = await previewRelease(cluster, masters, [...topics], { groups });
+  if (dryRun && cluster.options.json) return printJson(preview);
+  await printRelease(cluster, preview);
+  if (dryRun) return print('Nothing was changed.');
+  const asks = process.stdin.isTTY && process.stderr.isTTY && !yes && !cluster.options.json;
+  if (asks && preview.losses.length > 0 && !(await isConfirmed(`Delete ${listText(groups)}?`))) {
+    throw new CommandFailure('nothing is changed');
+  }
+  const groupsAt = (address: string): string[] => groups.filter((group) => places.get(group)!.includes(address));
+  const done = (address: string): string => {
+    const here = groupsAt(address);
+    return here.length === 1 ? `group ${here[0]} is deleted` : `the groups ${here.join(', ')} are deleted`;
+  };
+  await changeEach(cluster, masters, done, async (address) => {
+    for (const group of groupsAt(address)) await deleteGroup(cluster, address, group, offsets);
+  });
 }

@@ -29,6 +29,7 @@ import {
   trueOrFalse,
 } from './cluster-command.ts';
 import { command, wholeNumber, yesOption } from './frame.ts';
+import { printRelease } from './release-preview.ts';
 import { countOption, pointInTime, withSelectionInTopic } from './store/options.ts';
 import { addMove } from './topics-move.ts';
 
@@ -255,7 +256,7 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
 }
 
 async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
-  const { applyTopic, planTopic } = await loadOperations();
+  const { applyTopic, planTopic, previewRelease } = await loadOperations();
   const {
     deduplication,
     discard,
@@ -270,12 +271,13 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
   const attributes = (options.attributes ?? '').split(',').filter(Boolean);
   if (deduplication !== undefined) attributes.push(`+${DEDUPLICATION_ATTRIBUTE}=${deduplication}`);
   const wish = { discard, fields, keep, attributes };
-  await applyPlan(
-    cluster,
-    `topic ${topic}`,
-    await planTopic(await cluster.scope(), topic, wish, Date.now()),
-    applyTopic,
-  );
+  const plan = await planTopic(await cluster.scope(), topic, wish, Date.now());
+  const keepMs = parseKeep(keep);
+  const addresses = plan.changes.filter(({ before }) => before).map(({ address }) => address);
+  if (keepMs !== undefined && addresses.length > 0) {
+    await printRelease(cluster, await previewRelease(cluster, addresses, [topic], { beforeMs: Date.now() - keepMs }));
+  }
+  await applyPlan(cluster, `topic ${topic}`, plan, applyTopic);
 }
 
 function keepTime(text: string): string {

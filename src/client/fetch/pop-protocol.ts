@@ -312,6 +312,7 @@ export class PopProtocol {
       maxMsgNums: request.maxMessages,
       invisibleTime: request.invisibleMs,
       initMode: request.initMode,
+      gantryNewOnly: request.initMode === 1 || undefined,
       gantryOrder: request.order,
       gantryState: request.state,
       gantryLease: request.isLeased || undefined,

@@ -56,7 +56,7 @@ test('a scan merges all queues by time, decompresses, selects, and needs no more
     ids(all.filter((_, at) => times[at]! >= since && times[at]! < until)),
   );
   assert.equal((await scan({ queue: 1, offset: 5, endOffset: 8 })).length, 6);
-  assert.deepEqual(a.broker.internals.holds.readersOf(topic), []);
+  assert.deepEqual(a.broker.internals.claims.readersOf(topic), []);
   await assert.rejects(scan({}, { signal: AbortSignal.abort() }), { name: 'AbortError' });
 });
 

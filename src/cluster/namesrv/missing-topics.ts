@@ -11,6 +11,7 @@ import {
   isRetryTopic,
   isSystemPullGroup,
   isSystemTopic,
+  PROXIES_TOPIC,
   replyTopic,
   topicNameFault,
   withoutRetryPrefix,
@@ -23,8 +24,6 @@ const MAX_CONNECTIONS = 10_000;
 /** One connection is remembered with at most this many groups, and as many topics. */
 const MAX_NAMES = 8;
 const MAX_LISTED = 100;
-/** Every proxy looks for this topic, by the default of heartbeatSyncerTopicName. */
-const PROXIES_TOPIC = 'DefaultHeartBeatSyncerTopic';
 
 export interface MissingTopic {
   readonly topic: string;

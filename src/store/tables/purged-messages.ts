@@ -1,7 +1,7 @@
 // Says which messages an operator has purged. Their records stay in the log until retention removes their files.
 //
 //   where the message is            what ends it
-//   in a queue                      the queue's PURGED_MARK, which hides it from every read (unread-holds.ts)
+//   in a queue                      the queue's PURGED_MARK, which hides it from every read (claims.ts)
 //   in the timer, at a delay level  a bound in config/gantryPurges.json, by which it is dropped like the waiting message of a
 //                                   deleted topic. So a purge needs no room for a cancellation of each
 

@@ -275,7 +275,7 @@ export class PopLiteProcessor {
     const { delivery, lite, offsets } = this.#context;
     const place = { group, topic: queue, queueId: 0 };
     if (offsets.query(group, queue, 0) < 0) {
-      const first = await delivery.offsets.beginning(place, false);
+      const first = await delivery.offsets.beginning(place, 'end');
       // Another request may have committed an offset during the `await` above.
       if (offsets.query(group, queue, 0) < 0 && lite.endOf(queue) > 0) {
         offsets.commit('getPopOffset', group, queue, 0, first);

@@ -260,7 +260,7 @@ interface Place {
   selectedFrom?: number;
 }
 
-type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode' | 'isLease' | 'order'>;
+type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'start' | 'isLease' | 'order'>;
 
 /** One NOTIFICATION request, from its arrival to its answer. */
 class Notification extends ReadRequest implements WaitingPop {

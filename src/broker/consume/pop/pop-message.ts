@@ -30,7 +30,7 @@ import type { SubscriptionGroupConfig } from '../../state/subscription/subscript
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import { OVERTIME_MS } from '../delivery/read-permissions.ts';
 import { KeyVisit } from './key-visit.ts';
-import { MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
+import { INIT_MIN, MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
 import { isOrderedPop } from './pop-order.ts';
 import { stagesOf } from './pop-stages.ts';
@@ -129,7 +129,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       invisibleTimeMs: header.longOr('invisibleTime', 0),
       pollTimeMs: header.longOr('pollTime', 0),
       bornTime: sentAt(header.longOr('bornTime', 0), this.context.peerClock.now()),
-      initMode: header.intOr('initMode', 0),
+      start:
+        header.intOr('initMode', 0) === INIT_MIN ? 'first' : header.bool('gantryNewOnly', false) ? 'end' : 'default',
       isOrder,
       order,
       isLease,

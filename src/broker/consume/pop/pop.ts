@@ -6,6 +6,7 @@ import type { GroupOrderKind } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { MAX_SCAN_MS, type TagFilter } from '../../../store/index.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
+import type { WantedStart } from '../delivery/read-offsets.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
 import type { Handout } from '../popped/open-message.ts';
@@ -22,7 +23,7 @@ export interface PopWants {
   readonly pollTimeMs: number;
   /** When the request was made, in ms since 1970, by the client's clock. */
   readonly bornTime: number;
-  readonly initMode: number;
+  readonly start: WantedStart;
   readonly isOrder: boolean;
   /**
    * The kind of order that the client asks for. If this is set, the answer has at most one message of each sharding key

@@ -26,7 +26,7 @@ import { countToTake } from '../popped/open-message.ts';
 import type { PopQueue } from '../unordered/pop-queue.ts';
 import { appendRecords, attemptsAt, raiseAttempts, recodeRetries, splitCopied } from './answer-records.ts';
 import { isHeldByRetry } from './key-visit.ts';
-import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
+import type { Pop, PopStage } from './pop.ts';
 import type { VisitDependencies } from './visit-dependencies.ts';
 import { reportVisitFailure } from './visit-dependencies.ts';
 
@@ -118,7 +118,7 @@ export class QueueVisit implements PoppedMessages {
   }
 
   #findBeginning(): boolean {
-    const beginning = this.#deps.context.delivery.offsets.beginning(this.#queue, this.#pop.wants.initMode === INIT_MIN);
+    const beginning = this.#deps.context.delivery.offsets.beginning(this.#queue, this.#pop.wants.start);
     if (typeof beginning === 'number') return this.#beginNew(beginning);
     this.#generation = this.#queue.generation;
     beginning.then((offset) => {

@@ -332,6 +332,7 @@ export class PullMessageProcessor {
       this.#commit(pull.channel, wants.group, wants.askedTopic, wants.queueId, wants.commitOffset);
       wants.commitOffset = -1;
     }
+    if (mayHold && moved < 0 && wants.mapped === undefined) delivery.offsets.claimAtPull(wants);
     if (delivery.hasQuotas && moved < 0 && !this.#isWithinQuota(pull)) return;
     if (moved >= 0) this.#moveTo(pull, result, moved);
     else if (this.#context.role.isSlave && mayLackMembers(this.#context, wants)) {

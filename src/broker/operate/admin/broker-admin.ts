@@ -18,7 +18,7 @@ import { getRuntimeInfo } from './runtime-info.ts';
 type Context = SnapshotSource &
   DoubleWriteContext &
   GroupSource &
-  Pick<BrokerContext, 'filters' | 'holds' | 'logger' | 'rights' | 'settings' | 'unread' | 'recordEvent'>;
+  Pick<BrokerContext, 'filters' | 'claims' | 'logger' | 'rights' | 'settings' | 'unread' | 'recordEvent'>;
 
 /** A response holds at most this many queue units. Unlike Gantry, RocketMQ has no limit. */
 const MAX_UNITS = 1024;
@@ -73,7 +73,7 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
     answerLater(request, async (responder) => {
       // A removed queue would begin at 0 again, so a mark would give up or hide its next messages.
       await context.store.retention.removeExpiredQueues(
-        (topic, queueId) => nobodySendsTo(context, topic, queueId) && context.holds.markOf(topic, queueId) <= 0,
+        (topic, queueId) => nobodySendsTo(context, topic, queueId) && context.claims.markOf(topic, queueId) <= 0,
       );
       responder.respond(ResponseCode.SUCCESS);
     });

@@ -50,7 +50,7 @@ export type GroupRemovalContext = TopicRemovalContext &
     | 'broadcasts'
     | 'coldData'
     | 'filters'
-    | 'holds'
+    | 'claims'
     | 'locks'
     | 'pop'
     | 'reach'
@@ -141,7 +141,7 @@ export async function removeGroup(
   for (const name of retries) offsets.of(group, name);
   if (isRepeated && forgetsOffsets) for (const { topicName } of topics.all()) offsets.of(group, topicName);
   const unread = retries.reduce((sum, retry) => sum + countMessages(context, retry, group), 0);
-  context.holds.beforeLeaving(group);
+  context.claims.beforeLeaving(group);
   offsets.starts.beingDeleted.add(group);
   groups.delete(group);
   // A crash must not leave the group without its offsets.

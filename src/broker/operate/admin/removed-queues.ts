@@ -7,11 +7,11 @@ import { ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
-import type { Waiting } from '../../state/unconsumed/unread-holds.ts';
+import type { Claim } from '../../state/unconsumed/claims.ts';
 
-export type QueueRemovalContext = Pick<BrokerContext, 'holds' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics'>;
+export type QueueRemovalContext = Pick<BrokerContext, 'claims' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics'>;
 
-type Stranded = Omit<Waiting, 'first'> & { readonly queueId: number };
+type Stranded = Omit<Claim, 'first'> & { readonly queueId: number };
 
 /** Ends the handler with ILLEGAL_OPERATION if messages wait in the queues that consumers would no longer read. */
 export function refuseIfStranding(context: QueueRemovalContext, wanted: TopicConfig): void {
@@ -74,13 +74,13 @@ function usedQueuesBeyond({ store, topics }: QueueRemovalContext, wanted: TopicC
 
 /** Returns the unread messages and the unfinished jobs of a queue. A group may appear twice. */
 function waitingIn(context: QueueRemovalContext, topic: string, queueId: number): Stranded[] {
-  const { holds, offsets, pop, store, topics } = context;
+  const { claims, offsets, pop, store, topics } = context;
   // A message that is stored but not in its queue yet may have been acknowledged already.
   const to = store.maxOffsetInQueue(topic, queueId, false);
   // A compacted topic keeps the last message of each key for every later reader.
   const unread: Array<Omit<Stranded, 'queueId'>> = topics.select(topic)?.isCompacted
     ? [{ kind: 'topic', group: '', count: to - store.minOffsetInQueue(topic, queueId) }]
-    : holds.waitingIn({ topic, queueId, from: 0, to });
+    : claims.on({ topic, queueId, from: 0, to }).filter(({ kind }) => kind !== 'keep');
   const jobs = offsets
     .groupsOf(topic)
     .filter((group) => !BUILT_IN_GROUP.test(group))

@@ -2,6 +2,7 @@
 // AdminBrokerProcessor.
 
 import { GantryError, sumBy, TimeSlice } from '../../../common/index.ts';
+import { popRetryTopics } from '../../../message/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson } from '../../../remoting/index.ts';
@@ -9,6 +10,7 @@ import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../bas
 import type { BrokerContext } from '../../broker-context.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { type GroupSource, snapshotsWithoutJobs } from '../diagnosis/group-snapshots.ts';
+import { topicClaims } from '../retention/topic-claims.ts';
 import { QueueSizes } from './queue-sizes.ts';
 
 const MAX_COUNT_MS = 1000;
@@ -21,13 +23,11 @@ export function registerStatsAdmin(registry: HandlerRegistry, context: Context):
   registry.register(RequestCode.GET_CONSUME_STATS, (request) => getConsumeStats(context, request));
   registry.register(RequestCode.GET_BROKER_CONSUME_STATS, (request) => getBrokerConsumeStats(context, request));
   registry.register(RequestCode.QUERY_CONSUME_TIME_SPAN, (request) => getConsumeTimeSpan(context, request));
-  registry.register(RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, (request) => {
-    const topic = request.header.required('topic');
-    const groups = new Set([...context.consumers.groupsOfTopic(topic), ...context.offsets.groupsOf(topic)]);
-    answerJson(request, { groupList: groups });
-  });
+  registry.register(RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, (request) => getGroupsOfTopic(context, request));
   registry.register(RequestCode.QUERY_TOPICS_BY_CONSUMER, (request) => {
-    const topicList = context.offsets.topicsOf(request.header.required('group'));
+    const group = request.header.required('group');
+    const wantsClaims = request.header.bool('gantryClaims', false);
+    const topicList = wantsClaims ? claimedTopics(context, group) : context.offsets.topicsOf(group);
     answerJson(request, { brokerAddr: context.brokerAddress, topicList });
   });
   registry.register(RequestCode.VIEW_BROKER_STATS_DATA, (request) => {
@@ -37,6 +37,24 @@ export function registerStatsAdmin(registry: HandlerRegistry, context: Context):
     if (view === undefined) request.respond(ResponseCode.SYSTEM_ERROR, `The stats <${name}> <${key}> not exist`);
     else answerJson(request, view);
   });
+}
+
+function getGroupsOfTopic(context: Context, request: Request): void {
+  const { header } = request;
+  const topic = header.required('topic');
+  const groupList = new Set([...context.consumers.groupsOfTopic(topic), ...context.offsets.groupsOf(topic)]);
+  if (!header.bool('gantryClaims', false)) return answerJson(request, { groupList });
+  const beforeMs = header.longOr('gantryBeforeMs', Number.POSITIVE_INFINITY);
+  answerLater(request, async (responder) => {
+    answerJson(responder, { groupList, gantryClaims: await topicClaims(context, topic, beforeMs) });
+  });
+}
+
+/** A group has a claim on its retries before it has an offset in their topic. */
+function claimedTopics({ claims, topics }: Context, group: string): string[] {
+  const read = claims.topicsOf(group);
+  const retries = [retryTopic(group), ...read.flatMap((topic) => popRetryTopics(topic, group))];
+  return [...new Set([...read, ...retries])].filter((topic) => topics.has(topic));
 }
 
 /** With Gantry's own field `gantryBytes`, each queue has its size, or -1 if the request must be repeated for that. */
@@ -85,10 +103,12 @@ interface OffsetWrapper {
 }
 
 async function offsetsOf(context: Context, group: string, topic: string, queueId: number): Promise<OffsetWrapper> {
+  const queue = { group, topic, queueId };
   const committed = context.offsets.query(group, topic, queueId);
+  if (committed < 0) await context.claims.findStart(queue).catch(() => {});
   // As in RocketMQ, a missing offset stays negative in a static topic. The group may be in another part of the logic
   // queue, and 0 would be mistaken for its offset.
-  const consumerOffset = context.mappings.find(topic) === undefined ? Math.max(0, committed) : committed;
+  const consumerOffset = context.mappings.find(topic) === undefined ? context.claims.beginOf(queue) : committed;
   const time = consumerOffset > 0 ? await timeIfKnown(context, topic, queueId, consumerOffset - 1) : 0;
   return {
     brokerOffset: context.store.maxOffsetInQueue(topic, queueId),
@@ -98,13 +118,26 @@ async function offsetsOf(context: Context, group: string, topic: string, queueId
   };
 }
 
-/** Returns the topics that a request about a group names, or those that the group has offsets for. */
+/**
+ * RocketMQ leaves out a topic that the connected members don't read. Gantry shows it for as long as the group has a claim
+ * there, and leaves it out once the group is unsubscribed.
+ */
+function isShown({ consumers, subscriptions }: Context, group: string, topic: string): boolean {
+  if (subscriptions.isSubscribed(group, topic)) return true;
+  return !consumers.hasLeft(group, topic) && subscriptions.find(group, topic)?.mode !== 'ended';
+}
+
+function shownTopics(context: Context, group: string): string[] {
+  const topics = new Set([...context.offsets.topicsOf(group), ...context.claims.topicsOf(group)]);
+  return [...topics].filter((topic) => isShown(context, group, topic));
+}
+
+/** Returns the topics that a request about a group names, or else all of the group's. */
 function topicsAskedFor(context: Context, request: Request, group: string): string[] {
   const list = (request.header.get('topicList') ?? '').split(';').filter((topic) => topic.trim() !== '');
   if (list.length > 0) return list;
   const one = request.header.get('topic') ?? '';
-  const topics = one.trim() === '' ? context.offsets.topicsOf(group) : [one];
-  return topics.filter((topic) => !context.consumers.hasLeft(group, topic));
+  return one.trim() === '' ? shownTopics(context, group) : [one].filter((topic) => isShown(context, group, topic));
 }
 
 function getConsumeStats(context: Context, request: Request): void {
@@ -157,9 +190,9 @@ function getBrokerConsumeStats(context: Context, request: Request): void {
     const slice = new TimeSlice(context.clock);
     for (const group of groups) {
       const ofGroup: object[] = [];
-      for (const name of context.offsets.topicsOf(group)) {
+      for (const name of shownTopics(context, group)) {
         const topic = context.topics.select(name);
-        if (topic === undefined || (orderOnly && !topic.order) || context.consumers.hasLeft(group, name)) continue;
+        if (topic === undefined || (orderOnly && !topic.order)) continue;
         const offsetTable = new Map<MessageQueue, OffsetWrapper>();
         for (let queueId = 0; queueId < topic.writeQueueNums; queueId++) {
           const position = await offsetsOf(context, group, name, queueId);
@@ -187,7 +220,7 @@ function getConsumeTimeSpan(context: Context, request: Request): void {
   const group = request.header.required('group');
   const topic = context.topics.select(name);
   if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist`);
-  const { store, offsets, clock, config } = context;
+  const { claims, store, offsets, clock, config } = context;
   answerLater(request, async (responder) => {
     const consumeTimeSpanSet: object[] = [];
     for (let queueId = 0; queueId < topic.writeQueueNums; queueId++) {
@@ -195,9 +228,8 @@ function getConsumeTimeSpan(context: Context, request: Request): void {
       const minTimeStamp = await store.earliestMessageTime(name, queueId);
       const max = store.maxOffsetInQueue(name, queueId);
       const consumed = offsets.query(group, name, queueId);
-      // A group without an offset starts at the queue's minimum. Unlike Gantry, RocketMQ reports the time since 1970 as
-      // its delay.
-      const next = Math.max(consumed, store.minOffsetInQueue(name, queueId));
+      // For a group without an offset, RocketMQ reports the time since 1970 as its delay.
+      const next = claims.beginOf({ group, topic: name, queueId });
       consumeTimeSpanSet.push({
         consumeTimeStamp: consumed > 0 ? await timeAt(consumed - 1) : minTimeStamp,
         delayTime: next < max ? clock.now() - (await timeAt(next)) : 0,

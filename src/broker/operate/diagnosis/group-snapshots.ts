@@ -40,7 +40,7 @@ import { type RetryCounts, retryKey } from './waiting-retries.ts';
 
 export type GroupSource = Pick<
   BrokerContext,
-  | 'beginnings'
+  | 'claims'
   | 'clock'
   | 'config'
   | 'consumers'
@@ -106,6 +106,7 @@ export async function snapshotsWithoutJobs(context: GroupSource, only?: string):
 
 async function topicsByGroup(
   {
+    claims,
     clock,
     config: { useStaticSubscription },
     consumers,
@@ -120,15 +121,12 @@ async function topicsByGroup(
 ): Promise<Map<string, Set<string>>> {
   const byGroup = new Map(configs.map(({ groupName }) => [groupName, new Set<string>()]));
   const only = configs.length === 1 ? configs[0]!.groupName : undefined;
-  await forEachInTurns(clock, offsets.entries(only), ({ committed, group, topic }) => {
-    const found = byGroup.get(group);
-    if (found === undefined || isLightQueue(topic) || !topics.has(topic)) return;
-    // Tools and broadcasting clients pull without ever committing.
-    if (committed.size === 0 && consumers.find(group)?.isBroadcasting !== false) return;
-    if (committed.size === 0 && consumers.hasLeft(group, topic)) return;
-    if (!subscriptions.isSubscribed(group, topic)) return;
-    found.add(topic);
-    for (const retry of popRetriesOf({ groups, topics }, group, topic)) found.add(retry);
+  await forEachInTurns(clock, byGroup, ([group, found]) => {
+    for (const topic of claims.topicsOf(group)) {
+      if (isLightQueue(topic) || !topics.has(topic) || topic === bindTopicOf(groups.find(group))) continue;
+      found.add(topic);
+      for (const retry of popRetriesOf({ groups, topics }, group, topic)) found.add(retry);
+    }
   });
   // After a crash, a new group may have check points, but no saved offset.
   await forEachInTurns(clock, pop.pending.queries.queuesWithJobs(only), ({ group, topic }) => {
@@ -403,12 +401,14 @@ function deliveries(
 }
 
 async function queueLag(context: GroupSource, group: string, topic: string, queueId: number): Promise<QueueLag> {
-  const { config, offsets, unconsumed, store, watch } = context;
+  const { claims, config, offsets, unconsumed, store, watch } = context;
   const place = { group, topic, queueId };
   const maxOffset = store.maxOffsetInQueue(topic, queueId);
   const committed = offsets.query(group, topic, queueId);
-  const position = committed < 0 ? await beginningOf(context, group, topic, queueId) : committed;
-  const first = Math.min(maxOffset, Math.max(position, store.minOffsetInQueue(topic, queueId)));
+  // A queue that cannot be searched must not make the whole snapshot fail or wait.
+  if (committed < 0)
+    await watch.learn(() => claims.findStart(place), { topic, queueId, offset: claims.beginOf(place) });
+  const first = Math.min(maxOffset, claims.beginOf(place));
   const isFiltered = first < maxOffset && unconsumed.isFiltered(place);
   if (isFiltered) await watch.learn(() => unconsumed.examine(place, first), { topic, queueId, offset: first });
   const popped = context.pop.pending.queries.of(place);
@@ -487,20 +487,4 @@ async function oldestFailureMs(
 
 function lowestOf(messages: readonly Unfinished[], other: number | undefined): number | undefined {
   return messages.reduce((lowest, { offset }) => Math.min(offset, lowest ?? offset), other);
-}
-
-/**
- * Returns where a group without an offset will begin. If the group has never read the topic, all messages count as lag.
- */
-async function beginningOf(context: GroupSource, group: string, topic: string, queueId: number): Promise<number> {
-  // A client may have begun with earlier messages, and not have committed yet.
-  const flow = context.offsets.find(group, topic)?.flows?.get(queueId);
-  if (flow?.isWaiting) return flow.head;
-  const sinceMs = context.beginnings.sinceMs(group, topic);
-  if (!sinceMs) return 0;
-  const search = () => context.store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER');
-  // A queue that cannot be searched must not make the whole snapshot fail or wait.
-  return (
-    (await context.watch.learn(search, { topic, queueId, offset: context.store.minOffsetInQueue(topic, queueId) })) ?? 0
-  );
 }

@@ -1,42 +1,71 @@
 // Says who keeps the log from being deleted, for whom messages are kept aside, and how to release them.
 
-import { bytesText, countOf, durationText, shellWord, sumBy } from '../../../common/index.ts';
+import { bytesText, countOf, durationText, parseDuration, shellWord, sumBy } from '../../../common/index.ts';
+import { isRetryOrDeadLetterTopic, isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerSnapshot, Finding, LogHolderState } from './types.ts';
 
 /** So many holders get a finding each. The others share one. */
 const MAX_NAMED = 5;
 
-type Holder = Pick<LogHolderState, 'kind' | 'topic' | 'group' | 'count' | 'sinceMs' | 'isKept'>;
+const KEEP_TIMES = ['30d', '7d', '24h', '6h', '1h', '10m', '1m'];
+
+type Holder = Omit<LogHolderState, 'bytes'>;
 
 /** `bytes` is the length of the log from the holder's first message on. */
 export function holderTexts(holder: Holder, bytes: number, nowMs: number): Pick<Finding, 'text' | 'advice'> {
-  const [who, advice] = wordsOf(holder);
+  const [who, advice] = wordsOf(holder, nowMs);
   const age = holder.sinceMs < 0 ? '' : ` The oldest was stored ${durationText(nowMs - holder.sinceMs)} ago.`;
   const what = holder.isKept ? 'kept files' : 'the CommitLog';
   return { text: `${bytesText(bytes)} of ${what} cannot be deleted because of ${who}.${age}`, advice };
 }
 
-function wordsOf({ count, group, kind, topic }: Holder): [who: string, advice: string] {
-  const keep = `"gantry topics set ${shellWord(topic)} --keep 24h"`;
+/** A retention time is a claim too, so the advised one is short enough to release half of the time that is held. */
+function keepCommand({ sinceMs, topic }: Holder, nowMs: number): string {
+  const time = sinceMs < 0 ? '1h' : KEEP_TIMES.find((one) => 2 * parseDuration(one)! <= nowMs - sinceMs);
+  return `"gantry topics set ${shellWord(topic)} --keep ${time ?? '1m'}"`;
+}
+
+/** The narrowest release comes first. A group that runs is never to be deleted, since it has other work. */
+function groupAdvice({ group, groupState, isLite, topic }: Holder, forAll: string): string {
+  const names = `${shellWord(group)} ${shellWord(topic)}`;
+  const sentences = ['Let the group consume them.'];
+  if (groupState !== 'subscribed' && !isRetryTopic(topic)) {
+    sentences.push(`If it no longer reads this topic, run "gantry groups unsubscribe ${names}".`);
+  }
+  if (!isLite) sentences.push(`To skip them, run "gantry reset ${names} --to end --yes".`);
+  if (groupState === 'away')
+    sentences.push(`If the group is no longer used, run "gantry groups delete ${shellWord(group)}".`);
+  if (!isRetryOrDeadLetterTopic(topic)) sentences.push(`To remove them for all groups, run ${forAll}.`);
+  return sentences.join(' ');
+}
+
+function wordsOf(holder: Holder, nowMs: number): [who: string, advice: string] {
+  const { count, group, groupState, isLite, kind, topic } = holder;
   const purge = `"gantry topics purge ${shellWord(topic)} --yes"`;
+  const forAll = `${keepCommand(holder, nowMs)} for the old ones${isLite ? '' : `, or ${purge} for all`}`;
   switch (kind) {
     case 'group':
       return [
         `${countOf(count, 'message')} of ${topic} that the group ${group} has not consumed`,
-        `Let the group consume them. To give them up, run "gantry groups delete ${shellWord(group)}", ` +
-          `"gantry reset ${shellWord(group)} ${shellWord(topic)} --to end --yes" or ${keep}. ` +
-          `To remove them for all groups, run ${purge}.`,
+        groupAdvice(holder, forAll),
       ];
     case 'topic':
       return [
         `${countOf(count, 'message')} of the topic ${topic}, which has no group`,
-        `Start a consumer of the topic. To give its messages up, run ${purge}, or for all that are old, ${keep}.`,
+        `Start a consumer of the topic. To give its messages up, run ${forAll}.`,
       ];
-    case 'dead-letters':
+    case 'keep':
       return [
-        `${countOf(count, 'dead letter')} of the group ${group}`,
-        `Run "gantry jobs retry ${shellWord(group)} --state dead", or give them up with "gantry jobs drop ${shellWord(group)} --state dead".`,
+        `${countOf(count, 'message')} of the topic ${topic}, whose own retention time is not over`,
+        `Add disk space. To give messages up, run ${forAll}.`,
       ];
+    case 'dead-letters': {
+      const drop = `"gantry jobs drop ${shellWord(group)} --state dead --yes"`;
+      const retry = `"gantry jobs retry ${shellWord(group)} --state dead --yes"`;
+      return groupState === 'deleted'
+        ? [`${countOf(count, 'dead letter')} of the deleted group ${group}`, `To give them up, run ${drop}.`]
+        : [`${countOf(count, 'dead letter')} of the group ${group}`, `Run ${retry}, or give them up with ${drop}.`];
+    }
     case 'timers':
       return [
         `${countOf(count, 'timed message')}, of which the first is for ${topic}`,
@@ -68,18 +97,17 @@ export function* logHeld({ atMs, retention: { fullInMs, holders = [] } }: Broker
     severity: 'warning',
     figures: { topic: names, count, bytes, fullInMs },
     text: `Up to ${bytesText(bytes)} of the CommitLog are also kept for ${countOf(count, 'unread message')} of ${names}.`,
-    advice:
-      'Consume them, or give them up with "gantry groups delete GROUP", "gantry topics purge TOPIC --yes" or "gantry topics set TOPIC --keep 24h".',
+    advice: 'Consume them, or release the holders that are named above. The next ones then get their own advice.',
   };
 }
 
-export function* messagesKept({ retention: { kept } }: BrokerSnapshot): Iterable<Finding> {
+export function* messagesKept({ atMs, retention: { kept } }: BrokerSnapshot): Iterable<Finding> {
   if (kept === undefined) return;
   const { bytes, files, holders } = kept;
-  const named = holders.slice(0, MAX_NAMED).map((holder) => wordsOf(holder)[0]);
+  const named = holders.slice(0, MAX_NAMED).map((holder) => wordsOf(holder, atMs)[0]);
   if (holders.length > MAX_NAMED) named.push(`those of ${holders.length - MAX_NAMED} others`);
   const among = named.length > 0 ? ` Among them are ${named.join('; ')}.` : '';
-  const release = holders.length > 0 ? `${wordsOf(holders[0]!)[1]} ` : '';
+  const release = holders.length > 0 ? `${wordsOf(holders[0]!, atMs)[1]} ` : '';
   yield {
     id: 'messages-kept',
     severity: 'note',

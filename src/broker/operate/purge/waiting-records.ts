@@ -12,7 +12,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 
 export type WaitingContext = Pick<
   BrokerContext,
-  'holds' | 'offsets' | 'pop' | 'purges' | 'schedule' | 'store' | 'timer'
+  'claims' | 'offsets' | 'pop' | 'purges' | 'schedule' | 'store' | 'timer'
 >;
 
 export interface RetryQueue {
@@ -55,13 +55,13 @@ export async function surveyWaiting(context: WaitingContext, topic: string, orde
 }
 
 /** Returns the queues that can have retries of a topic. */
-export function retryQueuesOf({ holds, offsets, pop, store }: WaitingContext, origin: string): RetryQueue[] {
+export function retryQueuesOf({ claims, offsets, pop, store }: WaitingContext, origin: string): RetryQueue[] {
   const { queries } = pop.pending;
-  const names = holds.readersOf(origin).flatMap((group) => [retryTopic(group), ...popRetryTopics(origin, group)]);
+  const names = claims.readersOf(origin).flatMap((group) => [retryTopic(group), ...popRetryTopics(origin, group)]);
   return [...new Set(names)].flatMap((topic) =>
     store.queueIdsOf(topic).map((queueId) => {
       const end = store.maxOffsetInQueue(topic, queueId);
-      const unread = holds.waitingIn({ topic, queueId, from: 0, to: end }).map(({ first }) => first);
+      const unread = claims.on({ topic, queueId, from: 0, to: end }).map(({ first }) => first);
       const queues = offsets.groupsOf(topic).map((group) => ({ group, topic, queueId }));
       const isUnknown = queues.some(({ group }) => queries.isCounting(group));
       const popped = queues.map((queue) => Iterator.from(queries.offsetsIn(queue)).next().value ?? end);
@@ -78,8 +78,8 @@ export function retryQueuesOf({ holds, offsets, pop, store }: WaitingContext, or
 
 /** The batches may also have records of other topics. */
 async function* waitingBatches(context: WaitingContext, topic: string): AsyncGenerator<StoredMessage[]> {
-  const { holds, schedule, store, timer } = context;
-  const retries = holds.readersOf(topic).flatMap((group) => [retryTopic(group), ...popRetryTopics(topic, group)]);
+  const { claims, schedule, store, timer } = context;
+  const retries = claims.readersOf(topic).flatMap((group) => [retryTopic(group), ...popRetryTopics(topic, group)]);
   yield* timer.pending(new Set([topic, ...retries]));
   for (const queueId of store.queueIdsOf(SCHEDULE_TOPIC)) {
     const end = store.maxOffsetInQueue(SCHEDULE_TOPIC, queueId);

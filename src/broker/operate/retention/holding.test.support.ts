@@ -49,7 +49,7 @@ export class HoldingBroker {
     broker.registerRest();
     for (const table of context.state.tables) table.load();
     await context.timer.load();
-    context.holds.hideMarked();
+    context.claims.hideMarked();
     context.role.addMasterDuty(new Backlogs(context));
     context.keeping.start();
     context.role.start();

@@ -3,13 +3,13 @@
 import { TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
-import { GetResult, type QueueMove } from '../../../store/index.ts';
+import { GetResult } from '../../../store/index.ts';
 import type { Holding } from '../../base/log-holder.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { isLiteTopic } from '../../consume/lite/lite-metadata.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';
-import type { Waiting } from '../../state/unconsumed/unread-holds.ts';
 
-export type ListContext = Pick<BrokerContext, 'clock' | 'holds' | 'pop' | 'store'>;
+export type ListContext = Pick<BrokerContext, 'claims' | 'clock' | 'consumers' | 'groups' | 'pop' | 'store' | 'topics'>;
 
 interface Place {
   readonly position: number;
@@ -63,7 +63,7 @@ export class BacklogList {
     goesOn: () => boolean,
     rangeOf: (topic: string, queueId: number) => [number, number],
   ): Promise<Holding[]> {
-    const { clock, holds, store } = this.#context;
+    const { clock, claims, store } = this.#context;
     const found = new Map<string, Backlog>();
     const slice = new TimeSlice(clock);
     for (const { queueId, topic: storedIn } of store.queues()) {
@@ -71,45 +71,48 @@ export class BacklogList {
       const [from, to] = rangeOf(storedIn, queueId);
       const queue = { topic: storedIn, queueId, from, to };
       const parent = liteParts(storedIn)?.parent;
-      for (const waiting of from < to ? holds.waitingIn(queue) : []) {
+      if (from < to) await claims.findStarts(storedIn, queueId);
+      for (const { count, first, group, kind } of from < to ? claims.withJobs(queue) : []) {
         if (slice.step()) await slice.next();
-        const { count, first, group, kind } = this.#withJobs(waiting, queue);
         if (count === 0) continue;
         const own = await this.#placeOf(storedIn, queueId, first);
         const place = parent === undefined ? own : later(own, await this.#startOf(parent));
         if (place === NOWHERE) continue;
         const topic = parent ?? normalTopicOf(storedIn, group);
-        const create = (): Backlog => ({ kind, group, topic, count: 0, ...place });
-        const backlog = found.getOrInsertComputed(`${topic}@${group}`, create);
+        const create = (): Backlog => ({
+          kind,
+          group,
+          topic,
+          count: 0,
+          ...place,
+          ...this.#circumstances(group, topic),
+        });
+        const backlog = found.getOrInsertComputed(`${kind} ${topic}@${group}`, create);
         backlog.count += count;
         if (place.position < backlog.position) Object.assign(backlog, place);
       }
       if (slice.step()) await slice.next();
     }
-    return [...found.values()];
+    // A first group would release nothing of a topic whose own retention time holds the same messages.
+    return [...found.values()].filter(({ kind, topic }) => kind !== 'topic' || !found.has(`keep ${topic}@`));
   }
 
-  /** Adds the unfinished messages of unordered pops, which the group's offset has passed. */
-  #withJobs(waiting: Waiting, { from, queueId, to, topic }: QueueMove): Waiting {
-    const { pop, store } = this.#context;
-    if (waiting.kind !== 'group') return waiting;
-    const queue = { group: waiting.group, topic, queueId };
-    const min = Math.min(to, Math.max(from, store.minOffsetInQueue(topic, queueId)));
-    // Any message may be unfinished if the broker has had no memory for the group's jobs.
-    if (pop.pending.queries.isCounting(queue.group))
-      return { ...waiting, first: min, count: waiting.count + waiting.first - min };
-    const [first] = pop.pending.queries.offsetsIn(queue, min);
-    if (first === undefined || first >= waiting.first) return waiting;
-    const poppedBefore = (offset: number): number => pop.pending.queries.outstanding(queue, offset).popped.count;
-    return { ...waiting, first, count: waiting.count + poppedBefore(waiting.first) - poppedBefore(min) };
+  #circumstances(group: string, topic: string): Pick<Holding, 'groupState' | 'isLite'> {
+    const { consumers, groups, topics } = this.#context;
+    const config = topics.select(topic);
+    const lite = config !== undefined && isLiteTopic(config) && { isLite: true as const };
+    if (group === '') return { ...lite };
+    if (!groups.has(group)) return { ...lite, groupState: 'deleted' };
+    if (consumers.subscription(group, topic) !== undefined) return { ...lite, groupState: 'subscribed' };
+    return { ...lite, groupState: consumers.find(group)?.channels.size ? 'elsewhere' : 'away' };
   }
 
   /** Returns the place of a topic's first message that nobody has given up. */
   async #startOf(topic: string): Promise<Place> {
-    const { holds, store } = this.#context;
+    const { claims, store } = this.#context;
     let start = NOWHERE;
     for (const queueId of store.queueIdsOf(topic)) {
-      const first = holds.firstKept({ topic, queueId });
+      const first = claims.firstKept({ topic, queueId });
       if (first >= store.maxOffsetInQueue(topic, queueId)) continue;
       const place = await this.#placeOf(topic, queueId, first);
       if (place.position < start.position) start = place;

@@ -107,7 +107,7 @@ export class ClusterDefinitions {
       answered.add(address);
     };
     const work = async (): Promise<void> => {
-      const masters = await this.#listMasters();
+      const masters = await this.listMasters();
       await Promise.all((masters ?? []).filter((address) => !answered.has(address)).map(ask));
       if (masters !== undefined) rounds?.stop();
     };
@@ -259,7 +259,7 @@ export class ClusterDefinitions {
   /** While the name servers are silent, the last list is used. */
   async #otherMasters(): Promise<readonly string[]> {
     if (this.#knowsMasters) return this.#masters;
-    this.#listing ??= this.#listMasters().then((masters) => {
+    this.#listing ??= this.listMasters().then((masters) => {
       this.#masters = masters ?? this.#masters;
       this.#mastersAtMs = this.#deps.peerClock.monotonic();
       this.#listing = undefined;
@@ -270,10 +270,10 @@ export class ClusterDefinitions {
   }
 
   /**
-   * Returns undefined if no name server answers. All are asked, because that of the broker's own process may know no
+   * Returns the cluster's other masters, or undefined if no name server answers. All are asked, because that of the broker's own process may know no
    * other broker.
    */
-  async #listMasters(): Promise<string[] | undefined> {
+  async listMasters(): Promise<string[] | undefined> {
     const { config, reach } = this.#deps;
     let hasAnswer = false;
     const listed = reach.nameServers().map(async (address) => {

@@ -11,6 +11,9 @@
 //
 // These are the special cases:
 //
+// - A topic without a group keeps its messages for the first one, so that group begins with them. RocketMQ's clients ask
+//   for the end without being told to, so only a wish that can't be a default overrides this: a start time, or the
+//   `gantryNewOnly` of Gantry's client.
 // - A broker that does not know when the group began asks the topic's other brokers, and treats the group as new if
 //   they don't answer within 1.5 s.
 // - RocketMQ's exception for young queues applies too (`gantryYoungQueueFromZero`), except to Gantry's client with
@@ -42,6 +45,7 @@ import { type NameServers, otherBrokers, refused, topicRoute } from '../../base/
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { isLiteQueue, liteParts } from '../topic/lite-names.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
+import type { Claims } from '../unconsumed/claims.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
 /**
@@ -57,11 +61,13 @@ export interface BeginningDependencies extends BaseDependencies {
   readonly topics: TopicConfigManager;
   /** The table of static topics. */
   readonly mappings: { find(topic: string): unknown };
+  readonly claims: Claims;
   readonly consumers: ConsumerManager;
   readonly offsets: ConsumerOffsetManager;
 }
 
 export class Beginnings {
+  onFirstGroup: (topic: string) => void = () => {};
   readonly #deps: BeginningDependencies;
   readonly #warnings: RateLimitedWarning;
   /** The questions to other brokers that are under way, by `topic@group`. */
@@ -92,13 +98,18 @@ export class Beginnings {
     }
   }
 
-  /** Notes that a group reads a topic. This must come before its first offset is committed. */
-  noteReading(group: string, topic: string): void {
+  /**
+   * Notes that a group reads a topic. This must come before its first offset is committed.
+   * @param takesKept false if the group wants no earlier messages, even as the topic's first group
+   */
+  noteReading(group: string, topic: string, takesKept = true): void {
     if (this.sinceMs(group, topic) !== undefined || !this.#hasBeginning(group, topic)) return;
-    const { clock, consumers, offsets } = this.#deps;
+    const { claims, clock, consumers, offsets } = this.#deps;
     // The clients of a broadcasting group keep their offsets themselves.
     if (consumers.find(group)?.isBroadcasting) return;
-    offsets.starts.began(group, topic, clock.now());
+    const isFirst = claims.isFirstGroup(group, topic);
+    offsets.starts.began(group, topic, isFirst && takesKept ? 0 : clock.now());
+    if (isFirst) this.onFirstGroup(topic);
     void this.#askOthers(group, topic);
   }
 
@@ -116,12 +127,19 @@ export class Beginnings {
 
   /**
    * Returns the offset of the first message in a queue that was stored after the group began to read the topic. The
-   * result is undefined for a group that had not read the topic on any broker before this call.
+   * result is undefined for a group that had not read the topic on any broker before this call, unless it is the first.
    * @param isReading false if the request may come from a tool, whose query must not be recorded as the group's start
+   * @param takesKept as for `noteReading`
    * @throws GantryError IO
    */
-  async firstOffset(group: string, topic: string, queueId: number, isReading: boolean): Promise<number | undefined> {
-    const { offsets, store } = this.#deps;
+  async firstOffset(
+    group: string,
+    topic: string,
+    queueId: number,
+    isReading: boolean,
+    takesKept = true,
+  ): Promise<number | undefined> {
+    const { claims, offsets, store } = this.#deps;
     let sinceMs: number | undefined;
     if (isRetryTopic(topic)) {
       // A retry topic outlives a deleted group if another group uses it too. A later group with the deleted group's
@@ -134,12 +152,14 @@ export class Beginnings {
       sinceMs = this.sinceMs(group, parent);
     } else if (this.#hasBeginning(group, topic)) {
       const isNewHere = this.sinceMs(group, topic) === undefined;
-      if (isReading) this.noteReading(group, topic);
+      const isFirst = isNewHere && takesKept && claims.isFirstGroup(group, topic);
+      if (isReading) this.noteReading(group, topic, takesKept);
+      if (isFirst) return claims.firstKept({ topic, queueId });
       const elsewhereMs = await (isNewHere ? this.#askOthers(group, topic) : this.#asking.get(`${topic}@${group}`));
       sinceMs = isNewHere ? elsewhereMs : this.sinceMs(group, topic);
     }
     if (sinceMs === undefined) return undefined;
-    if (sinceMs === 0) return store.minOffsetInQueue(topic, queueId);
+    if (sinceMs === 0) return claims.firstKept({ topic, queueId });
     return await store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER');
   }
 
@@ -182,7 +202,7 @@ export class Beginnings {
     const addresses = await topicRoute(reach, topic, MAX_ASK_MS)
       .then((route) => otherBrokers(route, config.brokerName))
       .catch(unknown);
-    const answers = await Promise.all((addresses ?? []).map((at) => this.#ask(at, group, topic).catch(unknown)));
+    const answers = await Promise.all((addresses ?? []).map((at) => this.askOne(at, group, topic).catch(unknown)));
     const times = answers.filter((sinceMs) => sinceMs !== undefined);
     return times.length === 0 ? undefined : Math.min(...times);
   }
@@ -191,7 +211,7 @@ export class Beginnings {
    * Asks one broker when the group began. That broker answers with an age and not with a time, because the clocks of
    * two brokers may differ.
    */
-  async #ask(address: string, consumerGroup: string, topic: string): Promise<number | undefined> {
+  async askOne(address: string, consumerGroup: string, topic: string): Promise<number | undefined> {
     const { clock, reach, store } = this.#deps;
     const askedMs = clock.now();
     const header = { consumerGroup, topic, queueId: 0, setZeroIfNotFound: false, [BEGAN_MS_AGO]: true };

@@ -15,6 +15,7 @@ type Context = Pick<
   BrokerContext,
   | 'beginnings'
   | 'broadcasts'
+  | 'claims'
   | 'clock'
   | 'config'
   | 'consumers'
@@ -105,7 +106,7 @@ function updateConsumerOffset(context: Context, warnings: RateLimitedWarning, re
     const isExcused = context.offsets.hasReset(group, topic, queueId) && mayPrecedeReset(context, request, group);
     return request.respond(isExcused ? ResponseCode.SUCCESS : ResponseCode.SYSTEM_ERROR, remark, {});
   }
-  context.beginnings.noteReading(group, topic);
+  context.beginnings.noteReading(group, topic, !header.bool('gantryOperator', false));
   context.offsets.commitOfClient(request.channel.remoteAddress, group, topic, queueId, commitOffset);
   request.respond(ResponseCode.SUCCESS, null, {});
 }
@@ -137,7 +138,7 @@ function whyNotStored(context: Context, { channel, header }: HeaderRequest, posi
 }
 
 function queryConsumerOffset(context: Context, request: HeaderRequest): void {
-  const { beginnings, clock, config, consumers, limits, offsets, store } = context;
+  const { beginnings, claims, clock, config, consumers, limits, offsets, store } = context;
   const { channel, header } = request;
   const topic = header.required('topic');
   const queueId = header.int('queueId');
@@ -160,9 +161,14 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
   const end = store.maxOffsetInQueue(topic, queueId);
   const isMember = consumers.find(group)?.channels.has(channel) === true;
   const beginsAtEnd = isMember && !consumers.find(group)!.isBroadcasting && pushesFromEnd(consumers.find(group)!);
-  const wantsNewOnly = !isRetryTopic(topic) && (header.bool('gantryNewOnly', false) || beginsAtEnd);
+  const saysNewOnly = header.bool('gantryNewOnly', false);
+  const wantsNewOnly = !isRetryTopic(topic) && (saysNewOnly || beginsAtEnd);
+  const from = consumers.find(group)?.behaviour.consumeFromWhere;
+  const namesTime = beginsByTime || from === 'CONSUME_FROM_TIMESTAMP';
+  const takesKept =
+    !saysNewOnly && !namesTime && (config.gantryYoungQueueFromZero || from === 'CONSUME_FROM_FIRST_OFFSET');
   answerLater(request, async (responder) => {
-    const first = await beginnings.firstOffset(group, topic, queueId, consumers.find(group) !== undefined);
+    const first = await beginnings.firstOffset(group, topic, queueId, from !== undefined, takesKept);
     const min = store.minOffsetInQueue(topic, queueId);
     // In two cases the broker chooses the offset instead of leaving that to the client. Either all messages of the
     // queue were stored after the group began, so it gets them all. Or this is a retry topic, and the messages before
@@ -178,7 +184,11 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
     if (isMember && end === 0 && config.gantryYoungQueueFromZero) {
       return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
     }
-    if (wantsNewOnly) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first ?? end, min) });
+    // This client would skip what is kept for it, if the topic's last group has given up the messages before.
+    const skipsKept =
+      from === 'CONSUME_FROM_LAST_OFFSET' && end > min && first === claims.firstKept({ topic, queueId });
+    if (wantsNewOnly || skipsKept)
+      return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first ?? end, min) });
     // The client decides: it may want all messages or those since a time, or keep its offsets elsewhere.
     responder.respond(
       ResponseCode.QUERY_NOT_FOUND,

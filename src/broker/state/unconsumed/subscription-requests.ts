@@ -11,7 +11,7 @@ import { ALL_TOPICS } from './subscriptions.ts';
 
 type Context = Pick<
   BrokerContext,
-  'consumers' | 'groups' | 'holds' | 'offsets' | 'unconsumed' | 'recordEvent' | 'store' | 'subscriptions'
+  'consumers' | 'groups' | 'claims' | 'offsets' | 'unconsumed' | 'recordEvent' | 'store' | 'subscriptions'
 >;
 
 const MIN_HANDLER_MS = 60_000;
@@ -47,7 +47,7 @@ function unsubscribe(context: Context, request: Request): void {
       count += unconsumed.between({ group, topic: name, queueId }, from, to).count;
     }
   }
-  context.holds.beforeLeaving(group, [topic]);
+  context.claims.beforeLeaving(group, [topic]);
   subscriptions.change(group, topic, { mode: 'ended' });
   const text = `Group ${group} is unsubscribed from ${topic}, and leaves ${countOf(count, 'message')} unread.`;
   if (mode !== 'ended') recordEvent({ kind: 'change', text, topic, group, count, by: senderOf(request) });

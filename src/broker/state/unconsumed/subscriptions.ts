@@ -1,5 +1,5 @@
 // Keeps the durable subscription of each group to each topic (config/gantryGroupTopics.json). A subscription begins
-// with the group's first read, and continues while no member is connected. It ends only with `gantry groups
+// with the group's first read, unless that is a bare pull, and continues while no member is connected. It ends only with `gantry groups
 // unsubscribe`, or with the deletion of the group or the topic. Its filters are not stored here, but in the newest
 // entry of the group's history. RocketMQ knows only the subscriptions of connected clients.
 
@@ -20,6 +20,8 @@ export type ReadMode = 'pull' | 'pop' | 'ordered-pop';
  */
 export interface SavedSubscription {
   readonly mode?: ReadMode | 'broadcast' | 'ended' | undefined;
+  /** Whether a group that pulls has a claim even without an offset: a member has subscribed, here or on another broker. */
+  readonly hasClaim?: boolean | undefined;
   /**
    * How long a consumer may take to process a message. In the subscription to a topic, this is the invisible time of
    * the group's pops. Under the key for the whole group, it is a value that an operator has set.
@@ -43,6 +45,7 @@ export interface SavedSubscription {
 interface Dependencies {
   readonly consumers: ConsumerManager;
   readonly groups: { has(group: string): boolean };
+  readonly offsets: { find(group: string, topic: string): { readonly committed: { size: number } } | undefined };
   readonly store: { readonly config: { readonly brokerRole: string } };
 }
 
@@ -167,6 +170,8 @@ export class Subscriptions extends EntryTable {
       return;
     }
     if (isLightQueue(topic) || isLightQueue(group) || BUILT_IN_GROUP.test(group)) return;
+    const isBare = way === 'pull' && this.#tables.consumers.subscription(group, topic) === undefined;
+    if (isBare && !isRetryTopic(topic) && !this.#tables.offsets.find(group, topic)?.committed.size) return;
     // A member that ends soon may have subscribed to the retry topic without having pulled it.
     const retry = retryTopic(group);
     const readsRetries = topic === retry || this.#tables.consumers.find(group)?.subscriptions.has(retry) === true;
@@ -177,7 +182,7 @@ export class Subscriptions extends EntryTable {
     const isLonger = (handlerMs ?? 0) > (known?.saved.handlerMs ?? 0);
     const wasPopped = before === 'pop' || before === 'ordered-pop';
     if (wasPopped && !isLonger && now - known!.seenMs < SETTLED_MS) return;
-    this.note(group, topic, { mode, handlerMs });
+    this.note(group, topic, { mode, handlerMs, hasClaim: (mode === 'pull' && !isBare) || undefined });
   }
 
   /**
@@ -238,6 +243,7 @@ export class Subscriptions extends EntryTable {
 /** Parses a saved subscription. An invalid field is treated as missing, and the group's next read replaces it. */
 function savedIn({
   handlerMs,
+  hasClaim,
   leftMs,
   locksQueues,
   members,
@@ -247,6 +253,7 @@ function savedIn({
 }: JsonObject): SavedSubscription {
   return {
     mode: typeof mode === 'string' ? (mode as SavedSubscription['mode']) : undefined,
+    hasClaim: hasClaim === true || undefined,
     handlerMs: typeof handlerMs === 'number' ? handlerMs : undefined,
     leftMs: typeof leftMs === 'number' ? leftMs : undefined,
     moved: Array.isArray(moved) ? moved.map(Number) : undefined,

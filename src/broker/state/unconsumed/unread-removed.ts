@@ -14,21 +14,11 @@ import {
   TimeSlice,
   within,
 } from '../../../common/index.ts';
-import {
-  BUILT_IN_GROUP,
-  DLQ_GROUP_TOPIC_PREFIX,
-  dlqTopic,
-  HIDING_MARKS,
-  isDeadLetterTopic,
-  isInternalTopic,
-  isRetryTopic,
-  isSystemPullGroup,
-  withoutRetryPrefix,
-} from '../../../protocol/index.ts';
-import type { MessageStore, QueueMove, Removal, RetentionFloor } from '../../../store/index.ts';
+import { dlqTopic, HIDING_MARKS, isInternalTopic, isSystemPullGroup } from '../../../protocol/index.ts';
+import type { MessageStore, Removal, RetentionFloor } from '../../../store/index.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
-import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
-import type { Unconsumed, UnconsumedMessages } from './unconsumed-messages.ts';
+import type { Claims } from './claims.ts';
+import type { UnconsumedMessages } from './unconsumed-messages.ts';
 
 /**
  * Before it removes a file, retention waits at most this long while the groups' filters are applied to their unread
@@ -38,7 +28,8 @@ const MAX_EXAMINE_MS = 2000;
 /** A warning names at most this many groups. */
 const NAMED = 5;
 
-interface Dependencies extends BaseDependencies, Pick<ConsumptionTables, 'groups' | 'offsets'> {
+interface Dependencies extends BaseDependencies, Pick<ConsumptionTables, 'offsets'> {
+  readonly claims: Claims;
   readonly recordEvent: RecordEvent;
   readonly unconsumed: UnconsumedMessages;
   readonly store: MessageStore;
@@ -53,7 +44,7 @@ interface Unread {
 }
 
 /**
- * This class implements RetentionFloor only so that it can apply the groups' filters before retention asks whether a
+ * This class implements RetentionFloor only so that it can apply the groups' filters and find their starts before retention asks whether a
  * file has unread messages. It never prevents a deletion.
  */
 export class UnreadRemoved implements RetentionFloor {
@@ -82,8 +73,14 @@ export class UnreadRemoved implements RetentionFloor {
   }
 
   async #examine(): Promise<void> {
-    const { clock, offsets, unconsumed, store } = this.#deps;
+    const { claims, clock, offsets, unconsumed, store } = this.#deps;
     const slice = new TimeSlice(clock);
+    for (const [group, topic] of offsets.starts.entries()) {
+      for (const queueId of store.queueIdsOf(topic)) {
+        if (offsets.query(group, topic, queueId) < 0) await claims.findStart({ group, topic, queueId }).catch(() => {});
+        if (slice.step()) await slice.next();
+      }
+    }
     for (const { committed, group, topic } of offsets.entries()) {
       for (const [queueId, offset] of committed) {
         const queue = { group, topic, queueId };
@@ -143,7 +140,7 @@ export class UnreadRemoved implements RetentionFloor {
    */
   #isLoss({ group, topic }: Unread): boolean {
     if (isSlaveRole(this.#deps.store.config.brokerRole)) return false;
-    return !isSystemPullGroup(group) && !BUILT_IN_GROUP.test(group) && !isInternalTopic(topic);
+    return !isSystemPullGroup(group) && !isInternalTopic(topic);
   }
 
   /** Returns the removed messages that each group has not consumed. */
@@ -152,9 +149,8 @@ export class UnreadRemoved implements RetentionFloor {
     for (const move of removal.moves) {
       yield;
       const { queueId, to, topic } = move;
-      const readers = this.#deps.offsets.inTopic(topic).filter(({ committed }) => committed.has(queueId));
-      for (const [group, { count, first }] of this.#unconsumedOf(move, readers)) {
-        if (count === 0) continue;
+      for (const { count, first, group } of this.#deps.claims.onRemoved(move)) {
+        if (count === 0 || group === '') continue;
         const sum = unread.getOrInsertComputed(
           `${topic}@${group}`,
           (): Unread => ({ group, topic, ranges: [], count: 0 }),
@@ -164,27 +160,6 @@ export class UnreadRemoved implements RetentionFloor {
       }
     }
     return unread.values();
-  }
-
-  /**
-   * Yields the unconsumed messages of each group in a range that retention removes. Retries and dead letters are
-   * attributed to the group that they belong to, even if it has no offset in their topic. But if an application's group
-   * reads that topic, only the groups with offsets there are counted.
-   */
-  *#unconsumedOf(
-    { from, queueId, to, topic }: QueueMove,
-    readers: readonly GroupOffsets[],
-  ): Iterable<[group: string, Unconsumed]> {
-    const { groups, unconsumed } = this.#deps;
-    for (const { group } of readers) yield [group, unconsumed.between({ group, topic, queueId }, from, to)];
-    if (readers.some(({ group }) => groups.has(group) && !BUILT_IN_GROUP.test(group))) return;
-    if (isDeadLetterTopic(topic)) {
-      const group = topic.slice(DLQ_GROUP_TOPIC_PREFIX.length);
-      if (groups.has(group)) yield [group, unconsumed.deadLetters(group, queueId, from, to)];
-    } else if (isRetryTopic(topic)) {
-      const group = withoutRetryPrefix(topic);
-      yield [group, unconsumed.between({ group, topic, queueId }, from, to)];
-    }
   }
 }
 

@@ -1,0 +1,125 @@
+// A master that gets a topic asks the cluster's other masters which groups subscribe to it, and takes those subscriptions
+// over. Otherwise a group that is away would have no claim here, and would lose what the other groups have consumed.
+// The broker does this by itself, so it does not matter which tool or send has created the topic.
+//
+// Until a topic has a group, it keeps everything. So the broker asks once more when the first group comes, which covers
+// a master that was down at the creation, and a restart of this one.
+
+import { type BaseDependencies, type Clock, MINUTE_MS, parseJson, Rounds } from '../../../common/index.ts';
+import { BUILT_IN_GROUP, isRetryOrDeadLetterTopic, type TopicClaim } from '../../../protocol/index.ts';
+import { ServerRequests } from '../../../remoting/index.ts';
+import type { NameServers } from '../../base/name-servers.ts';
+import type { ConsumptionTables } from '../dependencies.ts';
+import type { Beginnings } from '../offset/beginnings.ts';
+import type { ReadMode, Subscriptions } from '../unconsumed/subscriptions.ts';
+import type { ClusterDefinitions } from './cluster-definitions.ts';
+
+interface Dependencies
+  extends Pick<BaseDependencies, 'logger'>,
+    Pick<ConsumptionTables, 'groups' | 'offsets' | 'topics'> {
+  readonly peerClock: Clock;
+  readonly reach: NameServers;
+  readonly beginnings: Beginnings;
+  readonly definitions: ClusterDefinitions;
+  readonly subscriptions: Subscriptions;
+}
+
+type Subscriber = Pick<TopicClaim, 'filters' | 'group' | 'mode'>;
+
+/** The topics that are created within this time share one look-up of the masters. */
+const GATHER_MS = 200;
+const MAX_ASK_MS = 5000;
+
+export class SubscriptionHandover {
+  readonly #deps: Dependencies;
+  readonly #requests: ServerRequests;
+  readonly #topics = new Set<string>();
+  #rounds: Rounds | undefined;
+  #isDue = false;
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#requests = new ServerRequests((...request) => deps.reach.invoke(...request), MAX_ASK_MS);
+    deps.topics.whenAdded((topic) => this.#add(topic));
+    deps.beginnings.onFirstGroup = (topic) => this.#add(topic);
+  }
+
+  start(): void {
+    const { logger, peerClock: clock } = this.#deps;
+    const rounds: Rounds = new Rounds({
+      clock,
+      logger,
+      failure: 'the other brokers have not said which groups read a new topic',
+      quietMs: MINUTE_MS,
+      work: () => this.#round(rounds),
+      pauseMs: () => MINUTE_MS,
+    });
+    this.#rounds = rounds;
+  }
+
+  stop(): void {
+    this.#rounds?.stop();
+    this.#rounds = undefined;
+    this.#topics.clear();
+  }
+
+  #add(topic: string): void {
+    const { peerClock, reach, topics } = this.#deps;
+    if (this.#rounds === undefined || reach.nameServers().length === 0) return;
+    if (isRetryOrDeadLetterTopic(topic) || topics.systemTopics.isSystem(topic)) return;
+    this.#topics.add(topic);
+    if (this.#isDue) return;
+    this.#isDue = true;
+    peerClock.after(GATHER_MS, async () => {
+      await this.#rounds?.idle();
+      this.#isDue = false;
+      await this.#rounds?.run();
+    });
+  }
+
+  /** A topic stays on the list until every master has answered for it. */
+  async #round(rounds: Rounds): Promise<void> {
+    if (this.#topics.size === 0) return;
+    const wanted = [...this.#topics];
+    const masters = await this.#deps.definitions.listMasters();
+    if (masters === undefined) throw new Error('no name server answers');
+    const askFor = async (address: string): Promise<void> => {
+      for (const topic of wanted) if (!rounds.stopped) await this.#takeFrom(address, topic, rounds);
+    };
+    for (const topic of wanted) this.#topics.delete(topic);
+    const failure = (await Promise.allSettled(masters.map(askFor))).find(({ status }) => status === 'rejected');
+    if (failure?.status !== 'rejected' || rounds.stopped) return;
+    for (const topic of wanted) this.#topics.add(topic);
+    throw failure.reason;
+  }
+
+  async #takeFrom(address: string, topic: string, rounds: Rounds): Promise<void> {
+    const { beginnings, definitions, groups, logger, offsets, subscriptions, topics } = this.#deps;
+    const isNew = (group: string): boolean =>
+      !rounds.stopped && topics.has(topic) && subscriptions.find(group, topic) === undefined;
+    for (const { filters = [], group, mode } of await this.#subscribersAt(address, topic)) {
+      const isDeletedHere = !groups.has(group) && offsets.starts.deletedMs(group) >= 0;
+      if (isDeletedHere || !isNew(group)) continue;
+      const sinceMs = await beginnings.askOne(address, group, topic);
+      if (sinceMs === undefined) continue;
+      await definitions.ofGroup(group);
+      if (!isNew(group)) continue;
+      if (groups.findOrCreate(group) === undefined) {
+        logger.warn(`group ${group} reads ${topic} at ${address}, but does not exist here, so nothing is kept for it`);
+        continue;
+      }
+      offsets.starts.began(group, topic, sinceMs);
+      if (filters.length > 0) offsets.history.subscribed(`${topic}@${group}`, [...filters], false, () => undefined);
+      subscriptions.note(group, topic, { mode: (mode as ReadMode | undefined) ?? 'pull', hasClaim: true });
+      logger.info(`group ${group} reads ${topic} at ${address}, so its messages are kept for it here too`);
+    }
+  }
+
+  /** RocketMQ lists the groups that have offsets or are connected. */
+  async #subscribersAt(address: string, topic: string): Promise<Subscriber[]> {
+    const { body } = await this.#requests.ask(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic, gantryClaims: true });
+    const { gantryClaims, groupList = [] } = parseJson(body) as { gantryClaims?: TopicClaim[]; groupList?: string[] };
+    const named = groupList.filter((group) => !BUILT_IN_GROUP.test(group)).map((group) => ({ group }));
+    return gantryClaims?.filter(({ kind }) => kind === 'group') ?? named;
+  }
+}
