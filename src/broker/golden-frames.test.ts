@@ -105,6 +105,10 @@ interface Difference {
 const EXPLAINED: ReadonlyArray<{ why: string; code?: number; where: RegExp }> = [
   { why: 'the texts of the JSON parsers differ', code: 34, where: /^remark$/ },
   { why: 'records lie elsewhere, since not all sends were recorded', where: /[pP]hy(sicO|o)ffset$/ },
+  {
+    why: 'a group has no lag from before its start in a queue that it has not read',
+    where: /"queueId":1,"topic":"FrameA"\}\.consumerOffset$/,
+  },
   { why: 'nothing is pulled or popped here', where: /consumeTps$|pullOffset$/ },
   { why: 'ours counts what is really in flight, and no pop group', code: 317, where: /total(Inflight)?Diff$/ },
   { why: 'transactions and pop are other parts', where: /GID_fpop|CID_RMQ_SYS_(TRANS|REVIVE)/ },

@@ -1,11 +1,13 @@
 // Says which groups must get which messages. A message is owed to each group that has subscribed to its topic, or, if
 // there is none, to the first group that comes. However long it has waited, it comes at the place and with the time
-// that it got when it was sent, in the order of its queue, and again only after a failure.
+// that it got when it was sent, in the order of its queue, and again only after a failure. A group that
+// returns gets as many messages from its queues as its lag has said.
 
 import { newSet } from '../../src/common/index.ts';
 
 export interface Place {
-  readonly queueId: number;
+  /** The names of the broker and the topic, and the queue's id. */
+  readonly queue: string;
   readonly queueOffset: number;
 }
 
@@ -28,6 +30,8 @@ export class Model {
   readonly #reached = new Map<string, number>();
   readonly #seen = new Set<string>();
   readonly #rolledBack = new Set<string>();
+  /** For each group that has returned, its lag, where its queues ended then, and what it has got from before there. */
+  readonly #returns = new Map<string, { lag: number; ends: ReadonlyMap<string, number>; got: Set<string> }>();
   #failures = 0;
   #isFailing = false;
   /** What no group may have got. */
@@ -58,6 +62,17 @@ export class Model {
   /** A broker stops or crashes. Until `recovered`, the groups may repeat anything. */
   failing(): void {
     this.#isFailing = true;
+    this.#returns.clear();
+  }
+
+  returning(group: string, lag: number, ends: ReadonlyMap<string, number>): void {
+    this.#returns.set(group, { lag, ends, got: new Set() });
+  }
+
+  /** Returns how much of its lag a group that has returned has yet to get. */
+  lagLeft(group: string): number {
+    const { got, lag = 0 } = this.#returns.get(group) ?? {};
+    return lag - (got?.size ?? 0);
   }
 
   /** The groups are served again. They may still repeat what they have handled so far, once. */
@@ -70,20 +85,25 @@ export class Model {
   received(
     group: string,
     name: string,
-    { isFirst, queueId, queueOffset, storeTimestamp }: Delivery,
+    { isFirst, queue, queueOffset, storeTimestamp }: Delivery,
     isInOrder: boolean,
   ): void {
+    const back = this.#returns.get(group);
+    if (back !== undefined && isFirst && queueOffset < (back.ends.get(queue) ?? 0)) {
+      back.got.add(`${queue} ${queueOffset}`);
+      if (back.got.size > back.lag) this.wrong.push(`${group} has got ${name} beyond its lag of ${back.lag}`);
+    }
     const stored = this.#stored.get(name);
     if (stored === undefined || !isFirst || this.#seen.has(`${group} ${name}`)) return;
     this.#seen.add(`${group} ${name}`);
-    if (queueId !== stored.queueId || queueOffset !== stored.queueOffset || storeTimestamp > stored.byMs) {
+    if (queue !== stored.queue || queueOffset !== stored.queueOffset || storeTimestamp > stored.byMs) {
       this.wrong.push(
-        `${group} has got ${name} at ${queueId}/${queueOffset} of ${storeTimestamp}: ${JSON.stringify(stored)}`,
+        `${group} has got ${name} at ${queue}/${queueOffset} of ${storeTimestamp}: ${JSON.stringify(stored)}`,
       );
     }
-    const last = this.#reached.get(`${group} ${queueId}`) ?? -1;
+    const last = this.#reached.get(`${group} ${queue}`) ?? -1;
     if (isInOrder && queueOffset < last) this.wrong.push(`${group} has got ${name} at ${queueOffset}, after ${last}`);
-    this.#reached.set(`${group} ${queueId}`, queueOffset);
+    this.#reached.set(`${group} ${queue}`, queueOffset);
   }
 
   handled(group: string, name: string): void {

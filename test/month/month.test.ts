@@ -13,10 +13,12 @@ const SET_UPS = [
   { seed: 2, replicas: 1, hasRocksDb: true },
   { seed: 3, replicas: 3, hasRocksDb: false },
   { seed: 4, replicas: 3, hasRocksDb: true },
+  { seed: 5, replicas: 1, hasRocksDb: false, getsSecondBroker: true },
 ] as const;
 
 for (const setUp of SET_UPS) {
-  const where = `${setUp.replicas === 1 ? 'one broker' : 'three replicas'} with ${setUp.hasRocksDb ? 'RocksDB' : 'files'}`;
+  const brokers = 'getsSecondBroker' in setUp ? 'a second broker' : 'one broker';
+  const where = `${setUp.replicas === 1 ? brokers : 'three replicas'} with ${setUp.hasRocksDb ? 'RocksDB' : 'files'}`;
   test(`a month on a small disk loses no acknowledged message, and sends go on: ${where}`, async (t) => {
     const month = await Month.start({ ...setUp, ...(asked && { seed: Number(asked), trace }) });
     t.after(() => month.stop());

@@ -14,11 +14,14 @@ import { UnrecoverableError } from '../../src/client/message/handler-errors.ts';
 import { HOUR_MS, loggerOf, pause, SeededRandom, silentLogger, systemClock } from '../../src/common/index.ts';
 import { type Hold, MemoryFileSystem } from '../../src/io/index.ts';
 import { decodeMessages } from '../../src/message/index.ts';
+import { dlqTopic } from '../../src/protocol/index.ts';
 import type { TestMember } from '../../src/testing/cluster-member.ts';
 import { startBroker, startCluster, type TestBroker, type TestCluster } from '../../src/testing/index.ts';
 import { brokerOf, diskOf } from '../../src/testing/whole.test.support.ts';
+import { Gantry } from '../monitoring/gantry.ts';
 import { pick } from '../sim/brokers/model/feature.ts';
 import { Model } from './model.ts';
+import { lagOf, look, queueName } from './operator.ts';
 
 const FILE_BYTES = 512 * 1024;
 const DISK_BYTES = 24 * FILE_BYTES;
@@ -34,7 +37,7 @@ const START_HOUR = 19;
 const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
 const ROCKSDB = { storeType: 'defaultRocksDB' } as const;
 
-/** `live` keeps up with the busy topic. `archive` has no group until the end. */
+/** `live` keeps up with the busy topic. `archive` and `invoices` have no group until the end. */
 const GROUPS = [
   { group: 'live', topic: 'clicks', pops: false },
   { group: 'billing', topic: 'orders', pops: true },
@@ -42,15 +45,21 @@ const GROUPS = [
   { group: 'trial', topic: 'mails', pops: true },
   { group: 'report', topic: 'mails', pops: false },
   { group: 'latecomer', topic: 'archive', pops: true },
+  { group: 'ledger', topic: 'invoices', pops: false },
 ] as const;
 type Group = (typeof GROUPS)[number];
-const [LIVE, ...OTHERS] = GROUPS;
-const QUIET_TOPICS = ['orders', 'mails', 'archive'];
+const [LIVE] = GROUPS;
+const SHARED_TOPICS = ['orders', 'mails'];
+const OTHERS = GROUPS.filter(({ topic }) => SHARED_TOPICS.includes(topic));
+const QUIET_TOPICS = [...SHARED_TOPICS, 'archive'];
+const TOPICS = [LIVE.topic, ...QUIET_TOPICS, 'invoices'];
 
 export interface MonthOptions {
   readonly seed: number;
   readonly replicas: 1 | 3;
   readonly hasRocksDb: boolean;
+  /** It has no topic at first, and gets the shared ones during the month. */
+  readonly getsSecondBroker?: boolean;
   readonly trace?: ((line: string) => void) | undefined;
 }
 
@@ -64,12 +73,14 @@ export class Month {
     newDisks: 0,
   };
   readonly #servers: TestBroker | TestCluster;
+  readonly #gantry: Gantry;
   readonly #random: SeededRandom;
   readonly #trace: (line: string) => void;
   readonly #producer: TransactionProducer;
   readonly #consumers = new Map<string, PushConsumer | Worker>();
   /** The groups that have left for good, until the last day. */
   readonly #forgotten = new Set<string>();
+  #alerts: PushConsumer | undefined;
   #returnedProducer: TransactionProducer | undefined;
   readonly #failedOnce = new Set<string>();
   /** Stops the master's next move at a sync, where the power then fails. */
@@ -77,7 +88,7 @@ export class Month {
   #isLastDay = false;
   #sent = 0;
 
-  static async start({ hasRocksDb, replicas, seed, trace = () => {} }: MonthOptions): Promise<Month> {
+  static async start({ getsSecondBroker, hasRocksDb, replicas, seed, trace = () => {} }: MonthOptions): Promise<Month> {
     const logger = loggerOf((level, text) => {
       if (level === 'warn' || level === 'error') trace(`  ${text}`);
     });
@@ -85,11 +96,17 @@ export class Month {
     const options = {
       seed,
       logger,
-      topics: Object.fromEntries([LIVE.topic, ...QUIET_TOPICS].map((topic) => [topic, queues])),
+      topics: Object.fromEntries(getsSecondBroker ? [] : TOPICS.map((topic) => [topic, queues])),
       storeConfig: { ...SMALL_FILES, ...(hasRocksDb && ROCKSDB) },
     };
-    const servers = await (replicas === 1 ? startBroker(options) : startCluster({ ...options, replicas }));
+    const servers = await (getsSecondBroker
+      ? startCluster({ ...options, brokers: 2 })
+      : replicas === 1
+        ? startBroker(options)
+        : startCluster({ ...options, replicas }));
     const month = new Month(servers, new SeededRandom(seed), trace);
+    for (const topic of getsSecondBroker ? TOPICS : [])
+      await month.#gantry.run(`topics create ${topic} --queues 2 -b broker-a`);
     month.#limitDisks();
     await month.#producer.start();
     return month;
@@ -97,6 +114,7 @@ export class Month {
 
   private constructor(servers: TestBroker | TestCluster, random: SeededRandom, trace: (line: string) => void) {
     this.#servers = servers;
+    this.#gantry = new Gantry(servers.namesrvAddress);
     this.#random = random;
     this.#trace = trace;
     this.#producer = this.#newProducer('shop');
@@ -104,7 +122,9 @@ export class Month {
 
   async stop(): Promise<void> {
     await Promise.all(
-      [this.#producer, this.#returnedProducer, ...this.#consumers.values()].map((client) => client?.close()),
+      [this.#producer, this.#returnedProducer, this.#alerts, ...this.#consumers.values()].map((client) =>
+        client?.close(),
+      ),
     );
     await this.#servers.stop();
   }
@@ -121,6 +141,9 @@ export class Month {
       // Up to a third of the disk is needed, so no send may be refused for good.
       if (step % 4 === 0 && step < 4 * LARGE_BACKLOG_STEPS) await this.#sendBulk('archive');
       await this.#traffic();
+      if (step % 6 === 1) await look(brokerOf(this.#master), [...TOPICS, dlqTopic('billing'), dlqTopic('audit')]);
+      if (step >= 8) await this.#alertOfDeadLetters();
+      if (step === 12) await this.#extendTopics();
       if (step === outageAt) await this.#outageOfLiveGroup();
       if (this.#random.int(12) === 0) await this.#fail(() => this.#interrupt());
       if (step === newDiskAt) await this.#fail(() => this.#replaceDisk());
@@ -130,6 +153,7 @@ export class Month {
       await this.#slavesKeepUp();
       for (const { name } of brokerOf(this.#master).internals.store.kept.all) this.reached.keptFiles.add(name);
     }
+    await this.#forgottenGroupFillsDisk();
     await this.#lastDay();
     assert.deepEqual(this.model.wrong, []);
   }
@@ -156,7 +180,7 @@ export class Month {
   }
 
   async #changeGroups(step: number): Promise<void> {
-    for (const one of OTHERS.filter(({ group }) => group !== 'latecomer' && !this.#forgotten.has(group))) {
+    for (const one of OTHERS.filter(({ group }) => !this.#forgotten.has(group))) {
       const isHere = this.#consumers.has(one.group);
       if (!isHere && this.#random.int(step === 0 ? 2 : 6) === 0) await this.#come(one);
       if (!isHere || this.#random.int(4) > 0) continue;
@@ -174,8 +198,15 @@ export class Month {
     };
     const consumer = pops ? new Worker({ ...options, retryDelayMs: 1000 }) : new PushConsumer(options);
     consumer.subscribe(topic);
+    const known = await lagOf(this.#masters.map(brokerOf), group, topic);
+    if (known !== undefined) this.model.returning(group, known.lag, known.ends);
     this.#consumers.set(group, consumer);
     await consumer.start();
+    await this.#until(
+      `${group} gets its lag`,
+      () => this.model.lagLeft(group) <= 0,
+      () => `${this.model.lagLeft(group)} are missing`,
+    );
     // The broker knows a group from its first read on.
     await this.#greet(one);
   }
@@ -193,16 +224,41 @@ export class Month {
     this.#consumers.delete(group);
   }
 
-  #handle(group: string, message: ReceivedMessage): void {
+  /** This group reads the dead letters of others, and repairs nothing. They must still be there for their replay. */
+  async #alertOfDeadLetters(): Promise<void> {
+    const { topics } = brokerOf(this.#master).internals;
+    const letters = OTHERS.map(({ group }) => dlqTopic(group)).filter((topic) => topics.has(topic));
+    const isNew = this.#alerts === undefined;
+    if (letters.length === 0) return;
+    this.#alerts ??= new PushConsumer({ ...this.#clientOptions('alerts'), handler: () => {} });
+    for (const topic of letters) this.#alerts.subscribe(topic);
+    if (isNew) await this.#alerts.start();
+  }
+
+  async #extendTopics(): Promise<void> {
+    if (this.#masters.length === 1) return;
+    const here = OTHERS.filter(({ group }) => this.#consumers.has(group));
+    for (const one of here.filter(({ group }) => group === 'audit' || group === 'trial')) await this.#leave(one);
+    this.#trace('second broker');
+    for (const topic of SHARED_TOPICS) await this.#gantry.run(`topics set ${topic} --queues 2`);
+  }
+
+  async #handle(group: string, message: ReceivedMessage): Promise<void> {
     const name = nameOf(message);
     const { queue, queueOffset, reconsumeTimes, storeTimestamp } = message;
     const isFirst = reconsumeTimes === 0 && !(this.#isLastDay && name.includes('poison'));
     const isInOrder = GROUPS.some((one) => one.group === group && !one.pops);
-    this.model.received(group, name, { queueId: queue.queueId, queueOffset, storeTimestamp, isFirst }, isInOrder);
+    this.model.received(group, name, { queue: queueName(queue), queueOffset, storeTimestamp, isFirst }, isInOrder);
     if (name.includes('poison') && !this.#isLastDay) throw new UnrecoverableError('no such template');
     if (name.includes('flaky') && !this.#failedOnce.has(`${group} ${name}`)) {
       this.#failedOnce.add(`${group} ${name}`);
       throw new Error('try again');
+    }
+    // The backlog that has filled the disk drains only if its consumer's own sends are accepted.
+    if (name.startsWith('outage')) {
+      const invoice = `invoice-${++this.#sent}`;
+      await this.#producer.send({ topic: 'invoices', body: invoice });
+      this.model.acknowledged('invoices', invoice);
     }
     this.model.handled(group, name);
   }
@@ -250,7 +306,7 @@ export class Month {
     return this.#attempts(kind, async (name) => {
       const { queue, queueOffset } = await this.#producer.send({ topic, body: `${name} ${rest}`, ...more });
       const isDelayed = kind === 'timed' || kind === 'delayed';
-      if (!isDelayed) this.model.stored(name, { queueId: queue.queueId, queueOffset }, this.#servers.now());
+      if (!isDelayed) this.model.stored(name, { queue: queueName(queue), queueOffset }, this.#servers.now());
       this.model.acknowledged(topic, name);
     });
   }
@@ -300,12 +356,13 @@ export class Month {
 
   // --- Failures
 
-  /** A disk in memory has no size after a crash. */
+  /** A disk in memory has no size after a crash. Of three replicas, the first has a larger disk. */
   #limitDisks(): void {
-    for (const { disk } of 'members' in this.#servers ? this.#servers.members : [this.#servers]) {
+    for (const owner of 'members' in this.#servers ? this.#servers.members : [this.#servers]) {
+      const { disk } = owner;
       assert.ok(disk instanceof MemoryFileSystem);
       disk.fillAfter(0);
-      disk.fillAfter(DISK_BYTES - disk.partitionBytes('/'));
+      disk.fillAfter((owner === this.#replicas[0] ? 1.5 : 1) * DISK_BYTES - disk.partitionBytes('/'));
     }
   }
 
@@ -315,8 +372,7 @@ export class Month {
    * deletes a file that has not expired only while that disk is above diskSpaceCleanForciblyRatio.
    */
   async #slavesKeepUp(): Promise<void> {
-    if (!('members' in this.#servers)) return;
-    const { members } = this.#servers;
+    const members = this.#replicas;
     const starts = () => members.map((member) => brokerOf(member).internals.store.watermarks.minimum);
     const keepsUp = async (member: (typeof members)[number]) => {
       const { store } = brokerOf(member).internals;
@@ -339,6 +395,16 @@ export class Month {
 
   get #master(): TestBroker | TestMember {
     return 'members' in this.#servers ? this.#servers.master() : this.#servers;
+  }
+
+  get #masters(): Array<TestBroker | TestMember> {
+    const servers = this.#servers;
+    return 'members' in servers && this.#replicas.length === 0 ? [...servers.members] : [this.#master];
+  }
+
+  /** It is empty in a set-up without replicas. */
+  get #replicas(): readonly TestMember[] {
+    return 'members' in this.#servers && this.#servers.members.length === 3 ? this.#servers.members : [];
   }
 
   #setTrap(): void {
@@ -374,7 +440,7 @@ export class Month {
   /** Each slave loses its disk, and one must then take over with only what it has fetched. */
   async #replaceDisk(): Promise<void> {
     const servers = this.#servers;
-    if (!('members' in servers)) return;
+    if (!('members' in servers) || this.#replicas.length === 0) return;
     const slaves = servers.members.filter((member) => member !== servers.master());
     this.#trace('new disk');
     if (brokerOf(servers.master()).internals.store.kept.all.length > 0) this.reached.newDisks++;
@@ -408,7 +474,7 @@ export class Month {
       this.#trace(`restart: ${kind ?? 'clean'}`);
       return await servers.restart(kind);
     }
-    const way = pick(this.#random, ['failover', 'one', 'all']);
+    const way = pick(this.#random, [...(this.#replicas.length > 0 ? ['failover'] : []), 'one', 'all']);
     this.#trace(`${way}: ${kind ?? 'clean'}`);
     if (way === 'failover') await servers.failover();
     if (way === 'one') await servers.restart(pick(this.#random, servers.members), kind);
@@ -425,10 +491,35 @@ export class Month {
     await this.#traffic();
     await this.#traffic();
     await this.#leave(LIVE);
+    await this.#fillDisk(LIVE.group, 'outage');
+    await this.#come(LIVE);
+    await this.#caughtUp(LIVE);
+    await this.#fail(() => this.#interrupt());
+    this.#returnedProducer = this.#newProducer('till');
+    await this.#returnedProducer.start();
+  }
+
+  /** Somebody has tried a consumer on the busy topic. The seed chooses which of the advised commands the operator runs. */
+  async #forgottenGroupFillsDisk(): Promise<void> {
+    this.#endTrap();
+    await this.#gantry.run(`consume ${LIVE.topic} --group test-123 --count 1`);
+    const refusal = await this.#fillDisk('test-123', 'forgotten');
+    await this.#caughtUp(LIVE);
+    const command = pick(
+      this.#random,
+      Array.from(refusal.matchAll(/"gantry ([^"]+)"/g), ([, words]) => words!),
+    );
+    this.#trace(command);
+    await this.#gantry.run(command);
+    await this.#traffic();
+  }
+
+  /** Sends to the busy topic until a refusal names the group, and returns that refusal. */
+  async #fillDisk(group: string, kind: string): Promise<string> {
     let refusal = '';
-    for (let n = 0; !refusal.includes('the group live'); n++) {
+    for (let n = 0; !refusal.includes(`the group ${group}`); n++) {
       assert.ok(n < 10 * (DISK_BYTES / BULK.length), `the last refusal does not name the group: ${refusal}`);
-      const name = `outage-${++this.#sent}`;
+      const name = `${kind}-${++this.#sent}`;
       await this.#producer.send({ topic: LIVE.topic, body: `${name} ${BULK}` }).then(
         () => this.model.acknowledged(LIVE.topic, name),
         (error: Error) => {
@@ -439,11 +530,7 @@ export class Month {
       await this.#slavesKeepUp();
     }
     this.#trace(`refused: ${refusal}`);
-    await this.#come(LIVE);
-    await this.#caughtUp(LIVE);
-    await this.#fail(() => this.#interrupt());
-    this.#returnedProducer = this.#newProducer('till');
-    await this.#returnedProducer.start();
+    return refusal;
   }
 
   // --- The end

@@ -45,6 +45,7 @@ function followDiskFull(command: string): void {
 }
 
 for (const command of [
+  'gantry groups unsubscribe billing orders',
   'gantry reset billing orders --to end --yes',
   'gantry groups delete billing',
   'gantry topics set orders --keep 24h',

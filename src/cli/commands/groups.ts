@@ -88,11 +88,10 @@ export function addGroups(program: Command): void {
   clusterCommand(groups, 'delete <groups...>', 'Delete groups, with their retries. Their dead letters stay.', {
     notes: 'It first prints which messages the groups lose. If there are any, it asks on a terminal.',
     failsIf: 'one of the groups does not exist; then none is deleted',
-    examples: ['gantry groups delete billing', 'gantry groups delete test-1 test-2 --dry-run'],
+    examples: ['gantry groups delete billing', 'gantry groups delete test-1 test-2 --yes'],
   })
     .option('--offsets <boolean>', 'whether its offsets are deleted, too', trueOrFalse, true)
-    .option('--dry-run', 'only print the preview')
-    .option('--yes', 'do not ask')
+    .option('--yes', 'do not ask after the preview')
     .action(onCluster(remove));
 }
 
@@ -245,11 +244,10 @@ async function unsubscribe(cluster: Cluster, group: string, topic: string): Prom
 
 interface RemoveOptions {
   offsets: boolean;
-  dryRun?: boolean;
   yes?: boolean;
 }
 
-async function remove(cluster: Cluster, names: string[], { dryRun, offsets, yes }: RemoveOptions): Promise<void> {
+async function remove(cluster: Cluster, names: string[], { offsets, yes }: RemoveOptions): Promise<void> {
   const { deleteGroup, previewRelease, topicsOfGroup } = await loadOperations();
   const groups = [...new Set(names)];
   const places = new Map<string, string[]>();
@@ -260,9 +258,7 @@ async function remove(cluster: Cluster, names: string[], { dryRun, offsets, yes 
   }
   const masters = [...new Set([...places.values()].flat())];
   const preview = await previewRelease(cluster, masters, [...topics], { groups });
-  if (dryRun && cluster.options.json) return printJson(preview);
   await printRelease(cluster, preview);
-  if (dryRun) return print('Nothing was changed.');
   const asks = process.stdin.isTTY && process.stderr.isTTY && !yes && !cluster.options.json;
   if (asks && preview.losses.length > 0 && !(await isConfirmed(`Delete ${listText(groups)}?`))) {
     throw new CommandFailure('nothing is changed');

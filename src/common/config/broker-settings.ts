@@ -24,7 +24,7 @@ const OTHERS = {
     type: 'bool',
     default: true,
     live: true,
-    text: 'Let a new consumer group begin with the first message of a young queue, even if the group asked for new messages only. A queue is young while its very first message still exists and is recent. RocketMQ does the same. With false the group begins where it asked to.',
+    text: 'Let a new consumer group begin with the first message of a young queue, even if the group asked for new messages only. A queue is young while its very first message still exists and is recent. RocketMQ does the same. With false a group that pulls begins where it asked to, even if it is the first group of its topic.',
   },
 
   gantryTopicMessageTypeCheck: {

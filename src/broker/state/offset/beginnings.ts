@@ -45,7 +45,6 @@ import { type NameServers, otherBrokers, refused, topicRoute } from '../../base/
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { isLiteQueue, liteParts } from '../topic/lite-names.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
-import type { Claims } from '../unconsumed/claims.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
 /**
@@ -61,7 +60,10 @@ export interface BeginningDependencies extends BaseDependencies {
   readonly topics: TopicConfigManager;
   /** The table of static topics. */
   readonly mappings: { find(topic: string): unknown };
-  readonly claims: Claims;
+  readonly claims: {
+    isFirstGroup(group: string, topic: string): boolean;
+    firstKept(queue: { topic: string; queueId: number }): number;
+  };
   readonly consumers: ConsumerManager;
   readonly offsets: ConsumerOffsetManager;
 }

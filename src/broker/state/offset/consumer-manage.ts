@@ -165,8 +165,7 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
   const wantsNewOnly = !isRetryTopic(topic) && (saysNewOnly || beginsAtEnd);
   const from = consumers.find(group)?.behaviour.consumeFromWhere;
   const namesTime = beginsByTime || from === 'CONSUME_FROM_TIMESTAMP';
-  const takesKept =
-    !saysNewOnly && !namesTime && (config.gantryYoungQueueFromZero || from === 'CONSUME_FROM_FIRST_OFFSET');
+  const takesKept = !saysNewOnly && !namesTime && config.gantryYoungQueueFromZero;
   answerLater(request, async (responder) => {
     const first = await beginnings.firstOffset(group, topic, queueId, from !== undefined, takesKept);
     const min = store.minOffsetInQueue(topic, queueId);
