@@ -44,7 +44,11 @@ export async function migrateOnline(options: OnlineOptions): Promise<void> {
     const { comparison, objection } = step?.number === 2 || fill?.isComplete ? await compare(ask) : {};
     const isSafe = objection === undefined;
     const saved = isSafe && step !== undefined && options.yes === true;
-    if (saved) await saveSettings(cluster, { address, kind: 'BROKER' }, settingLines(step.settings).join('\n'));
+    if (saved) {
+      // A step may name a value that is in force, to take back another one that is saved for the next start.
+      const lines = settingLines(step.settings).join('\n');
+      await saveSettings(cluster, { address, kind: 'BROKER' }, lines, { gantryMeansEach: true });
+    }
     if (options.json) printJson({ address, layout, comparison, isSafe, isDone: step === undefined, step, saved });
     else {
       printState(address, layout, comparison);

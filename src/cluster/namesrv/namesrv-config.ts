@@ -122,7 +122,7 @@ export class NamesrvSettings {
         const why = `only a start reads ${later.join(', ')}, and there is no configuration file to save the change in`;
         return { code: ResponseCode.NO_PERMISSION, remark: why };
       }
-      this.#save(changes);
+      if (changes.length > 0) this.#save(changes);
       this.#settings.apply(changes);
       const keys = changes.filter(({ effect }) => explains && effect !== 'none').map(({ key }) => key);
       const remark = [ofPlan, remarkOnPassing(keys, 'server', this.#settings.file)].flat().join('; ');

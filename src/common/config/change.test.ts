@@ -69,10 +69,29 @@ test('every setting but a secret can be set to the value that it has', () => {
   ] as const) {
     const entries = settings.entries().map(([key, value]) => ({ key, value }));
     assert.ok(entries.length > tables.length);
-    const { changes } = settings.plan(entries, 'a request');
+    const { changes } = settings.plan(entries, 'a request', { meansEach: true });
     assert.deepEqual(
       changes.filter(({ effect }) => effect === 'nextStart'),
       [],
     );
   }
+});
+
+test('a form that sends its unchanged values back writes only the changed one', () => {
+  const settings = read();
+  change(settings, 'fileReservedTime=72\nflushDiskType=SYNC_FLUSH\ntraceOn=false');
+  const written = (): string[] => [...settings.keys()].filter((key) => settings.isGiven(key));
+  assert.deepEqual(written(), ['traceOn']);
+  change(settings, 'fileReservedTime=72');
+  assert.deepEqual(written().sort(), ['fileReservedTime', 'traceOn']);
+});
+
+test('a form does not take back what is saved for the next start, unless its sender means each value', () => {
+  const settings = read('flushDiskType=ASYNC_FLUSH');
+  change(settings, 'flushDiskType=SYNC_FLUSH');
+  const form = 'flushDiskType=ASYNC_FLUSH\ntraceOn=false';
+  assert.match(change(settings, form)!, /^flushDiskType keeps the other value that is saved for the next start/);
+  assert.deepEqual(settings.saved(), { flushDiskType: 'SYNC_FLUSH' });
+  settings.apply(settings.plan(parseProperties(form, 'the request'), 'a request', { meansEach: true }).changes);
+  assert.deepEqual(settings.saved(), {});
 });

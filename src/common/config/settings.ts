@@ -60,6 +60,8 @@ interface ChangeRules {
   readonly isKept?: (change: Change) => boolean;
   /** The keys that a program has put into its config objects itself. They count as written without being given. */
   readonly passed?: readonly string[];
+  /** Whether the sender means each entry of a request that has several. */
+  readonly meansEach?: boolean;
 }
 
 /** How a start would treat one line of a file. */
@@ -241,16 +243,21 @@ export class Settings {
    * Checks the changes that a request asks for, without applying them. The start-up checks run twice: on the settings
    * that the running server would have, and on those of its next start. A change takes effect immediately if its row
    * has `live`, or if `isLive` returns true for it. An entry without a value unsets its key.
+   *
+   * Among several entries, one whose value is in force changes nothing. A dashboard sends its whole form back, and a
+   * default that became written in this way could delete unread messages.
    * @throws GantryError CONFIG_VALUE (response code 1) for an unknown key or a value that is not allowed,
    * CONFIG_UNSUPPORTED (response code 16, NO_PERMISSION) for a change that is dangerous.
    */
   plan(
     entries: Iterable<{ readonly key: string; readonly value: string | undefined }>,
     from: string,
-    { isKept = () => false, isLive = () => false, passed = [] }: ChangeRules = {},
+    { isKept = () => false, isLive = () => false, meansEach = false, passed = [] }: ChangeRules = {},
   ): ChangePlan {
     const texts = new Map(Array.from(entries, ({ key, value }) => [key, value]));
-    const changes = [...texts].flatMap(([key, text]) => this.#planOne(key, text, from, isLive, passed) ?? []);
+    const asked = [...texts].flatMap(([key, text]) => this.#planOne(key, text, from, isLive, passed) ?? []);
+    const repeats = texts.size > 1 && !meansEach ? asked.filter((change) => this.#isRepeat(change)) : [];
+    const changes = asked.filter((change) => !repeats.includes(change));
     const changed = (list: readonly Change[]): Array<[string, Given]> => list.map((change) => [change.key, change]);
     this.#tryWith(changed(changes.filter(({ effect }) => effect === 'now')));
     const { warnings } = this.#tryWith([...this.#saved, ...changed(changes)]);
@@ -261,7 +268,11 @@ export class Settings {
       .filter(({ key }) => changes.some((change) => change.key === key && !isKept(change)))
       .map(({ key, from }) => `${key} (${from})`);
     const fresh = warnings.filter((warning) => !this.warnings.includes(warning));
-    return { changes, remark: remarkOn(changes, overridden, [...this.#clampWarnings(changed(changes)), ...fresh]) };
+    const stillSaved = repeats
+      .filter(({ key }) => this.#saved.has(key))
+      .map(({ key }) => `${key} keeps the other value that is saved for the next start, unless it is set by itself`);
+    const notes = [...this.#clampWarnings(changed(changes)), ...fresh, ...stillSaved];
+    return { changes, remark: remarkOn(changes, overridden, notes) };
   }
 
   /** Carries out changes from `plan`. The caller writes them into the file (`editProperties`). */
@@ -311,10 +322,8 @@ export class Settings {
         responseCode: 1,
       });
     }
-    // A request that repeats the current value of a protected setting is accepted. For a secret it is refused, because
-    // otherwise the answer would confirm a guess. The exception is a secret's default, which `entries` lists anyway.
-    const isListed = !setting.isHidden || (value !== null && value === setting.default);
-    const isSame = (value === this.#running(key) && isListed) || keepsValue;
+    // A request that repeats the current value of a protected setting is accepted.
+    const isSame = this.#isShownValue(key, value) || keepsValue;
     const danger = setting.live === true ? undefined : dangerOf(setting, this.#tables);
     if (danger !== undefined && isSame && !isUnset) return undefined;
     if (danger !== undefined) {
@@ -324,6 +333,20 @@ export class Settings {
     const change = { key, text: text ?? '', value, from, ...(isUnset && { isUnset, keepsValue }) };
     if (setting.state !== 'honoured') return { ...change, effect: 'none' };
     return { ...change, effect: setting.live === true || isSame || isLive(key, value) ? 'now' : 'nextStart' };
+  }
+
+  #isRepeat({ isUnset, key, value }: Change): boolean {
+    return isUnset !== true && this.#isShownValue(key, value);
+  }
+
+  /**
+   * Tells whether a value is the one in force. For a secret it is not, because otherwise the answer would confirm a
+   * guess. The exception is a secret's default, which `entries` lists anyway.
+   */
+  #isShownValue(key: string, value: SettingValue): boolean {
+    const setting = this.setting(key);
+    const isListed = !setting.isHidden || (value !== null && value === setting.default);
+    return isListed && value === this.#running(key);
   }
 
   /**

@@ -49,8 +49,11 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
       unset === undefined ? body : { unset },
       from,
       context.clock.now(),
-      (keys, values) => checkQueueLayout(context, keys, values),
-      request.header.get('gantryNextStart') === 'true',
+      {
+        accept: (keys, values) => checkQueueLayout(context, keys, values),
+        keepsAddress: request.header.get('gantryNextStart') === 'true',
+        meansEach: request.header.get('gantryMeansEach') === 'true',
+      },
     );
     // A value may be a secret, so the history has only the names.
     const text = `Settings are ${unset === undefined ? 'changed' : 'unset'}: ${listText(

@@ -162,8 +162,9 @@ test('a restore names the retention times that are written, also with their defa
     const { settings } = await restoreStore(world.bucket, '/store', {}, deps);
     return [settings['fileReservedTime'], settings['gantryBucketReservedHours']];
   };
-  const lines = 'fileReservedTime=72\ngantryBucketReservedHours=168';
-  await world.group.ask(world.broker, RequestCode.UPDATE_BROKER_CONFIG, {}, lines);
+  for (const line of ['fileReservedTime=72', 'gantryBucketReservedHours=168']) {
+    await world.group.ask(world.broker, RequestCode.UPDATE_BROKER_CONFIG, {}, line);
+  }
   assert.deepEqual(await named(), ['72', '168']);
   await world.ask(RequestCode.UPDATE_BROKER_CONFIG, { gantryUnset: 'fileReservedTime' });
   assert.deepEqual(await named(), [undefined, '168']);
