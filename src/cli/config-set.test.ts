@@ -10,7 +10,7 @@ test('config set exits with 0 only if the value is in force, or if saving it was
   const { run, namesrv } = await startServer(`${base}/store`, '-c', file, '--host', '127.0.0.1');
   const set = (...words: string[]) => ['config', 'set', ...words, '-n', namesrv];
 
-  assert.match(await succeed(set('fileReservedTime', '100')), /fileReservedTime is changed/);
+  assert.match(await succeed(set('fileReservedTime', '100', '--yes')), /fileReservedTime is changed/);
   const later = new Run(set('flushDiskType', 'SYNC_FLUSH'));
   assert.equal(await later.end(), 1);
   assert.match(later.stdout, /flushDiskType is saved for the next start, and the old value stays in force/);
@@ -41,7 +41,7 @@ for (const hasFile of [true, false]) {
     const first = await start();
     const before = await written(first.namesrv);
     assert.match(await succeed(['config', 'get', 'fileReservedTime', '-n', first.namesrv]), / default +72\n/);
-    await succeed(['config', 'set', 'fileReservedTime', '72', '-n', first.namesrv]);
+    await succeed(['config', 'set', 'fileReservedTime', '72', '--yes', '-n', first.namesrv]);
     assert.match(await succeed(['config', 'get', 'fileReservedTime', '-n', first.namesrv]), / written +72\n/);
     assert.equal(await first.run.stop(), 0);
     assert.doesNotMatch(first.run.stdout + first.run.stderr, /give up acknowledged/);

@@ -30,7 +30,7 @@ describe('commands', { concurrency: 2 }, () => {
 
   test('config explain tells the running value, or that no broker answered', async () => {
     const { run, namesrv } = await startServer(`${base}/explain`);
-    await succeed(['config', 'set', 'fileReservedTime', '168', '-n', namesrv]);
+    await succeed(['config', 'set', 'fileReservedTime', '168', '--yes', '-n', namesrv]);
     const explain = async (): Promise<{ value: number; source: string; note?: string }> => {
       const asking = new Run(['config', 'explain', 'fileReservedTime', '--json'], { NAMESRV_ADDR: namesrv });
       assert.equal(await asking.end(), 0, asking.stderr);

@@ -4,7 +4,7 @@ import { GantryError, newMap } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
 import { HIDING_MARKS, isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetryPrefix } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
-import { groupAt } from '../store/tables/index.ts';
+import { groupAt, markedEnds } from '../store/tables/index.ts';
 import { withTable } from './config-files.ts';
 import { keptQueues, queueKey } from './kept-queues.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
@@ -41,16 +41,9 @@ export function savedOffsets(store: StoreDirectory): GroupOffset[] {
   );
 }
 
-/** Returns a function that gives the offset before which one of `marks` hides the messages of a queue, or 0. */
-export function hiddenEnds(
-  store: StoreDirectory,
-  marks: readonly string[] = HIDING_MARKS,
-): (topic: string, queueId: number) => number {
-  const ends = new Map<string, Map<number, number>>();
-  for (const { group, offset, queueId, topic } of savedOffsets(store)) {
-    if (!marks.includes(group)) continue;
-    ends.getOrInsertComputed(topic, newMap).set(queueId, Math.max(offset, ends.get(topic)?.get(queueId) ?? 0));
-  }
+/** Returns a function that gives the offset before which a mark hides the messages of a queue, or 0. */
+export function hiddenEnds({ tables }: StoreDirectory): (topic: string, queueId: number) => number {
+  const ends = markedEnds(tables.entries('consumerOffsets'), HIDING_MARKS);
   return (topic, queueId) => ends.get(topic)?.get(queueId) ?? 0;
 }
 

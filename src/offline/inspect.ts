@@ -3,7 +3,7 @@
 import { dirname } from 'node:path';
 import { HOUR_MS, sumBy } from '../common/index.ts';
 import type { FileStat } from '../io/index.ts';
-import { isSystemGroup, MARKS } from '../protocol/index.ts';
+import { consumedHours, isSystemGroup, MARKS } from '../protocol/index.ts';
 import { closedAt, type FolderUsage, firstStoreTime, keptFolderOf, usageOfFolders } from '../store/index.ts';
 import { BROADCAST_SUFFIX, type TableLayout } from '../store/tables/index.ts';
 import { fileFaults } from './check.ts';
@@ -36,7 +36,7 @@ export interface Inspection {
   };
   /**
    * Each is a physical offset, or undefined if the files don't record it. Files below `expired` are older than
-   * fileReservedTime.
+   * the retention time.
    */
   readonly watermarks: Record<'minimum' | 'expired' | 'wrote', number> &
     Record<'flushed' | 'dispatched' | 'indexed', number | undefined>;
@@ -133,7 +133,8 @@ function watermarksOf(store: StoreDirectory, wrote: number): Inspection['waterma
 /** Returns where the log would begin without its expired files. */
 function expiredTo({ clock, given, log, root }: StoreDirectory, wrote: number): number {
   const now = clock.now();
-  const keptFrom = now - { ...defaultSettings(root), ...given }.fileReservedTime * HOUR_MS;
+  const config = { ...defaultSettings(root), ...given };
+  const keptFrom = now - consumedHours({ config, isGiven: (setting) => setting in given }) * HOUR_MS;
   const files = log.files.filter(({ base }) => base < wrote);
   const times = files.map(({ base }) => firstStoreTime(base, (head) => log.read(base, head)));
   return files.find((_, at) => (closedAt(times.slice(at), now) ?? Infinity) > keptFrom)?.base ?? log.start;

@@ -34,12 +34,13 @@ import {
   TRANS_OP_HALF_TOPIC,
 } from '../protocol/index.ts';
 import { isLightQueue, TimerLog, TimerUnit } from '../store/index.ts';
+import type { SavedPurges } from '../store/tables/index.ts';
 import { entriesOf } from '../store/tables/index.ts';
 import { readConfigFile } from './config-files.ts';
 import { type GroupOffset, hiddenEnds, savedOffsets, splitReader } from './consumer-offsets.ts';
 import { FinishedKeys } from './finished-keys.ts';
 import { type KeptQueue, keptFrom, keptQueues, type QueuePlace, queueKey } from './kept-queues.ts';
-import { SavedPurges } from './saved-purges.ts';
+import { savedPurges } from './saved-purges.ts';
 import { settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { LogCursor } from './verify/index.ts';
@@ -119,7 +120,7 @@ export class KeptPlan {
     const table = (name: string) => entriesOf(readConfigFile(store.fs, `${store.root}/config/${name}`).json, 'table');
     this.#store = store;
     this.#offsets = Map.groupBy(savedOffsets(store), queueKey);
-    this.#purges = new SavedPurges(store);
+    this.#purges = savedPurges(store);
     this.#hiddenEnd = hiddenEnds(store);
     this.#hasLightQueues = settingsOf(store).enableMultiDispatch;
     const delays = readConfigFile(store.fs, `${store.root}/config/delayOffset.json`).json?.['offsetTable'];

@@ -12,7 +12,8 @@ import {
   unpacked,
 } from '../message/index.ts';
 import { furtherPlaces, isLightQueue } from '../store/index.ts';
-import { SavedPurges } from './saved-purges.ts';
+import type { SavedPurges } from '../store/tables/index.ts';
+import { savedPurges } from './saved-purges.ts';
 import { type Range, SearchPlan } from './search-plan.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { type Damage, type Fault, LogCursor } from './verify/index.ts';
@@ -158,7 +159,7 @@ export class MessageFinder {
 
   /** A follower makes a new finder for each look at the log, so the tables are read only if there is a message. */
   #isPurged(message: StoredMessage): boolean {
-    this.#purges ??= new SavedPurges(this.#store);
+    this.#purges ??= savedPurges(this.#store);
     return this.#purges.covers(message);
   }
 

@@ -17,6 +17,7 @@ export * from './purge.ts';
 export * from './queue-sharing.ts';
 export * from './quotas.ts';
 export * from './retention-marks.ts';
+export * from './retention-time.ts';
 export * from './retry-policy.ts';
 export * from './tag-expression.ts';
 export * from './topic-flags.ts';

@@ -28,7 +28,7 @@ export function logExtentOf(table: Readonly<Record<string, unknown>> | undefined
 
 /** What a master keeps. */
 export interface KeptLog {
-  /** These are its fileReservedTime and gantryLocalReservedBytes. */
+  /** These are its `consumedHours` and its gantryLocalReservedBytes. */
   readonly hours: number;
   readonly bytes: number;
   /** It keeps the log from this offset on although that has expired, because of unread messages. */

@@ -24,6 +24,6 @@ export interface PurgePreview extends PurgeOrder {
 
 export interface PurgeResult {
   readonly messages: number;
-  /** These retries of purged messages are due, and lie in a retry topic behind one that stays. They are delivered. */
+  /** Gantry 0.12.0 still delivers so many retries of purged messages. Later releases answer 0. */
   readonly retriesLeft: number;
 }

@@ -32,7 +32,7 @@ describe('a store', { skip: !isOpenToOthers(nodeFileSystem, base) }, () => {
     fs.mkdirSync(`${base}/bucket`);
     const first = await start('new', `${bucket}storePathCommitLog=${base}/log\n`);
     await succeed(['produce', 'orders', 'private', '-n', first.namesrv]);
-    await succeed(['config', 'set', 'fileReservedTime', '100', '-n', first.namesrv]);
+    await succeed(['config', 'set', 'fileReservedTime', '100', '--yes', '-n', first.namesrv]);
     assert.deepEqual(['new', 'log', 'new.conf', 'new.conf.bak'].map(modeOf), ['750', '750', '600', '600']);
     assert.equal(await first.run.stop(), 0);
 

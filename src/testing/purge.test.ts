@@ -129,9 +129,11 @@ test('the retry of a message that was born before the time, but has arrived afte
   await until(() => runs.includes('bad delayed#1'));
 });
 
-for (const [name, waitMs] of [
-  ['waiting', 0],
-  ['due', 60_000],
+for (const [name, waitMs, order, bytes] of [
+  ['waiting', 0, [topic, 'other'], 0],
+  ['due', 60_000, [topic, 'other'], 0],
+  ['due and later', 60_000, ['other', topic], 0],
+  ['due, later and long', 60_000, ['other', topic], 3900],
 ] as const) {
   test(`a purge drops the ${name} retries of a group that pulls, but not those of its other topic`, async (t) => {
     const { base, mq, purge, started } = await withPurges(t, { topics: [topic, 'other'] });
@@ -150,18 +152,69 @@ for (const [name, waitMs] of [
       return await started(consumer);
     };
     const first = await consume();
-    for (const [count, one] of [topic, 'other'].entries()) {
-      await mq.publish(one, { body: one });
+    for (const [count, one] of order.entries()) {
+      await mq.publish(one, { body: one, properties: { padding: 'x'.repeat(1 + bytes) } });
       await until(() => runs.length > count);
     }
     await first.close();
     if (waitMs > 0) await mq.advance(waitMs);
-    assert.equal((await purge()).retriesLeft, 0);
+    await purge();
     await consume();
     await mq.advance('1m');
     await until(() => runs.includes('other#1'));
     await mq.waitUntilConsumed('G', PATIENT);
-    assert.deepEqual(runs, ['mails#0', 'other#0', 'other#1']);
+    await mq.publish(topic, { body: 'new' });
+    await until(() => runs.includes('new#0'));
+    await until(async () => {
+      await mq.advance('10s');
+      return runs.includes('new#1');
+    });
+    assert.deepEqual(runs, [...order.map((one) => `${one}#0`), 'other#1', 'new#0', 'new#1']);
+  });
+}
+
+test('a purge moves the groups that are behind it, and no other', async (t) => {
+  const { mq, now, purge, send, stopWork, work } = await withPurges(t);
+  await work('popping', 0);
+  await send('a 1');
+  await mq.waitUntilConsumed('popping', PATIENT);
+  await stopWork();
+  await send('a 2');
+  const beforeMs = await now();
+  await send('a 3');
+  const { offsets, store } = mq.broker.internals;
+  const queueId = store.queueIdsOf(topic).find((id) => store.maxOffsetInQueue(topic, id) === 3)!;
+  offsets.commit('test', 'behind', topic, queueId, 0);
+  offsets.commit('test', 'ahead', topic, queueId, 3);
+  offsets.commitPull('looking', topic, queueId, 1);
+  await purge(beforeMs);
+  await mq.restart('power cut');
+  const groups = ['popping', 'behind', 'ahead', 'looking'];
+  const moved = groups.map((group) => mq.broker.internals.offsets.query(group, topic, queueId));
+  assert.deepEqual(moved, [2, 2, 3, -1]);
+});
+
+for (const messageModel of ['CLUSTERING', 'BROADCASTING'] as const) {
+  test(`a consumer that pulls in order lets go of a purged message (${messageModel})`, async (t) => {
+    const { base, purge, send, started } = await withPurges(t);
+    const runs = new Set<string>();
+    const consumer = new PushConsumer({
+      ...base,
+      group: 'G',
+      messageModel,
+      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+      orderlyHandler(message) {
+        runs.add(message.text());
+        if (message.text() === 'a bad') throw new Error('no');
+      },
+    });
+    consumer.subscribe(topic);
+    await send('a bad');
+    await started(consumer);
+    await until(() => runs.has('a bad'));
+    await purge();
+    await send('a good');
+    await until(() => runs.has('a good'));
   });
 }
 

@@ -130,7 +130,7 @@ test('without a file, the volume keeps a changed setting until a start gives ano
     await run.stop();
     return text;
   };
-  const set = await restarted(['set fileReservedTime 168', 'set diskMaxUsedSpaceRatio 80']);
+  const set = await restarted(['set fileReservedTime 168 --yes', 'set diskMaxUsedSpaceRatio 80']);
   assert.deepEqual(set.match(/(?<=only until the broker stops.*: )\w+/g), ['diskMaxUsedSpaceRatio']);
   const get = ['get fileReservedTime'];
   for (let start = 0; start < 2; start++) assert.match(await restarted(get), /\b168\b/);
@@ -218,7 +218,7 @@ test('a generated file that newly names the default overrules the volume, and an
     const [, namesrv] = await run.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
     const gantry = new Gantry(namesrv!);
     const { origin, value } = JSON.parse(await gantry.run('config explain fileReservedTime --json'));
-    if (change !== undefined) await gantry.run(`config set fileReservedTime ${change}`);
+    if (change !== undefined) await gantry.run(`config set fileReservedTime ${change} --yes`);
     await run.stop();
     return `${value} from ${origin}${(run.stdout + run.stderr).includes('which overrules 72') ? ', with a warning' : ''}`;
   };

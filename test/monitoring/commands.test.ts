@@ -102,12 +102,12 @@ test('capacity tells when the disk is full, and which retention fits', async () 
   const added = (['neededBytes', 'roomBytes'] as const).map((name) => Math.round(withKept![name] - without![name]));
   assert.deepEqual([withKept!.keptFileBytes, ...added], [100e9, 100e9, 100e9]);
   assert.match(await gantry.run('capacity --rate 10MB --copies 3'), /3 copies .* TiB.*\nfull +in 1\d h/s);
-  await gantry.run('config set fileReservedTime 72');
+  await gantry.run('config set fileReservedTime 72 --yes');
   assert.doesNotMatch(await gantry.run('capacity --rate 10MB'), /\nunread /);
   await gantry.run('config unset fileReservedTime');
   const text = await gantry.run('capacity --rate 10MB');
   assert.match(text, /\nunread +.*beyond that time/);
-  assert.match(text, /set fileReservedTime to \d+ or less, which deletes unread messages of that age too/);
+  assert.match(text, /set gantryConsumedReservedHours to \d+ or less/);
 });
 
 test('capacity counts on gantryLocalReservedBytes if the log reaches it before its hours are over', async (t) => {

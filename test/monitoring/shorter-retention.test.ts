@@ -15,8 +15,12 @@ async function withBroker(t: TestContext, gantryBucket: string) {
     (await promisify(execFile)(process.execPath, [PROGRAM, ...words.split(' ')], options)).stderr;
 }
 
-test('with a bucket, a shorter time names its grace period, and a longer one says nothing', async (t) => {
+test('with a bucket, a shorter time names its grace period, and a longer one names only unread messages', async (t) => {
   const warningOf = await withBroker(t, 'file:///bucket');
+  assert.match(
+    await warningOf('topics set orders --keep 30d'),
+    /^[^\n]*expire after 30 d, also if they are unread\.\n$/,
+  );
   assert.equal(await warningOf('topics set orders --keep 30d'), '');
   assert.match(
     await warningOf('topics set orders --keep 5s'),
@@ -47,6 +51,25 @@ test('a shorter fileReservedTime says what goes, and only a terminal is asked', 
   assert.deepEqual([await set(3, '\n'), await set(2, 'y\n'), await set(1)], ['1 true 72', '0 true 2', '0 false 1']);
 });
 
+test('a script writes its first fileReservedTime only with --yes, and learns of the setting that spares unread messages', async (t) => {
+  const warningOf = await withBroker(t, '');
+  const stderr = /also deletes unread messages.*set gantryConsumedReservedHours instead.*add --yes/s;
+  await assert.rejects(warningOf('config set fileReservedTime 168'), { code: 1, stderr });
+  assert.equal(await warningOf('config set gantryConsumedReservedHours 168'), '');
+  assert.match(await warningOf('config set gantryConsumedReservedHours 100'), /takes away the consumed messages/);
+  assert.match(await warningOf('config set fileReservedTime 200 --yes'), /also deletes unread messages/);
+  assert.equal(await warningOf('config set fileReservedTime 300'), '');
+  const isCutShort = /is saved, but .* deletes messages after 300 h; run "gantry config unset fileReservedTime"/;
+  await assert.rejects(warningOf('config set gantryConsumedReservedHours 400'), { code: 1, stderr: isCutShort });
+  assert.equal(await warningOf('config unset fileReservedTime'), '');
+});
+
+test('without a bucket, a topic may be kept longer, and a shorter time promises no grace period', async (t) => {
+  const warningOf = await withBroker(t, '');
+  assert.match(await warningOf('topics set orders --keep 90d'), /expire after 90 d, also if they are unread/);
+  assert.match(await warningOf('topics set orders --keep 1d'), /Those older than 3 d go for good/);
+});
+
 const HOLDER = { kind: 'group', topic: 'orders', group: 'billing', count: 7, position: 0 } as const;
 
 /** Starts a broker that holds messages of 100 hours, and returns a function that answers a question with no. */
@@ -68,12 +91,12 @@ async function withHolder(t: TestContext, gantryBucket: string) {
 
 const ASKED = /unread messages .*7 messages of orders \(group billing\).*\[y\/N\].*nothing is changed/s;
 
-test('writing fileReservedTime for the first time asks only if unread messages would go', async (t) => {
+test('writing fileReservedTime for the first time asks, and names the unread messages that would go', async (t) => {
   const { declined, store } = await withHolder(t, '');
   assert.match(await declined('fileReservedTime', '72'), ASKED);
   assert.match(await declined('fileReservedTime', '96'), ASKED);
+  assert.match(await declined('fileReservedTime', '120'), /unread messages after 120 h\.\n.*\[y\/N\].*nothing is/s);
   assert.equal(store.isGiven('fileReservedTime'), false);
-  assert.equal(await declined('fileReservedTime', '120'), '');
   assert.equal(await declined('cleanFileForciblyEnable', 'true'), '');
 });
 

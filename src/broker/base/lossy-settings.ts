@@ -1,6 +1,7 @@
 // Names the written settings by which a broker gives up acknowledged messages. People often copy them from RocketMQ's
 // sample files without meaning to, so every start says which are in force.
 
+import { FOR_EVER_HOURS } from '../../protocol/index.ts';
 import { isConfirmedByOthers, type MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from './broker-config.ts';
 
@@ -14,7 +15,7 @@ export function lossySettingsText(
   const isSyncMaster = store.brokerRole === 'SYNC_MASTER' && !isConfirmedByOthers(store);
   const mayElectLateReplica = store.enableControllerMode && !store.allAckInSyncStateSet;
   const lossOf = {
-    fileReservedTime: !hasBucket && 'unread messages expire',
+    fileReservedTime: !hasBucket && store.fileReservedTime < FOR_EVER_HOURS && 'unread messages expire',
     cleanFileForciblyEnable: store.cleanFileForciblyEnable && 'a short disk deletes unread messages',
     gantryLocalReservedBytes: !hasBucket && store.gantryLocalReservedBytes > 0 && 'a long log loses unread messages',
     gantryBucketReservedHours: hasBucket && 'unread messages expire in the bucket',

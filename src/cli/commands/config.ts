@@ -28,10 +28,14 @@ A broker of RocketMQ does not say.`,
     notes: `With -b host:port it changes that broker alone, also a slave.
 The broker changes that one line of its file, or says if the change won't last. Exit code 0 means that the value is in force.
 A setting that only a start reads is saved too, but the exit code is 1 unless you pass --next-start.
-A lower fileReservedTime acts at once, so a terminal first gets a preview and a question.
-So it does if a setting that is written for the first time would delete unread messages that the broker holds.
+Once set, fileReservedTime deletes unread messages, so the first time it needs --yes. gantryConsumedReservedHours spares them.
+A lower value of either acts at once, so a terminal first gets a preview and a question.
+So it does if another setting that is written for the first time would delete unread messages that the broker holds.
 A lower gantryLocalReservedBytes or gantryBucketReservedHours deletes only after gantryRetentionGraceHours.`,
-    examples: ['gantry config set fileReservedTime 168', 'gantry config set flushDiskType SYNC_FLUSH --next-start'],
+    examples: [
+      'gantry config set gantryConsumedReservedHours 168',
+      'gantry config set flushDiskType SYNC_FLUSH --next-start',
+    ],
   }).action(onCluster(set));
   const unsetCommand = clusterCommand(config, 'unset <key>', 'Give a setting of running masters its default again.', {
     notes: `The setting then counts as not written, so fileReservedTime, for example, no longer deletes unread messages.
@@ -43,7 +47,7 @@ A broker of RocketMQ, or of an older Gantry, cannot do this, and the command fai
   for (const one of [setCommand, unsetCommand]) {
     one
       .option('--next-start', 'succeed also if the value is only saved for the next start')
-      .option('--yes', 'do not ask on a terminal');
+      .option('--yes', 'agree to what the change deletes, and do not ask');
   }
   for (const one of [getCommand, setCommand]) {
     const controller = new Option('-a, --controller <addresses>', 'the settings of these controllers instead');
@@ -121,10 +125,11 @@ async function set(cluster: Cluster, key: string, value: string | undefined, cho
   const [saved, changed] = value === undefined ? ['unset', 'unset'] : ['saved', 'changed'];
   const others = await otherServers(cluster, choice);
   const onlySaved = new Map<string, string>();
-  const { warnOfShorterSetting } = await import('../shorter-retention.ts');
+  const { expectConsumedHours, warnOfShorterSetting } = await import('../shorter-retention.ts');
   const addresses = others?.addresses ?? (await cluster.addresses());
   const asks = process.stdin.isTTY && process.stderr.isTTY && choice.yes !== true && !cluster.options.json;
-  if (others === undefined) await warnOfShorterSetting(cluster, addresses, { key, value, asks });
+  if (others === undefined)
+    await warnOfShorterSetting(cluster, addresses, { key, value, asks, yes: choice.yes === true });
   if (others === undefined && key === 'brokerPermission') await cluster.warnOfMovedKeys(cluster.options);
   const fields = { gantryExplain: true, gantryNextStart: choice.nextStart === true };
   const { saveSettings, unsetSetting } = await loadOperations();
@@ -143,6 +148,8 @@ async function set(cluster: Cluster, key: string, value: string | undefined, cho
   const done = (address: string): string => `${key} is ${onlySaved.get(address) ?? changed}`;
   if (others === undefined) await changeEach(cluster, addresses, done, change);
   else await changeAll(cluster, addresses, done, change);
+  if (key === 'gantryConsumedReservedHours' && value !== undefined)
+    await expectConsumedHours(cluster, addresses, Number(value));
   if (onlySaved.size > 0 && choice.nextStart !== true) {
     const where = [...onlySaved.keys()].join(', ');
     throw new CommandFailure(

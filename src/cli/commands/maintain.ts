@@ -14,7 +14,7 @@ interface Task {
 const TASKS: Readonly<Partial<Record<Maintenance, Task>>> = {
   'expire-log': {
     description:
-      'Remove the files of the log that are older than fileReservedTime now, and not only at deleteWhen. Unread messages go only if it is set.',
+      'Remove the files of the log that have expired now, and not only at deleteWhen. Unread messages go only if fileReservedTime is set.',
     done: 'the removal has begun',
   },
   'expire-queues': {

@@ -26,7 +26,7 @@ const ALIASES: Readonly<Record<string, Alias>> = {
   clusterList: ['status', 'c clusterName --cluster', 'm moreStats'],
   brokerStatus: ['status', ...BROKERS],
   getBrokerConfig: ['config get', ...BROKERS],
-  updateBrokerConfig: ['config set', 'k key <>', 'v value <>', ...BROKERS],
+  updateBrokerConfig: ['config set --yes', 'k key <>', 'v value <>', ...BROKERS],
   topicList: ['topics list --all', 'c clusterModel'],
   topicRoute: ['topics route', TOPIC, 'l list'],
   topicStatus: ['topics show', TOPIC, CLUSTER],

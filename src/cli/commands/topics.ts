@@ -102,7 +102,11 @@ Bodies are decompressed. Finding nothing is no failure. "gantry produce --messag
     .option('--write-queues <n>', 'queues that producers write', wholeNumber)
     .addOption(new Option('--perm <bits>', '2 write, 4 read, 6 both').choices(['0', '2', '4', '6']))
     .option('--order <boolean>', 'mark it as ordered', trueOrFalse)
-    .option('--keep <duration>', 'how long its messages are kept, as in 12h or 30d; or default', keepTime)
+    .option(
+      '--keep <duration>',
+      'how long its messages are kept, consumed or not, as in 12h or 30d; or default',
+      keepTime,
+    )
     .option('--deduplication <boolean>', 'accept deduplication ids, which its present brokers then share', trueOrFalse)
     .option('--attributes <changes>', 'as in +name=value,-name')
     .option('--discard', 'give up the messages that wait in the removed queues')

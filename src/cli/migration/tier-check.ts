@@ -6,6 +6,7 @@ import { lackingFiles, readsTier, readTierList } from '../../bucket/index.ts';
 import type { Settings } from '../../common/config/index.ts';
 import { bytesText, countOf, GantryError } from '../../common/index.ts';
 import type { StoreDirectory } from '../../offline/index.ts';
+import { consumedHours } from '../../protocol/index.ts';
 import type { Remark } from '../findings.ts';
 
 const ID = 'java-tier';
@@ -44,14 +45,18 @@ export function checkTier(
     );
   }
   const bytes = bytesText(segments.reduce((sum, { size }) => sum + size, 0));
-  const hours = settings?.value('fileReservedTime');
+  const times = {
+    fileReservedTime: Number(settings?.value('fileReservedTime')),
+    gantryConsumedReservedHours: Number(settings?.value('gantryConsumedReservedHours')),
+  };
+  const hours = settings && consumedHours({ config: times, isGiven: (key) => settings.isGiven(key) });
   return {
     carriesOver: [`${bytes} in the tier, in ${countOf(list.queues.length, 'queue')}, until they expire`],
     findings: [
       {
         id: ID,
         severity: 'note',
-        text: `Gantry reads the tier and adds nothing to it. Messages that are not in it yet stay for fileReservedTime, ${hours} hours${settings?.isGiven('fileReservedTime') ? '' : ', and longer if they are unread'}.`,
+        text: `Gantry reads the tier and adds nothing to it. Messages that are not in it yet stay for ${hours} hours${settings?.isGiven('fileReservedTime') ? '' : ', and longer if they are unread'}.`,
         advice: 'To keep them longer, set gantryBucket.',
       },
       {
@@ -60,7 +65,7 @@ export function checkTier(
         text:
           'On the way back, Java continues the tier of a queue only if the log still has the first message that the tier ' +
           "lacks. Otherwise it deletes that queue's whole tier. It cannot read gantryBucket.",
-        advice: `Go back within ${hours} hours, or raise fileReservedTime until you are sure to stay. Once it is set, it deletes unread messages too.`,
+        advice: `Go back within ${hours} hours, or raise gantryConsumedReservedHours until you are sure to stay${settings?.isGiven('fileReservedTime') ? ', and remove fileReservedTime' : ''}.`,
       },
     ],
   };

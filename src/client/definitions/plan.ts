@@ -1,7 +1,7 @@
 // Compares a file of definitions with the masters, and lists the changes that would make them agree.
 
 import { GantryError } from '../../common/index.ts';
-import { KEEP_ATTRIBUTE, Perm, parseKeep } from '../../protocol/index.ts';
+import { Perm } from '../../protocol/index.ts';
 import { BrokerError, ResponseCode } from '../../remoting/index.ts';
 import { type Plan, type Scope, takesUnnamed, topicRisks, topicsIfKnown } from '../index.ts';
 import { TOPIC_ATTRIBUTES } from './attributes.ts';
@@ -112,11 +112,6 @@ function faultOf(
   if (broker.systemTopics.has(name)) return `${place}: ${name} belongs to the broker`;
   if (fields[`${ATTRIBUTE}message.type`] === 'MIXED' && broker.settings.get('enableMixedMessageType') === 'false') {
     return `${place}: the type MIXED needs enableMixedMessageType on ${broker.brokerName}`;
-  }
-  const hours = Number(broker.settings.get('fileReservedTime'));
-  const keepMs = parseKeep(String(fields[ATTRIBUTE + KEEP_ATTRIBUTE])) ?? 0;
-  if (keepMs > hours * 3_600_000 && !broker.settings.get('gantryBucket')) {
-    return `${place}: keep is longer than fileReservedTime (${hours} h) on ${broker.brokerName}, which needs gantryBucket`;
   }
   const fixed = before && prefixed(fields, ATTRIBUTE).find(([key]) => TOPIC_ATTRIBUTES.get(key)?.changeable === false);
   return fixed && `${place}: ${fixed[0]} cannot be changed, since ${name} exists on ${broker.brokerName}`;

@@ -6,7 +6,7 @@
 //   complete candidate must also have the newest messages of the incomplete replica. Otherwise the controller waits.
 // - If the last master had deleted files early too, a member needs only half of that master's log. This lets a group
 //   fail over when all its disks are nearly full.
-// - Each member uses its own `fileReservedTime` to decide whether the missing messages would have expired. Unless that
+// - Each member uses its own retention time to decide whether the missing messages would have expired. Unless that
 //   is set, a member that has restarted and not heard from a master since assumes that they were unread.
 // - The last master, the candidate and the controller must run Gantry.
 //

@@ -47,6 +47,7 @@ const CHANGEABLE: Readonly<Record<string, readonly string[]>> = {
     'fileReservedTime',
     'flushDiskType',
     'gantryBucketReservedHours',
+    'gantryConsumedReservedHours',
     'haMasterAddress',
     'inSyncReplicas',
     'minInSyncReplicas',

@@ -20,3 +20,9 @@ test('nothing is said of defaults, of limits that were raised together, or of on
   assert.deepEqual(otherLimits([raised, proxy({ maxMessageSize: 0, maxDelayTimeMills: 604_800_000 })]), []);
   assert.deepEqual(otherLimits([raised], ['traceOn']), []);
 });
+
+test('a written fileReservedTime is named if it cuts the time of consumed messages short', () => {
+  const textsOf = (lines: string): string[] => otherLimits([broker(`gantryConsumedReservedHours=168\n${lines}`)]);
+  assert.match(textsOf('fileReservedTime=72').join(), /=168 has no effect beyond fileReservedTime, which is set to 72/);
+  assert.deepEqual([textsOf(''), textsOf('fileReservedTime=168')], [[], []]);
+});

@@ -1,4 +1,4 @@
-// A message passes several limits of size and delay, and the lowest counts. So raising one may have no effect.
+// A message passes several limits of size, delay and age, and the lowest counts. So raising one may have no effect.
 
 import { Settings } from './settings.ts';
 import { BROKER_TABLES, PROXY_TABLES } from './tables.ts';
@@ -34,6 +34,11 @@ export function otherLimits(servers: readonly Settings[], changed?: readonly str
     if (isRaised(proxy, pair.proxy) && ofProxy > ofBroker) {
       texts.push(`${own(proxy, pair.proxy)} beyond the broker's ${other(broker, pair.broker)}`);
     }
+  }
+  const [consumed, all] = ['gantryConsumedReservedHours', 'fileReservedTime'];
+  const isCutShort = broker.isGiven(all) && broker.number(consumed) > broker.number(all);
+  if (isCutShort && (changed?.some((key) => key === consumed || key === all) ?? true)) {
+    texts.push(`${own(broker, consumed)} beyond ${all}, which is set to ${broker.number(all)}`);
   }
   const size = 'maxMessageSize';
   const largest = [broker, proxy].find((one) => isRaised(one, size) && one.number(size) >= MAX_FRAME_BYTES);

@@ -38,7 +38,15 @@ export const RECOVERY_AND_RETENTION = {
     important: true,
     min: 0,
     live: true,
-    text: 'How long messages are kept. A CommitLog file is deleted when its last message is older than this. If you set it, even to 72, that also deletes unread messages and dead letters. Otherwise they keep their file.',
+    text: 'How long messages are kept. A CommitLog file is deleted when its last message is older than this. If you set it, even to 72, that also deletes unread messages and dead letters. Otherwise they keep their file. To change only how long consumed messages stay, set gantryConsumedReservedHours. The retention time of a topic goes before both.',
+  },
+  gantryConsumedReservedHours: {
+    type: 'int',
+    default: -1,
+    unit: 'h',
+    min: -1,
+    live: true,
+    text: 'How long consumed messages stay on disk. Unlike fileReservedTime, it deletes no unread messages or dead letters. -1 means the hours of fileReservedTime. If you set both, a message is deleted at fileReservedTime at the latest.',
   },
   gantryLocalReservedBytes: {
     type: 'long',
@@ -62,7 +70,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: 'h',
     min: 0,
     live: true,
-    text: 'How long the old retention stays in force after it was shortened, so that the change can be undone. Without gantryBucket, this delays a lower gantryLocalReservedBytes. With gantryBucket, it delays a lower gantryBucketReservedHours and a shorter retention of a topic. A lower fileReservedTime always acts at once. The delay is ignored by a request to remove expired files, and when the disk is fuller than diskSpaceCleanForciblyRatio. For this long after a restore, nothing expires in the bucket. The bucket also keeps its copy of a removed kept file this long, for a restore to an earlier time.',
+    text: 'How long the old retention stays in force after it was shortened, so that the change can be undone. Without gantryBucket, this delays a lower gantryLocalReservedBytes. With gantryBucket, it delays a lower gantryBucketReservedHours and a shorter retention of a topic. A lower fileReservedTime or gantryConsumedReservedHours always acts at once. The delay is ignored by a request to remove expired files, and when the disk is fuller than diskSpaceCleanForciblyRatio. For this long after a restore, nothing expires in the bucket. The bucket also keeps its copy of a removed kept file this long, for a restore to an earlier time.',
   },
   gantryBucketScrubRequestsPerHour: {
     type: 'int',

@@ -23,7 +23,12 @@ const SHARED_SETTINGS = [
 ];
 
 /** A lower value removes messages. */
-const RETENTION_SETTINGS = ['fileReservedTime', 'gantryBucketReservedHours', 'gantryRetentionGraceHours'];
+const RETENTION_SETTINGS = [
+  'fileReservedTime',
+  'gantryConsumedReservedHours',
+  'gantryBucketReservedHours',
+  'gantryRetentionGraceHours',
+];
 
 /** These settings can have the same value on all members, and give up messages only where they are written. */
 const GIVES_UP: Readonly<Record<string, (value: string | undefined, group: readonly MemberState[]) => boolean>> = {

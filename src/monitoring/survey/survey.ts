@@ -13,7 +13,7 @@ import {
 import type { Rival } from '../../cluster/controller/index.ts';
 import type { Conflict, MissingTopic } from '../../cluster/namesrv/index.ts';
 import { type Clock, errorText, isSlaveRole, pause } from '../../common/index.ts';
-import { type LogExtent, lacksOldLog, logExtentOf } from '../../protocol/index.ts';
+import { consumedHoursIn, type LogExtent, lacksOldLog, logExtentOf } from '../../protocol/index.ts';
 import { parseJson } from '../../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
 import { definitionFindings } from './definition-checks.ts';
@@ -454,7 +454,8 @@ function withMissingOld(one: MemberState, master: MemberState, logs: Map<MemberS
   const limit = (setting: string): number => Number(master.settings.get(setting));
   const heldFrom = logs.get(master)?.heldFrom ?? Number.POSITIVE_INFINITY;
   const keptFrom = logs.get(master)?.keptFrom ?? Number.POSITIVE_INFINITY;
-  const kept = { hours: limit('fileReservedTime'), bytes: limit('gantryLocalReservedBytes'), heldFrom, keptFrom };
+  const hours = consumedHoursIn(master.settings, master.written);
+  const kept = { hours, bytes: limit('gantryLocalReservedBytes'), heldFrom, keptFrom };
   if (!lacksOldLog(log, oldest.begin, kept, nowMs)) return one;
   if (Math.min(log.begin, log.keptFrom) > keptFrom) {
     const bytes = Math.max(0, log.begin - logs.get(master)!.begin) + (master.report?.broker.retention.kept?.bytes ?? 0);

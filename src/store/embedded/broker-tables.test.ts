@@ -1,11 +1,13 @@
 // A broker on the directory of a `Store` serves its topics and keeps its retention, and the other way round.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { type TestContext, test } from 'node:test';
+import { AdminRequests, applyPurge, ClientInstance, planPurge } from '../../client/index.ts';
 import { SeededRandom, silentLogger, systemClock } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
+import { consumedHours, limitHours } from '../../protocol/index.ts';
 import { crashDisk } from '../../testing/crash.ts';
 import { startBroker } from '../../testing/index.ts';
 import type { MessageStoreConfig } from '../index.ts';
@@ -29,8 +31,8 @@ function directory(t: TestContext) {
     startBroker({ dir, storeConfig: { ...storeConfig, ...more } });
   const retention = async (more: Partial<MessageStoreConfig> = {}) => {
     await using broker = await serve(more);
-    const { fileReservedTime, cleanFileForciblyEnable } = broker.broker.internals.store.config;
-    return [fileReservedTime, cleanFileForciblyEnable];
+    const { store } = broker.broker.internals;
+    return [consumedHours(store), limitHours(store), store.config.cleanFileForciblyEnable];
   };
   return { dir, open, serve, retention };
 }
@@ -77,12 +79,12 @@ test('the queue of an acknowledged message is in the table after a power failure
 test('a broker has the retention of the Store that ran last, unless it is given another', async (t) => {
   const { open, retention } = directory(t);
   await (await open()).close();
-  assert.deepEqual(await retention(), [FOR_EVER, false]);
+  assert.deepEqual(await retention(), [FOR_EVER, Infinity, false]);
   await (await open({ fileReservedTime: 168 })).close();
-  assert.deepEqual(await retention(), [168, false]);
+  assert.deepEqual(await retention(), [168, 168, false]);
   await (await open()).close();
-  assert.deepEqual(await retention(), [FOR_EVER, false]);
-  assert.deepEqual(await retention({ fileReservedTime: 24 }), [24, false]);
+  assert.deepEqual(await retention(), [FOR_EVER, Infinity, false]);
+  assert.deepEqual(await retention({ fileReservedTime: 24 }), [24, 24, false]);
 });
 
 test("a Store reads a broker's compressed bodies, and leaves its retention and its topics as they are", async (t) => {
@@ -101,8 +103,51 @@ test("a Store reads a broker's compressed bodies, and leaves its retention and i
     { topic: 'ledger', body: 'event' },
   ]);
   await store.close();
-  assert.deepEqual(await retention(), [72, true]);
+  assert.deepEqual(await retention(), [72, Infinity, true]);
   await using broker = await serve();
   const { topics } = broker.broker.internals;
   assert.deepEqual([topics.select('orders'), topics.has('ledger')], [orders, true]);
+});
+
+test('the events of a Store that has recorded only its fileReservedTime stay, and that record stays too', async (t) => {
+  const { dir, open, retention } = directory(t);
+  await (await open()).close();
+  const path = `${dir}/store/config/gantrySettings.json`;
+  const saved = () => JSON.parse(readFileSync(path, 'utf8')).table;
+  const { gantryConsumedReservedHours: _, ...table } = saved();
+  assert.equal(table.fileReservedTime.value, String(FOR_EVER));
+  writeFileSync(path, JSON.stringify({ table }));
+  for (let start = 0; start < 2; start++) assert.deepEqual(await retention(), [FOR_EVER, Infinity, false]);
+  assert.deepEqual(saved().fileReservedTime, table.fileReservedTime);
+});
+
+test('a Store finds no message that a broker has purged', async (t) => {
+  const { open, serve } = directory(t);
+  const first = await open();
+  const purged = await first.append({ topic: 'orders', keys: 'k', body: 'purged' });
+  await first.append({ topic: 'other', keys: 'k', body: 'other' });
+  await first.close();
+  const broker = await serve();
+  const client = new ClientInstance({ namesrvAddr: broker.namesrvAddress });
+  client.acquire();
+  const requests = new AdminRequests((...request) => client.invokeBroker(...request));
+  const masters = [{ address: broker.address, brokerName: 'a', cluster: '' }];
+  await applyPurge(requests, await planPurge({ requests, masters }, 'orders', undefined));
+  await client.release();
+  await broker.stop();
+  await using store = await open();
+  await store.commit([{ topic: 'orders', keys: 'k', body: 'new' }], {
+    ifLast: [{ topic: 'orders', key: 'k', id: null }],
+  });
+  const found = [
+    ...(await Array.fromAsync(store.read('orders'))),
+    ...(await store.findByKey('orders', 'k')),
+    ...(await store.findByKey('other', 'k')),
+  ];
+  assert.deepEqual(
+    found.map(({ body }) => body.toString()),
+    ['new', 'new', 'other'],
+  );
+  assert.equal(await store.findById(purged.id), undefined);
+  assert.deepEqual(await store.offsets('orders'), { queueId: 0, firstOffset: 1, nextOffset: 2 });
 });

@@ -1,23 +1,40 @@
 // Records what a `Store` has promised in the tables that a broker reads, so that a broker on the same directory serves
-// its topics and keeps their messages as long as the `Store` would.
+// its topics and keeps their messages as long as the `Store` would. It also reads what a broker has purged.
 
 import { errorText, GantryError, type JsonObject, nextTurn, type PrettyValue, prettyJson } from '../../common/index.ts';
 import { type DiskDependencies, findSaved, makeDirectoryDurably, saveDurably } from '../../io/index.ts';
-import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
+import {
+  CONSUMED_SETTING,
+  FOR_EVER_HOURS,
+  HIDING_MARKS,
+  isInternalTopic,
+  isLightQueue,
+  limitHours,
+} from '../../protocol/index.ts';
 import { defaultStoreConfig, type MessageStore, savedBrokerName } from '../index.ts';
 import {
   entriesOf,
   importTables,
   layoutOf,
+  markedEnds,
+  PURGES_FILE,
   readTable,
+  SavedPurges,
   type TableSettings,
   topicEntries,
   usesLightFile,
   versionOf,
   writeTable,
 } from '../tables/index.ts';
+import { HiddenMessages } from './hidden-messages.ts';
 
-const RETENTION = ['fileReservedTime', 'cleanFileForciblyEnable', 'gantryLocalReservedBytes'] as const;
+const SETTINGS_FILE = 'gantrySettings.json';
+const RETENTION = [
+  'fileReservedTime',
+  CONSUMED_SETTING,
+  'cleanFileForciblyEnable',
+  'gantryLocalReservedBytes',
+] as const;
 
 export class BrokerTables {
   readonly #store: MessageStore;
@@ -44,6 +61,25 @@ export class BrokerTables {
     this.#noteSaved(entriesOf(this.#json, 'topicConfigTable'));
   }
 
+  /** Applies what a broker has hidden to the store. @throws GantryError CONFIG_FILE if its tables can't be read. */
+  hideMarked(): HiddenMessages {
+    const offsets = entriesOf(
+      readTable(this.#deps, this.#root, 'consumerOffsets', this.#settings)?.json,
+      'offsetTable',
+    );
+    const purges = new SavedPurges(this.#read(PURGES_FILE), offsets);
+    return new HiddenMessages(this.#store, markedEnds(offsets, HIDING_MARKS), purges);
+  }
+
+  #read(name: string): JsonObject {
+    let file: JsonObject = {};
+    findSaved(this.#deps.fs, this.#deps.logger, `${this.#root}/config/${name}`, (found) => {
+      file = found;
+      return undefined;
+    });
+    return file;
+  }
+
   /** Resolves when no save is running any more. */
   get settled(): Promise<unknown> {
     return this.#lastSave;
@@ -54,19 +90,14 @@ export class BrokerTables {
    * has created keeps that broker's retention and topics. @throws GantryError CONFIG_FILE, IO, DISK_FULL
    */
   async recordAtStart(): Promise<void> {
-    const { fs, logger } = this.#deps;
-    const path = `${this.#root}/config/gantrySettings.json`;
-    let file: JsonObject = {};
-    findSaved(fs, logger, path, (found) => {
-      file = found;
-      return undefined;
-    });
+    const { fs } = this.#deps;
+    const file = this.#read(SETTINGS_FILE);
     const table = entriesOf(file, 'table');
     // Every broker puts topics of its own into the table.
     const isOwn = savedBrokerName(fs, this.#root) === undefined && !this.#saved.keys().some(isInternalTopic);
     if (this.#updateRetention(table, isOwn)) {
       makeDirectoryDurably(fs, `${this.#root}/config`);
-      saveDurably(fs, path, prettyJson({ ...file, table } as PrettyValue));
+      saveDurably(fs, `${this.#root}/config/${SETTINGS_FILE}`, prettyJson({ ...file, table } as PrettyValue));
     }
     if (!isOwn) return;
     const queues = this.#store.queues().filter(({ topic }) => !isInternalTopic(topic) && !isLightQueue(topic));
@@ -76,14 +107,18 @@ export class BrokerTables {
   /**
    * Makes the entries that a broker's start takes for stored changes of its settings, which its file overrules
    * (setting-kind.ts). An entry loses `isOfLibrary` when an operator changes the setting. Returns whether any changed.
+   *
+   * "No limit" is stored as the highest fileReservedTime. That lifts a limit which a broker has taken from an earlier
+   * entry, and it is all that a release without gantryConsumedReservedHours reads.
    */
   #updateRetention(table: Map<string, JsonObject>, isOwn: boolean): boolean {
     let hasChanged = false;
     for (const key of RETENTION) {
-      const value = String(this.#store.config[key]);
+      const isLimit = key === 'fileReservedTime';
+      const value = String(isLimit ? Math.min(limitHours(this.#store), FOR_EVER_HOURS) : this.#store.config[key]);
       const original = String(defaultStoreConfig('')[key]);
       const entry = table.get(key);
-      const isNew = entry === undefined && isOwn && this.#store.isGiven(key);
+      const isNew = entry === undefined && isOwn && (isLimit || this.#store.isGiven(key));
       if (!isNew && (entry?.['isOfLibrary'] !== true || entry['value'] === value)) continue;
       const first = { original, atStart: original, wasGiven: false, savedFor: '', isKept: true, isOfLibrary: true };
       table.set(key, { ...first, ...entry, value, atMs: this.#deps.clock.now() });

@@ -1,5 +1,5 @@
 // Reads a queue, or the messages of a key, page by page. A read yields an unbroken run of messages, or it fails. Only
-// the gaps between kept messages are passed over: a broker has let those messages go because nobody needed them.
+// what a broker has let go is passed over: the gaps between kept messages, and purged messages.
 
 import { bufferOf, type Clock, errorText, GantryError, mark, TimeSlice, type Warn } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
@@ -12,6 +12,7 @@ import {
   type MessageStoreConfig,
   queryHash,
 } from '../index.ts';
+import type { HiddenMessages } from './hidden-messages.ts';
 import type { Pages } from './paged-iterator.ts';
 import { PageDecoder, type StoreMessage } from './store-message.ts';
 
@@ -34,6 +35,7 @@ export interface ReadSource {
   readonly store: MessageStore;
   readonly clock: Clock;
   readonly warn: Warn;
+  readonly hidden: HiddenMessages;
   /** Runs a step once all acknowledged messages are in their queues. @throws GantryError STORE_CLOSED */
   reading<T>(step: () => Promise<T> | T): Promise<T>;
 }
@@ -175,6 +177,7 @@ export class QueueRead {
       if (message === undefined || (!skips && this.#isSuspect(decoder, message, offset))) continue;
       const count = message.properties[PropertyName.INNER_NUM];
       this.#offset = offset + (count === undefined ? 1 : Number(count));
+      if (this.#source.hidden.has(message, decoder.record)) continue;
       this.#isAnchored = true;
       yield message;
     }
@@ -256,6 +259,7 @@ export class KeyRead {
     for (let i = 0; i < starts.length && signal?.aborted !== true; i++) {
       const message = starts[i]! < 0 ? undefined : decodeOrWarn(decoder, starts[i]!, this.#source.warn);
       if (message?.topic === this.#topic && message.keys.includes(this.#key)) {
+        if (this.#source.hidden.has(message, decoder.record)) continue;
         this.#hasYielded = true;
         yield message;
       } else if (message === undefined || !this.#isHashCollision(message, positions[i]!)) {

@@ -16,7 +16,7 @@ import {
   warningLogger,
 } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
-import { isInternalTopic, isLightQueue } from '../../protocol/index.ts';
+import { FOR_EVER_HOURS, isInternalTopic, isLightQueue } from '../../protocol/index.ts';
 import { MessageStore, type MessageStoreConfig, refuseHalfChangedStore, type StoreDependencies } from '../index.ts';
 import { type Appended, Appender } from './appender.ts';
 import { BrokerTables } from './broker-tables.ts';
@@ -39,7 +39,7 @@ import { PageDecoder, type StoreMessage } from './store-message.ts';
 export interface QueueRange {
   /** The number of the queue in its topic. */
   readonly queueId: number;
-  /** The offset of the oldest message that has not expired. */
+  /** The offset of the oldest message that has not expired, and that no broker has purged. */
   readonly firstOffset: number;
   /** The offset after the last acknowledged message. */
   readonly nextOffset: number;
@@ -60,7 +60,6 @@ export interface StoreTopic {
 const DEFAULTS: Partial<MessageStoreConfig> = {
   syncFlushTimeout: 2 ** 31 - 1,
   osPageCacheBusyTimeOutMills: 2 ** 31 - 1,
-  fileReservedTime: 2 ** 31 - 1,
   deleteWhen: Array.from({ length: 24 }, (_, hour) => hour).join(';'),
   cleanFileForciblyEnable: false,
   enabledAppendPropCRC: true,
@@ -103,7 +102,7 @@ export class Store {
   private constructor(store: MessageStore, tables: BrokerTables, clock: Clock, warn: Warn) {
     this.#store = store;
     this.#tables = tables;
-    this.#source = { store, clock, warn, reading: (step) => this.#reading(step) };
+    this.#source = { store, clock, warn, hidden: tables.hideMarked(), reading: (step) => this.#reading(step) };
     const heads = new KeyHeads(async (topic, key) => {
       await store.whenDispatched(store.watermarks.wrote);
       return await new KeyRead(this.#source, topic, key).lastId();
@@ -133,8 +132,9 @@ export class Store {
     const logger = guardedLogger(deps.logger ?? warningLogger);
     const fs = (deps.fs as FileSystem | undefined) ?? nodeFileSystem;
     refuseHalfChangedStore(fs, directory);
+    const forEver = 'fileReservedTime' in set ? {} : { gantryConsumedReservedHours: FOR_EVER_HOURS };
     const store = await MessageStore.open(
-      { ...DEFAULTS, ...set, storePathRootDir: directory },
+      { ...DEFAULTS, ...forEver, ...set, storePathRootDir: directory },
       { ...deps, fs, logger },
     );
     const { clock = systemClock } = deps;
@@ -258,8 +258,11 @@ export class Store {
       if (position >= this.#store.watermarks.confirmed) return undefined;
       const { bytes, starts } = await this.#store.recordsAt([position], MAX_FOUND_BYTES);
       if (starts[0]! < 0) return undefined;
-      const message = decodeOrWarn(new PageDecoder(bufferOf(bytes)), starts[0]!, this.#source.warn);
-      return message?.id === id.toUpperCase() ? message : undefined;
+      const decoder = new PageDecoder(bufferOf(bytes));
+      const message = decodeOrWarn(decoder, starts[0]!, this.#source.warn);
+      return message?.id === id.toUpperCase() && !this.#source.hidden.has(message, decoder.record)
+        ? message
+        : undefined;
     });
   }
 

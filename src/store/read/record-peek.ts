@@ -2,12 +2,21 @@
 // the read leaves them, so a filter that waits for the disk holds no buffer.
 
 import { peekI64, viewOf } from '../../common/index.ts';
-import { bornHostBytes, MAGIC_V1, MAGIC_V2, SYS_FLAG_AT, storeHostBytes } from '../../message/index.ts';
+import {
+  bornHostBytes,
+  MAGIC_V1,
+  MAGIC_V2,
+  PHYSICAL_OFFSET_AT,
+  SYS_FLAG_AT,
+  storeHostBytes,
+} from '../../message/index.ts';
 import type { CommitLog } from '../log/commit-log/index.ts';
+import { storeTimeIn } from '../log/scan/index.ts';
 import { RangeRead, type RangeVisitor, type Steps } from '../log/segment/index.ts';
-import type { RecordFilter } from './get.ts';
+import type { RecordFilter, RecordStamps } from './get.ts';
 
 const QUEUE_OFFSET_AT = 20;
+const BORN_TIMESTAMP_AT = 40;
 const BORN_HOST_AT = 48;
 /** These bytes include the body's length, whatever the lengths of the hosts. */
 const HEAD_BYTES = BORN_HOST_AT + 20 + 8 + 20 + 16;
@@ -17,6 +26,8 @@ const MIN_BYTES = BORN_HOST_AT + 8 + 8 + 8 + 16;
 const END_BYTES = 2 + 32_767 + 2 + 32_767;
 /** Of a longer record, a filter reads the head and then the end, but not the body. */
 const MAX_WHOLE_BYTES = 4096;
+
+const stamps = { physicalOffset: 0, storeTimestamp: 0, bornTimestamp: 0 };
 
 /** Returns whether the log has a range that could be a record. */
 export function canBeRecord(log: CommitLog, position: number, size: number): boolean {
@@ -51,16 +62,21 @@ export function* judge(
   read: (ranges: RangeRead) => Steps,
 ): Steps<Judgement> {
   const rejected: number[] = [];
-  const ends: Array<{ index: number; magic: number; position: number; size: number }> = [];
+  const ends: Array<{ index: number; magic: number; position: number; size: number } & RecordStamps> = [];
   const firstSizes = sizes.map((size) => (size > MAX_WHOLE_BYTES ? HEAD_BYTES : size));
   const heads = readOf(positions, firstSizes, (index, bytes, view, at) => {
     const size = sizes[index]!;
     const bodyEnd = size < MIN_BYTES ? -1 : bodyEndOf(view, at, size);
     if (bodyEnd < 0 || size - bodyEnd > END_BYTES) return;
     const magic = view.getInt32(at + 4);
+    stamps.physicalOffset = peekI64(view, at + PHYSICAL_OFFSET_AT);
+    stamps.storeTimestamp = storeTimeIn(view, at);
+    stamps.bornTimestamp = peekI64(view, at + BORN_TIMESTAMP_AT);
     if (size > MAX_WHOLE_BYTES) {
-      ends.push({ index, magic, position: positions[index]! + bodyEnd, size: size - bodyEnd });
-    } else if (!passes(filter, bytes, view, at + bodyEnd, at + size, magic)) {
+      const { bornTimestamp, physicalOffset, storeTimestamp } = stamps;
+      const position = positions[index]! + bodyEnd;
+      ends.push({ index, magic, position, size: size - bodyEnd, physicalOffset, storeTimestamp, bornTimestamp });
+    } else if (!passes(filter, bytes, view, at + bodyEnd, at + size, magic, stamps)) {
       rejected.push(index);
     }
   });
@@ -70,7 +86,7 @@ export function* judge(
   const endSizes = ends.map(({ size }) => size);
   const tails = readOf(endPositions, endSizes, (i, bytes, view, at) => {
     const { index, magic, size } = ends[i]!;
-    if (!passes(filter, bytes, view, at, at + size, magic)) rejected.push(index);
+    if (!passes(filter, bytes, view, at, at + size, magic, ends[i]!)) rejected.push(index);
   });
   yield* read(tails);
   return { count: ends[tails.next]?.index ?? heads.next, rejected };
@@ -99,11 +115,12 @@ function passes(
   at: number,
   end: number,
   magic: number,
+  record: RecordStamps,
 ): boolean {
   const topicStart = magic === MAGIC_V1 ? at + 1 : at + 2;
   const topicEnd = topicStart + (magic === MAGIC_V1 ? view.getInt8(at) : view.getInt16(at));
   if (topicEnd < topicStart || topicEnd + 2 > end) return true;
   const start = topicEnd + 2;
   if (start + Math.max(0, view.getInt16(topicEnd)) !== end) return true;
-  return filter.matches(bytes, start, end);
+  return filter.matches(bytes, start, end, record);
 }

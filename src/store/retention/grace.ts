@@ -1,7 +1,7 @@
 // A lower limit of retention takes effect only after a grace period, so that a typing mistake can be undone. On the
 // disk that applies to gantryLocalReservedBytes, which is saved in `gantry/retention.json`, so that an edit of the
-// settings before a restart gets the period too. fileReservedTime is RocketMQ's setting, and acts at once as it does
-// there.
+// settings before a restart gets the period too. The hours of the disk act at once, as fileReservedTime does in
+// RocketMQ.
 
 import { bytesText, type Findings, HOUR_MS, timeText } from '../../common/index.ts';
 import { type DiskDependencies, StateFile } from '../../io/index.ts';
@@ -26,7 +26,7 @@ export function nextLimit(old: Limit | undefined, wanted: number, nowMs: number,
   return waits ? { value: old.value, lowered: { value: wanted, sinceMs } } : { value: wanted };
 }
 
-export type DiskLimits = Pick<MessageStoreConfig, 'fileReservedTime' | 'gantryLocalReservedBytes'>;
+export type DiskLimits = Pick<MessageStoreConfig, 'gantryLocalReservedBytes'>;
 
 interface DiskGraceDependencies extends DiskDependencies {
   readonly findings: Findings;
@@ -48,7 +48,6 @@ export class DiskGrace {
     const { config } = this.#deps;
     const bytes = config.gantryRetentionGraceHours > 0 ? this.#bytes : undefined;
     return {
-      fileReservedTime: config.fileReservedTime,
       gantryLocalReservedBytes:
         config.gantryLocalReservedBytes && Math.max(config.gantryLocalReservedBytes, bytes?.value ?? 0),
     };

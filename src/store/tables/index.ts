@@ -33,5 +33,6 @@ export {
   PURGES_FILE,
   PurgedMessages,
 } from './purged-messages.ts';
+export { markedEnds, SavedPurges } from './saved-purges.ts';
 export { QUEUE_ENDS, STORE_FILES, storeFileOf } from './store-files.ts';
 export { entriesOf, type ListedQueue, topicEntries } from './topic-entries.ts';

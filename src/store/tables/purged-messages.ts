@@ -2,12 +2,14 @@
 //
 //   where the message is            what ends it
 //   in a queue                      the queue's PURGED_MARK, which hides it from every read (unread-holds.ts)
+//   in a retry topic                the mark too, or behind a retry that stays, the bound below (retry-filter.ts)
 //   in the timer, at a delay level  a bound in config/gantryPurges.json, by which it is dropped like the waiting message of a
 //                                   deleted topic. So a purge needs no room for a cancellation of each
 
 import { type JsonObject, readInteger, readList } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { isRetryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
+import type { RecordStamps } from '../index.ts';
 
 export const PURGES_FILE = 'gantryPurges.json';
 
@@ -17,7 +19,10 @@ export const PURGES_FILE = 'gantryPurges.json';
  */
 export type Bound = { readonly below: number; readonly storedMs: number; readonly bornMs: number };
 
-type Stamps = Pick<StoredMessage, 'bornTimestamp' | 'physicalOffset' | 'storeTimestamp'>;
+interface Waiting {
+  readonly topic: string;
+  readonly properties: { get(name: string): string | undefined };
+}
 
 /** The broker answers from its tables in memory, and the tools for a store from their saved copies. */
 export abstract class PurgedMessages {
@@ -39,20 +44,21 @@ export abstract class PurgedMessages {
   }
 
   /** Works like `drops`, for a caller that knows the topic to which the message was sent. */
-  dropsFor(topic: string, record: Stamps): boolean {
+  dropsFor(topic: string, record: RecordStamps): boolean {
     const entry = this.table.entry(topic);
     return entry !== undefined && boundsIn(entry).some((bound) => isBehind(bound, record));
   }
 }
 
-function isBehind({ below, bornMs, storedMs }: Bound, record: Stamps): boolean {
+function isBehind({ below, bornMs, storedMs }: Bound, record: RecordStamps): boolean {
   return record.physicalOffset < below && (record.storeTimestamp < storedMs || record.bornTimestamp < bornMs);
 }
 
 /** Returns the topic to which a delayed message or a retry was sent. Other records, and cancellations, have none. */
-export function awaitedTopicOf({ properties, topic }: StoredMessage): string | undefined {
+export function awaitedTopicOf({ properties, topic }: Waiting): string | undefined {
   const isDelayed = topic === TIMER_TOPIC || topic === SCHEDULE_TOPIC;
-  if (!(isDelayed || isRetryTopic(topic)) || properties.has(PropertyName.TIMER_DEL_UNIQKEY)) return undefined;
+  if (!(isDelayed || isRetryTopic(topic)) || properties.get(PropertyName.TIMER_DEL_UNIQKEY) !== undefined)
+    return undefined;
   const target = isDelayed ? (properties.get(PropertyName.REAL_TOPIC) ?? '') : topic;
   return originOfTarget(target, properties.get(PropertyName.ORIGIN_GROUP), properties.get(PropertyName.RETRY_TOPIC));
 }

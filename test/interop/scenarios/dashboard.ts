@@ -129,7 +129,7 @@ async function plantNight(visit: Visit): Promise<ApiClient> {
   for (const words of [`cancel orders ${msgId} --yes`, 'reset audit orders --offset 2 --queue 0 --yes']) {
     await gantry.run(words);
   }
-  for (const words of ['config set fileReservedTime 96', 'topics create refunds', 'groups silence audit']) {
+  for (const words of ['config set fileReservedTime 96 --yes', 'topics create refunds', 'groups silence audit']) {
     await gantry.run(words);
   }
   await mq.setQuota('Topic:orders', { sendMessages: 500 });

@@ -19,10 +19,10 @@ import {
 } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import type { GetResult, TagFilter } from '../../../store/index.ts';
-import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import type { KeyQueue, QueueKey, TopicKeys } from '../by-key/key-queue.ts';
 import { DUE_PROPERTY } from '../by-key/key-queue.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
+import { retryFilter } from '../delivery/retry-filter.ts';
 import { countToTake, MessageState } from '../popped/open-message.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
 import { keylessName } from '../popped/tracker.ts';
@@ -230,7 +230,7 @@ export class KeyVisit {
     const { context } = this.#deps;
     return context.consumers.differences.of(group, this.#pop.topic)
       ? MATCH_ALL
-      : ownRetries(context, topic, group, this.#pop.filter);
+      : retryFilter(context, topic, group, this.#pop.filter);
   }
 
   /**
@@ -271,10 +271,10 @@ export class KeyVisit {
     const { group, queueId, topic } = queue;
     if (!isChosen || !isOpen || this.#hasTableChanged()) return 1;
     const length = runLength(chosen, from);
-    const filter = ownRetries(context, topic, group, pop.filter);
+    const filter = retryFilter(context, topic, group, pop.filter);
     const guard = consumers.differences
       .of(group, pop.topic)
-      ?.guardOf(pop.filter, (one) => ownRetries(context, topic, group, one));
+      ?.guardOf(pop.filter, (one) => retryFilter(context, topic, group, one));
     const request = {
       topic,
       queueId,

@@ -16,9 +16,9 @@ import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
+import { retryFilter } from '../delivery/retry-filter.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
 import type { PopWants } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
@@ -35,6 +35,7 @@ type Context = Pick<
   | 'peerClock'
   | 'pop'
   | 'random'
+  | 'purges'
   | 'store'
   | 'topics'
   | 'findings'
@@ -196,7 +197,7 @@ export class NotificationProcessor {
     if (queueId < 0) addAll(topic, wants.filter);
     else places.push({ topic, queueId, filter: wants.filter, seenEnd: 0 });
     for (const retry of retryTopicsToRead(config, topic, group)) {
-      addAll(retry, ownRetries(this.#context, retry, group, MATCH_ALL));
+      addAll(retry, retryFilter(this.#context, retry, group, MATCH_ALL));
     }
     return places;
   }

@@ -9,15 +9,15 @@ import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { recordsOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
+import { retryFilter } from '../delivery/retry-filter.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
 import { POP } from './pop.ts';
 
 type Context = Pick<
   BrokerContext,
-  'config' | 'delivery' | 'failStop' | 'findings' | 'groups' | 'logger' | 'random' | 'store' | 'topics'
+  'config' | 'delivery' | 'failStop' | 'findings' | 'groups' | 'logger' | 'purges' | 'random' | 'store' | 'topics'
 >;
 
 /** The size limit of a peek's answer, for all queues together. The last message may exceed the limit. */
@@ -118,7 +118,7 @@ async function look(context: Context, peek: Peek): Promise<void> {
     const room = Math.min(MAX_BYTES, peek.maxAnswerBytes) - bytes;
     if (wanted <= 0 || room <= 0) break;
     const offset = delivery.offsets.ofLook(peek.group, topic, queueId);
-    const filter = ownRetries(context, topic, peek.group, MATCH_ALL);
+    const filter = retryFilter(context, topic, peek.group, MATCH_ALL);
     let result = await selectLater(store, topic, queueId, offset, wanted, room, filter);
     const { nextBeginOffset, status } = result;
     if (status === GetMessageStatus.OFFSET_TOO_SMALL || status === GetMessageStatus.OFFSET_OVERFLOW_BADLY) {

@@ -18,9 +18,9 @@ import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
 import { type Cursor, GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
-import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import type { PoppedMessages } from '../delivery/read-offsets.ts';
+import { retryFilter } from '../delivery/retry-filter.ts';
 import type { Handouts } from '../pending/handouts.ts';
 import { countToTake } from '../popped/open-message.ts';
 import type { PopQueue } from '../unordered/pop-queue.ts';
@@ -152,9 +152,9 @@ export class QueueVisit implements PoppedMessages {
     request.offset = due?.offset ?? offset;
     request.maxMessages = Math.min(room, due?.count ?? room);
     request.maxBytes = pop.maxAnswerBytes - pop.bodyBytes;
-    request.filter = this.#isAgain ? MATCH_ALL : ownRetries(context, topic, group, pop.wants.filter);
+    request.filter = this.#isAgain ? MATCH_ALL : retryFilter(context, topic, group, pop.wants.filter);
     const difference = this.#isAgain ? undefined : context.consumers.differences.of(group, pop.topic);
-    this.#guard = difference?.guardOf(pop.filter, (filter) => ownRetries(context, topic, group, filter));
+    this.#guard = difference?.guardOf(pop.filter, (filter) => retryFilter(context, topic, group, filter));
     this.#generation = queue.generation;
     return this.#select();
   }

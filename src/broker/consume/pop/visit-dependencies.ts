@@ -18,6 +18,7 @@ export type VisitContext = Pick<
   | 'logger'
   | 'offsets'
   | 'pop'
+  | 'purges'
   | 'store'
   | 'topics'
   | 'traffic'

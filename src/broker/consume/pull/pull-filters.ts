@@ -11,12 +11,15 @@ import { GuardedRead, type ReadGuard } from '../../state/filter/guarded-read.ts'
 import { KeptFilters } from '../../state/filter/kept-filters.ts';
 import { MATCH_NONE, splitRetries } from '../../state/filter/member-filters.ts';
 import { noPropertyFilter } from '../../state/refusal-remarks.ts';
-import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { FORBIDDEN_READ } from '../../state/subscription/subscription-group-manager.ts';
 import { Forbidden, type ReadRefusal } from '../delivery/read-permissions.ts';
+import { retryFilter } from '../delivery/retry-filter.ts';
 import type { PullWants } from './pull.ts';
 
-export type FilterContext = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups' | 'logger' | 'findings'>;
+export type FilterContext = Pick<
+  BrokerContext,
+  'config' | 'consumers' | 'filters' | 'groups' | 'logger' | 'findings' | 'purges'
+>;
 
 const ALWAYS_PROTECTING: ReadGuard = { isProtecting: true, skipped: () => {} };
 const NOT_LATEST: ReadRefusal = {
@@ -149,7 +152,7 @@ export class PullFilters {
       if (!difference?.isProtecting) return undefined;
       return { ofGroup: difference.ofGroup, own: difference.filterOf(own.get(retried)?.key ?? NOT_SUBSCRIBED) };
     });
-    const narrow = (wanted: TagFilter): TagFilter => ownRetries(this.#context, topic, group, wanted);
+    const narrow = (wanted: TagFilter): TagFilter => retryFilter(this.#context, topic, group, wanted);
     return new GuardedRead(ALWAYS_PROTECTING, narrow(split.forOthers), narrow(split.own));
   }
 
@@ -172,7 +175,7 @@ export class PullFilters {
   #take(group: string, topic: string, filter: TagFilter): undefined {
     const { config, filters } = this.#context;
     const wanted = config.filterSupportRetry ? filters.retryFilterOf(topic, filter) : filter;
-    this.filter = ownRetries(this.#context, topic, group, wanted);
+    this.filter = retryFilter(this.#context, topic, group, wanted);
   }
 }
 

@@ -19,10 +19,11 @@ import type { ConsumerGroupInfo } from '../../state/client/consumer-group-info.t
 import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { Beginnings } from '../../state/offset/beginnings.ts';
-import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
+import type { Purges } from '../../state/unconsumed/purges.ts';
 import type { ReturningMembers } from '../../state/unconsumed/returning-members.ts';
 import type { Subscriptions } from '../../state/unconsumed/subscriptions.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { retryFilter } from '../delivery/retry-filter.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
 import { movedRetryOf, storeRetry } from '../popped/retry-message.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
@@ -31,6 +32,7 @@ interface Dependencies extends BaseDependencies, ConsumptionTables {
   readonly config: BrokerConfig;
   readonly isGiven: (setting: string) => boolean;
   readonly findings: Findings;
+  readonly purges: Purges;
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
   readonly beginnings: Beginnings;
@@ -148,7 +150,7 @@ export class StrandedRetries {
       pop.nextOffset(topic, group, queueId) <= Math.max(0, committed);
     const position = committed < 0 ? await beginnings.firstOffset(group, topic, queueId, false) : committed;
     const from = Math.max(position ?? 0, min);
-    const filter = ownRetries(this.#deps, topic, group, MATCH_ALL);
+    const filter = retryFilter(this.#deps, topic, group, MATCH_ALL);
     const selected = await selectLater(store, topic, queueId, from, READ_MESSAGES, READ_BYTES, filter);
     let to: number = selected.nextBeginOffset;
     const isPulled = topic === retryTopic(group);

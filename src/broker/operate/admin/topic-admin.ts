@@ -2,7 +2,7 @@
 
 import { parseAttributes } from '../../../client/definitions/index.ts';
 import { GantryError } from '../../../common/index.ts';
-import { KEEP_ATTRIBUTE, topicNameFault } from '../../../protocol/index.ts';
+import { topicNameFault } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson } from '../../../remoting/index.ts';
 import { bytesInTurns, mapPieces } from '../../base/in-turns.ts';
 import { readText } from '../../base/json-fields.ts';
@@ -19,7 +19,6 @@ import { detailFields, type TopicQueueMappingDetail } from '../../state/staticto
 import { queueNumsFault, TopicConfig, type TopicConfigFields } from '../../state/topic/topic-config.ts';
 import type { TopicSpec } from '../../state/topic/topic-config-manager.ts';
 import { readTopicConfig, topicFields } from '../../state/topic/topic-json.ts';
-import { keepFault } from '../../state/topic/topic-keeping.ts';
 import { CreationLists, type ListRules } from './creation-lists.ts';
 import { journalRemoval, removeTopic, type TopicRemovalContext, unregister } from './removal.ts';
 import { discardStranded, type QueueRemovalContext, refuseIfStranding } from './removed-queues.ts';
@@ -66,9 +65,7 @@ export function queuesFault(topic: TopicConfig): string | undefined {
 
 function attributeFault(context: Context, attributes: ReadonlyMap<string, string>): string | undefined {
   const refused = !context.config.enableMixedMessageType && attributes.get('+message.type') === 'MIXED';
-  return refused
-    ? 'MIXED message type is not supported. (enableMixedMessageType is false)'
-    : keepFault(context, attributes.get(`+${KEEP_ATTRIBUTE}`));
+  return refused ? 'MIXED message type is not supported. (enableMixedMessageType is false)' : undefined;
 }
 
 export function filterTypeIn(header: Request['header']): string {

@@ -192,7 +192,7 @@ export function* abandonedGroups(_: BrokerSnapshot, groups: readonly GroupSnapsh
     figures: { count: names.length },
     text:
       `There is a backlog for ${countOf(names.length, 'group')} that no consumer has used ` +
-      `for longer than fileReservedTime: ${listText(names, MAX_GROUPS)}.`,
+      `for longer than the retention time: ${listText(names, MAX_GROUPS)}.`,
     advice:
       'Start their consumers. If a group is no longer needed, run "gantry groups delete GROUP", or ' +
       '"gantry groups silence GROUP" to keep the group and stop these reports.',

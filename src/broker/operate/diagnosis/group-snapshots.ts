@@ -8,6 +8,7 @@
 
 import { NOT_READ_MS, nextTurn, TimeSlice, totalLag } from '../../../common/index.ts';
 import {
+  consumedHours,
   isLightQueue,
   isOrderedByKey,
   isRetryTopic,
@@ -247,7 +248,7 @@ function isUncounted({ pop, subscriptions }: GroupSource, group: string, topics:
 
 /** With a short retention, a service that is down over a weekend must still be reported as such. */
 function isAbandoned({ consumers, store, subscriptions }: GroupSource, group: string): boolean {
-  const hours = Math.max(store.config.fileReservedTime, MIN_ABANDONED_HOURS);
+  const hours = Math.max(consumedHours(store), MIN_ABANDONED_HOURS);
   return !consumers.find(group)?.channels.size && subscriptions.unusedMs(group) > hours * 3_600_000;
 }
 

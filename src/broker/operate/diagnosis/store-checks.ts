@@ -138,7 +138,7 @@ export function* diskNearlyFull({ disk, retention }: BrokerSnapshot): Iterable<F
     text: `The disk is ${percentText(used)} full.${forced} Above ${percentText(fullAt)} sends are refused.`,
     advice:
       `Add space. "gantry capacity" shows how much retention the disk has room for (now ${retention.hours} hours). ` +
-      'If you lower fileReservedTime, unread messages are deleted at that age too.',
+      'A lower gantryConsumedReservedHours frees consumed messages sooner, and spares unread ones.',
   };
 }
 

@@ -6,10 +6,10 @@
 // can't skip a single message, so one in the middle of a batch takes the unfinished ones before it along.
 
 import { CHANGE_JOBS } from '../../../auth/index.ts';
-import { countOf, listText, pause } from '../../../common/index.ts';
+import { countOf, listText } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import type { MovedMessage } from '../../../protocol/index.ts';
-import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
+import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { putInternal } from '../../base/internal-put.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
@@ -17,8 +17,7 @@ import { senderOf } from '../../base/requests/sender.ts';
 import { expectTimelySyncs } from '../../base/requests/timely-syncs.ts';
 import { selectLater, splitMessagesOf } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { messageQueue } from '../../state/client/message-queues.ts';
-import { noteReset } from '../../state/offset/group-positions.ts';
+import { moveForward } from '../../state/offset/move-forward.ts';
 import { findBlocking, unblock } from './blocking-key.ts';
 import { deadLetterOf, makeDeadLetterTopic } from './dead-letter-copy.ts';
 
@@ -39,9 +38,6 @@ export type MoveContext = Pick<
   | 'recordEvent'
 >;
 
-/** A consumer that pulls or pops learns of a reset within this time. */
-const TAKEN_MS = 2000;
-const POLL_INTERVAL_MS = 50;
 /** A message is searched among this many that a consumer holds. Java's batches have at most 1,024. */
 const MAX_BATCH = 1024;
 const MAX_BATCH_BYTES = 64 * 1024 * 1024;
@@ -135,7 +131,7 @@ async function move(
   by: string,
   blocksKey: boolean,
 ): Promise<MovedMessage['outcome']> {
-  const { logger, recordEvent, offsets, pop } = context;
+  const { logger, recordEvent } = context;
   const message = messages.at(-1)!;
   const { messageId, queueId, queueOffset, topic } = message;
   for (const one of messages) await storeDeadLetter(context, group, one);
@@ -147,20 +143,7 @@ async function move(
   recordEvent({ kind: 'dead-lettered', text, topic, group, by, count: msgIds.length, ranges, msgIds });
   if (blocksKey) return (await unblock(context, group, message)) ? 'fetched' : 'finished-meanwhile';
   if (headOf(context, group, topic, queueId) > queueOffset) return 'finished-meanwhile';
-  const holder = offsets.find(group, topic)?.pullers?.get(queueId);
-  noteReset(context, group, topic, new Map([[queueId, queueOffset + 1]]));
-  offsets.assignReset(group, topic, queueId, queueOffset + 1);
-  pop.wakeIfAny(topic, group, queueId);
-  if (context.config.useServerSideResetOffset && (await isTakenSoon(context, group, message))) return 'fetched';
-  // A consumer whose cache is full no longer pulls, so it would never learn of the reset.
-  const offsetTable = new Map([[messageQueue(topic, context.config.brokerName, queueId), queueOffset + 1]]);
-  const fields = { topic, group, timestamp: -1, isForce: false, queueId: -1 };
-  for (const { channel, language } of context.consumers.find(group)?.channels.values() ?? []) {
-    if (channel.remoteAddress === holder && language !== 'CPP') {
-      channel.sendOneway(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, fields, toJsonBytes({ offsetTable }));
-    }
-  }
-  return 'pending';
+  return (await moveForward(context, group, topic, new Map([[queueId, queueOffset + 1]]))) ? 'fetched' : 'pending';
 }
 
 async function storeDeadLetter(context: MoveContext, group: string, message: StoredMessage): Promise<void> {
@@ -176,17 +159,4 @@ async function storeDeadLetter(context: MoveContext, group: string, message: Sto
   if (failure !== undefined) {
     refuse(ResponseCode.SYSTEM_ERROR, `the dead letter is not stored safely, so the message stays: ${failure}`);
   }
-}
-
-async function isTakenSoon(context: MoveContext, group: string, { queueId, topic }: StoredMessage): Promise<boolean> {
-  const { consumers, offsets, peerClock } = context;
-  for (
-    let leftMs = consumers.find(group) ? TAKEN_MS : 0;
-    offsets.hasReset(group, topic, queueId);
-    leftMs -= POLL_INTERVAL_MS
-  ) {
-    if (leftMs <= 0) return false;
-    await pause(peerClock, POLL_INTERVAL_MS);
-  }
-  return true;
 }

@@ -8,7 +8,7 @@ import { FakeClock, onlyLogging, silentLogger } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../../io/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { GetResult, type RecordFilter } from '../../../store/index.ts';
+import { GetResult } from '../../../store/index.ts';
 import { PullRequestHold } from '../../base/longpolling/pull-request-hold.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { PullMessageProcessor } from '../../consume/pull/pull-message.ts';
@@ -387,9 +387,9 @@ test('with filter bits a message that matched nobody is passed over by its ext u
     codes: new Set<number>(),
     record: {
       mayMatch: data.filter!.mayMatch.bind(data.filter),
-      matches: (...record: Parameters<RecordFilter['matches']>) => {
+      matches: (bytes: Uint8Array, start: number, end: number) => {
         asked++;
-        return data.filter!.matches(...record);
+        return data.filter!.matches(bytes, start, end);
       },
     },
   };

@@ -16,7 +16,7 @@ const FIRST_POP_TIME = nameBytes('1ST_POP_TIME');
 const FINDING_MS = 3_600_000;
 const properties = new PropertyTable();
 
-interface Dependencies {
+export interface OwnRetriesDependencies {
   readonly groups: SubscriptionGroupManager;
   readonly logger: Logger;
   readonly findings: Findings;
@@ -32,7 +32,7 @@ export function mayBeRetryTopicOf(topic: string, group: string): boolean {
  * Narrows the filter of a pull or pop to the group's own records. Other topics, and readers such as tools, keep their
  * filter.
  */
-export function ownRetries(deps: Dependencies, topic: string, group: string, filter: TagFilter): TagFilter {
+export function ownRetries(deps: OwnRetriesDependencies, topic: string, group: string, filter: TagFilter): TagFilter {
   const isAmbiguous = isRetryTopic(topic) && topic.includes('_');
   return isAmbiguous && mayBeRetryTopicOf(topic, group) ? new OwnRetries(deps, topic, group, filter) : filter;
 }
@@ -41,13 +41,13 @@ class OwnRetries implements TagFilter, RecordFilter {
   readonly all: boolean;
   readonly codes: ReadonlySet<number>;
   readonly record: RecordFilter = this;
-  readonly #deps: Dependencies;
+  readonly #deps: OwnRetriesDependencies;
   readonly #topic: string;
   readonly #group: string;
   readonly #wanted: RecordFilter | undefined;
   #hasWarned = false;
 
-  constructor(deps: Dependencies, topic: string, group: string, { all, codes, record }: TagFilter) {
+  constructor(deps: OwnRetriesDependencies, topic: string, group: string, { all, codes, record }: TagFilter) {
     this.all = all;
     this.codes = codes;
     this.#deps = deps;

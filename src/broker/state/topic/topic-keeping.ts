@@ -1,20 +1,20 @@
-// A topic can have a retention time of its own, shorter than that of the log or the bucket. This service hides the
-// topic's older messages, by setting a limit in the store: the first offset of each queue that may still be read. Their
-// bytes are removed later, with the files that they share with other topics. Each broker of a group works this out for
-// itself, and saves nothing. The service also drives the grace period of the disk's own limits.
+// A topic can have a retention time of its own, shorter or longer than that of the log or the bucket. This service hides
+// the topic's older messages, by setting a limit in the store: the first offset of each queue that may still be read.
+// Their bytes are removed later, with the files that they share with other topics. Each broker of a group works this out
+// for itself, and saves nothing. The service also drives the grace period of the disk's own limits.
 
 import {
   type BaseDependencies,
   errorText,
   type FailStop,
-  type Findings,
   HOUR_MS,
   RateLimitedWarning,
   reportBroken,
   type Timer,
 } from '../../../common/index.ts';
-import { KEEP_ATTRIBUTE, keepOf, parseKeep } from '../../../protocol/index.ts';
+import { consumedHours, keepOf, limitHours } from '../../../protocol/index.ts';
 import type { MessageStore, QueueMove, TopicLimit } from '../../../store/index.ts';
+import { LongerKeeps } from './longer-keeps.ts';
 import type { TopicConfig } from './topic-config.ts';
 import type { TopicConfigManager } from './topic-config-manager.ts';
 
@@ -26,7 +26,6 @@ const CHECK_INTERVAL_MS = 10_000;
 const RENEWED_PART = 1 / 1000;
 
 export interface TopicKeepingDependencies extends BaseDependencies {
-  readonly findings: Findings;
   readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
@@ -35,28 +34,16 @@ export interface TopicKeepingDependencies extends BaseDependencies {
   readonly firstNeeded?: (move: QueueMove) => number;
 }
 
-/**
- * Returns why a broker can't keep a topic's messages as long as this value of `gantry.keep` asks, or undefined if it
- * can.
- */
-export function keepFault(
-  { config, store }: Pick<TopicKeepingDependencies, 'config' | 'store'>,
-  value: string | undefined,
-): string | undefined {
-  const { fileReservedTime } = store.config;
-  if (config.gantryBucket !== '' || (parseKeep(value) ?? 0) <= fileReservedTime * HOUR_MS) return undefined;
-  return `${KEEP_ATTRIBUTE}=${value} is longer than fileReservedTime (${fileReservedTime} h), which needs gantryBucket`;
-}
-
 /** Returns for how long a topic's consumed messages can be read, unless the disk fills up. */
 export function retentionMs(
   { config, store, topics }: Pick<TopicKeepingDependencies, 'config' | 'store' | 'topics'>,
   topic: string,
 ): number {
-  const logMs = store.config.fileReservedTime * HOUR_MS;
+  const logMs = consumedHours(store) * HOUR_MS;
   const own = keepOf(topics.select(topic)?.attributes ?? new Map());
-  if (config.gantryBucket === '') return own?.appliesToLog ? Math.min(own.ms, logMs) : logMs;
-  return own?.appliesToLog ? own.ms : Math.max(logMs, own?.ms ?? store.config.gantryBucketReservedHours * HOUR_MS);
+  if (own?.appliesToLog) return own.ms;
+  if (config.gantryBucket === '') return logMs;
+  return Math.max(logMs, own?.ms ?? store.config.gantryBucketReservedHours * HOUR_MS);
 }
 
 /** Returns after how long a topic's unread messages are deleted. It is Infinity unless the user has written a time. */
@@ -66,10 +53,8 @@ export function writtenRetentionMs(
 ): number {
   const { config, store, topics } = deps;
   const own = keepOf(topics.select(topic)?.attributes ?? new Map());
-  const hasBucket = config.gantryBucket !== '';
-  const isWritten =
-    own?.appliesToLog ||
-    (hasBucket ? own !== undefined || store.isGiven('gantryBucketReservedHours') : store.isGiven('fileReservedTime'));
+  if (config.gantryBucket === '') return own?.appliesToLog ? own.ms : limitHours(store) * HOUR_MS;
+  const isWritten = own !== undefined || store.isGiven('gantryBucketReservedHours');
   return isWritten ? retentionMs(deps, topic) : Number.POSITIVE_INFINITY;
 }
 
@@ -87,6 +72,7 @@ export class TopicKeeping {
   constructor(deps: TopicKeepingDependencies) {
     this.#deps = deps;
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
+    deps.store.retention.addFloor(new LongerKeeps(deps), true);
     // The offsets of a limit mean nothing in a new topic of the same name.
     deps.store.watchLog({ topicDeleted: (topic) => this.#drop(topic) });
   }
@@ -124,7 +110,6 @@ export class TopicKeeping {
       const names = new Set(this.#kept.map(({ topicName }) => topicName));
       for (const topic of this.#limits.keys()) if (!names.has(topic)) this.#drop(topic);
     }
-    this.#reportUnmet();
     this.#followDiskLimits();
     for (const topic of this.#kept) {
       if (this.#timer === undefined) return;
@@ -181,24 +166,5 @@ export class TopicKeeping {
 
   #drop(topic: string): void {
     if (this.#limits.delete(topic)) this.#deps.store.older.setLimits(this.#limits);
-  }
-
-  /** The bucket may have been turned off, or fileReservedTime lowered, after a topic got its retention time. */
-  #reportUnmet(): void {
-    const { findings } = this.#deps;
-    const unmet = this.#kept.filter(
-      ({ attributes }) => keepFault(this.#deps, attributes.get(KEEP_ATTRIBUTE)) !== undefined,
-    );
-    const [first] = unmet;
-    if (first === undefined) return findings.clear('topic-not-kept');
-    const others = unmet.length > 1 ? ` and ${unmet.length - 1} more` : '';
-    findings.raise({
-      id: 'topic-not-kept',
-      severity: 'warning',
-      text:
-        `Messages of the topic ${first.topicName}${others} are deleted before the topic's own retention ` +
-        `time is over: ${keepFault(this.#deps, first.attributes.get(KEEP_ATTRIBUTE))}.`,
-      advice: 'Set gantryBucket, raise fileReservedTime, or run "gantry topics set TOPIC --keep default".',
-    });
   }
 }

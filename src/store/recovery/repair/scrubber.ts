@@ -2,15 +2,17 @@
 // (log-check.ts). For the rest of its period it checks only what is appended, and then begins again. Two limits keep
 // the scrubber out of the way of sends: a rate in bytes, and a share of the time.
 //
-// The pass paces itself to take half of gantryCheckPeriodHours or of fileReservedTime, at between 512 KiB/s and
+// The pass paces itself to take half of gantryCheckPeriodHours or of the retention time, at between 512 KiB/s and
 // gantryCheckBytesPerSecond. It does not pause between rounds while it knows of corruption that is not repaired on
 // disk.
 
 import { GantryError, HOUR_MS, unlessFailing } from '../../../common/index.ts';
 import { type DiskDependencies, readWhole, writeWhole } from '../../../io/index.ts';
+import { consumedHours } from '../../../protocol/index.ts';
 import type { LogParts } from '../../derived/dispatch/index.ts';
 import type { TimeSurvey } from '../../derived/time-order/index.ts';
 import { segmentAt } from '../../log/segment/index.ts';
+import type { IsGiven } from '../../store-config.ts';
 import { defaultStoreConfig } from '../../store-config.ts';
 import { checksumsFolder } from './checksum-table.ts';
 import type { Place } from './damage-registry.ts';
@@ -34,6 +36,7 @@ const DEFAULTS = defaultStoreConfig('');
 type Range = Pick<Place, 'start' | 'end'>;
 
 export interface ScrubberDependencies extends DiskDependencies, LogParts {
+  readonly isGiven: IsGiven;
   readonly check: LogCheck;
   readonly survey: TimeSurvey;
   /** Returns the offset below which the log is durable and dispatched. */
@@ -153,7 +156,7 @@ export class Scrubber {
   /** A pass takes half of its period, or of the retention time, so that it stays ahead of the files that expire. */
   get #bytesPerSecond(): number {
     const { config, log } = this.#deps;
-    const seconds = Math.min(this.#periodMs, config.fileReservedTime * HOUR_MS) / 2000;
+    const seconds = Math.min(this.#periodMs, consumedHours(this.#deps) * HOUR_MS) / 2000;
     const needed = seconds > 0 ? (log.committed - log.minimum) / seconds : Number.POSITIVE_INFINITY;
     return Math.min(config.gantryCheckBytesPerSecond, Math.max(MIN_BYTES_PER_SECOND, needed));
   }

@@ -41,6 +41,7 @@ import { bytesAt } from '../../log/scan/index.ts';
 import { type SegmentFile, segmentAt } from '../../log/segment/index.ts';
 import type { MessageReader } from '../../read/index.ts';
 import type { DeletedTopics } from '../../state-files/index.ts';
+import type { IsGiven } from '../../store-config.ts';
 import { BLOCK_BYTES, checksumOf, endsBy, fitsChecksum, Rest } from './checksum-table.ts';
 import type { RepairStatistics } from './damage-registry.ts';
 import { DamageDiscard } from './discard.ts';
@@ -58,6 +59,7 @@ export interface SelfRepairDependencies extends DiskDependencies, LogParts {
   readonly findings: Findings;
   readonly failStop: FailStop;
   readonly recordEvent: RecordEvent;
+  readonly isGiven: IsGiven;
   readonly index: IndexService | undefined;
   readonly deleted: DeletedTopics;
   readonly dispatcher: LogDispatcher;

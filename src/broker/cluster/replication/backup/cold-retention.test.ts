@@ -140,23 +140,18 @@ test('--keep hides messages on the disk too, and reserve.time only those in the 
   assert.deepEqual(await world.numbers('Short'), range(0, 16));
 });
 
-test('without a bucket a topic can be kept for a shorter time, and a longer one is refused', async (t) => {
+test('without a bucket a topic can be kept for a shorter or a longer time', async (t) => {
   const world = await BucketBrokers.start(t, { config: { gantryBucket: '' } });
   const { keeping, store } = world.broker.internals;
-  assert.match(
-    (await world.setTopic('T', '+gantry.keep=30d')).remark ?? '',
-    /longer than fileReservedTime.*gantryBucket/,
-  );
   assert.match((await world.setTopic('T', '+gantry.keep=0d')).remark ?? '', /must be a whole number/);
   assert.equal(store.older.isUsed, false);
+  assert.equal((await world.setTopic('T', '+gantry.keep=30d')).code, ResponseCode.SUCCESS);
   assert.equal((await world.setTopic('T', '+gantry.keep=2h')).code, ResponseCode.SUCCESS);
   await world.fill('T', 3);
   world.group.aheadMs += 3 * HOUR_MS;
   await world.fill('T', 1);
-  store.config.fileReservedTime = 1;
   await keeping.check();
   assert.deepEqual(await world.numbers('T'), [3]);
-  assert.ok(world.findings().includes('topic-not-kept'));
   await world.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' });
   await world.setTopic('T');
   await world.fill('T', 2);

@@ -9,6 +9,7 @@
 // from before the first change, so at its first start `original` counts too.
 //
 // An entry with `isOfLibrary` is the retention of a `Store` (store/embedded/broker-tables.ts). A program's value wins over it.
+// Its highest fileReservedTime stands for no limit, so the broker does not make that a written setting.
 //
 // A setting that was unset has `isUnset`, and its default as `value`.
 //
@@ -24,6 +25,7 @@ import {
   GantryError,
   type JsonObject,
 } from '../../../../common/index.ts';
+import { CONSUMED_SETTING, FOR_EVER_HOURS } from '../../../../protocol/index.ts';
 import type { ConfigDependencies } from '../../../base/config-manager.ts';
 import { EntryTable } from '../../../base/entry-table.ts';
 import { readInteger, readObject, readText } from '../../../base/json-fields.ts';
@@ -61,6 +63,10 @@ function wantedBy(entry: JsonObject): Wanted {
 
 function changeText(key: string, { isUnset, value }: Wanted): string {
   return isUnset ? `${key} (unset)` : `${key}=${value}`;
+}
+
+function isLibraryWithoutLimit(key: string, entry: JsonObject | undefined): boolean {
+  return key === 'fileReservedTime' && entry?.['isOfLibrary'] === true && entry['value'] === String(FOR_EVER_HOURS);
 }
 
 const FINDING = 'setting-not-copied';
@@ -113,7 +119,9 @@ export class SettingKind implements StateKind {
   /** Makes the changes again that this start has lost, and names those that its settings overrule. */
   restore(): void {
     const { copyId, isMember, logger, settings, table } = this.#deps;
+    this.#completeLibrary();
     for (const key of [...table.keys()].filter((one) => this.#isUsable(one))) {
+      if (isLibraryWithoutLimit(key, table.entry(key)) && !settings.isGiven(key)) continue;
       const entry = this.#converted(key, table.entry(key)!);
       const saved = wantedBy(entry);
       const { isGiven, value } = this.#configured(key);
@@ -139,6 +147,14 @@ export class SettingKind implements StateKind {
       const next = { ...entry, ...this.#record(key, saved), isKept: applies || !differs };
       if (!isDeepStrictEqual(next, table.entry(key))) table.adoptEntry(key, next);
     }
+  }
+
+  /** A `Store` of Gantry 0.12.0 has recorded only by its fileReservedTime that it keeps its events for ever. */
+  #completeLibrary(): void {
+    const { table } = this.#deps;
+    const limit = table.entry('fileReservedTime');
+    if (!isLibraryWithoutLimit('fileReservedTime', limit) || table.entry(CONSUMED_SETTING) !== undefined) return;
+    table.adoptEntry(CONSUMED_SETTING, { ...limit, original: '-1', atStart: '-1', wasGiven: false });
   }
 
   /** Gantry 0.11.0 and earlier recorded what the start read before the change, and had further fields. */
