@@ -18,7 +18,7 @@ proxies: 2
 # An upgrade that needs preparation is refused, with the steps and the entry to add here. That counts for one revision.
 confirm: {}
 
-# More settings, such as gantryConsumedReservedHours: 168. Each goes to the servers that know it.
+# More settings, such as gantryKeepConsumedHours: 168. Each goes to the servers that know it.
 settings: {}
 
 # What the pods of the brokers get besides. For an s3:// backup, give them a Secret with keys, or a service account

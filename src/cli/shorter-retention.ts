@@ -80,7 +80,7 @@ export async function warnOfShorterSetting(
 }
 
 /**
- * Call this after gantryConsumedReservedHours is set. It is saved in any case, so that no consumed message expires
+ * Call this after gantryKeepConsumedHours is set. It is saved in any case, so that no consumed message expires
  * between this command and the one that unsets fileReservedTime.
  * @throws CommandFailure if a written fileReservedTime deletes messages sooner
  */

@@ -1,11 +1,11 @@
 // Says how long a broker's disk keeps messages, by its two settings for that. Brokers and tools must agree on it.
 
-export const CONSUMED_SETTING = 'gantryConsumedReservedHours';
+export const CONSUMED_SETTING = 'gantryKeepConsumedHours';
 /** The highest number of hours that a setting can have. */
 export const FOR_EVER_HOURS: number = 2 ** 31 - 1;
 
 interface Times {
-  readonly config: { readonly fileReservedTime: number; readonly gantryConsumedReservedHours: number };
+  readonly config: { readonly fileReservedTime: number; readonly gantryKeepConsumedHours: number };
   /** Tells whether the user has written a setting. */
   readonly isGiven: (setting: string) => boolean;
 }
@@ -17,7 +17,7 @@ export function limitHours({ config, isGiven }: Times): number {
 
 /** Returns the age at which a file of the log expires, and goes unless somebody waits for its messages. */
 export function consumedHours(times: Times): number {
-  const { fileReservedTime, gantryConsumedReservedHours: hours } = times.config;
+  const { fileReservedTime, gantryKeepConsumedHours: hours } = times.config;
   return hours < 0 ? fileReservedTime : Math.min(hours, limitHours(times));
 }
 
@@ -25,7 +25,7 @@ export function consumedHours(times: Times): number {
 export function consumedHoursIn(values: ReadonlyMap<string, string>, written: ReadonlySet<string> | undefined): number {
   const config = {
     fileReservedTime: Number(values.get('fileReservedTime')),
-    gantryConsumedReservedHours: Number(values.get(CONSUMED_SETTING) ?? -1),
+    gantryKeepConsumedHours: Number(values.get(CONSUMED_SETTING) ?? -1),
   };
   return consumedHours({ config, isGiven: (setting) => written?.has(setting) ?? true });
 }

@@ -107,7 +107,7 @@ test('capacity tells when the disk is full, and which retention fits', async () 
   await gantry.run('config unset fileReservedTime');
   const text = await gantry.run('capacity --rate 10MB');
   assert.match(text, /\nunread +.*beyond that time/);
-  assert.match(text, /set gantryConsumedReservedHours to \d+ or less/);
+  assert.match(text, /set gantryKeepConsumedHours to \d+ or less/);
 });
 
 test('capacity counts on gantryLocalReservedBytes if the log reaches it before its hours are over', async (t) => {

@@ -151,7 +151,7 @@ test('a disk that is nearly full', async (t) => {
   patient.disk.reportedUsedFraction = 0.82;
   assert.match(
     await patient.doctor('', 1),
-    /1 problem\n +Gantry .*\n +warning +The disk is 82% full.*\n.*gantryConsumedReservedHours/,
+    /1 problem\n +Gantry .*\n +warning +The disk is 82% full.*\n.*gantryKeepConsumedHours/,
   );
 });
 

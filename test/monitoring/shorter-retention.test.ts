@@ -53,14 +53,14 @@ test('a shorter fileReservedTime says what goes, and only a terminal is asked', 
 
 test('a script writes its first fileReservedTime only with --yes, and learns of the setting that spares unread messages', async (t) => {
   const warningOf = await withBroker(t, '');
-  const stderr = /also deletes unread messages.*set gantryConsumedReservedHours instead.*add --yes/s;
+  const stderr = /also deletes unread messages.*set gantryKeepConsumedHours instead.*add --yes/s;
   await assert.rejects(warningOf('config set fileReservedTime 168'), { code: 1, stderr });
-  assert.equal(await warningOf('config set gantryConsumedReservedHours 168'), '');
-  assert.match(await warningOf('config set gantryConsumedReservedHours 100'), /takes away the consumed messages/);
+  assert.equal(await warningOf('config set gantryKeepConsumedHours 168'), '');
+  assert.match(await warningOf('config set gantryKeepConsumedHours 100'), /takes away the consumed messages/);
   assert.match(await warningOf('config set fileReservedTime 200 --yes'), /also deletes unread messages/);
   assert.equal(await warningOf('config set fileReservedTime 300'), '');
   const isCutShort = /is saved, but .* deletes messages after 300 h; run "gantry config unset fileReservedTime"/;
-  await assert.rejects(warningOf('config set gantryConsumedReservedHours 400'), { code: 1, stderr: isCutShort });
+  await assert.rejects(warningOf('config set gantryKeepConsumedHours 400'), { code: 1, stderr: isCutShort });
   assert.equal(await warningOf('config unset fileReservedTime'), '');
 });
 

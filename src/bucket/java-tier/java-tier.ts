@@ -248,7 +248,7 @@ export class JavaTier implements OlderMessages {
           : 'The tiered storage that a Java broker wrote has no messages left. New messages do not go into it.',
       advice:
         messages > 0
-          ? 'To keep new messages for longer, set gantryBucket or gantryConsumedReservedHours.'
+          ? 'To keep new messages for longer, set gantryBucket or gantryKeepConsumedHours.'
           : 'Remove messageStorePlugIn from the settings, and delete the files under tieredStoreFilePath.',
     });
     if (messages === 0) findings.clear('java-tier-unreadable');

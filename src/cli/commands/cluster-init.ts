@@ -9,7 +9,7 @@ GANTRY_CLUSTER_SECRET of the environment, or else random.`,
     failsIf: 'a server would refuse a setting, or the files cannot be written',
     examples: [
       'gantry cluster init --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --acl',
-      'gantry cluster init --hosts a1,a2,a3,b1,b2,b3 --controllers c1,c2,c3 --set gantryConsumedReservedHours=168',
+      'gantry cluster init --hosts a1,a2,a3,b1,b2,b3 --controllers c1,c2,c3 --set gantryKeepConsumedHours=168',
     ],
   })
     .requiredOption('--hosts <hosts>', 'the machines of the brokers, with commas; neighbours form a group', list)

@@ -28,12 +28,12 @@ A broker of RocketMQ does not say.`,
     notes: `With -b host:port it changes that broker alone, also a slave.
 The broker changes that one line of its file, or says if the change won't last. Exit code 0 means that the value is in force.
 A setting that only a start reads is saved too, but the exit code is 1 unless you pass --next-start.
-Once set, fileReservedTime deletes unread messages, so the first time it needs --yes. gantryConsumedReservedHours spares them.
+Once set, fileReservedTime deletes unread messages, so the first time it needs --yes. gantryKeepConsumedHours spares them.
 A lower value of either acts at once, so a terminal first gets a preview and a question.
 So it does if another setting that is written for the first time would delete unread messages that the broker holds.
 A lower gantryLocalReservedBytes or gantryBucketReservedHours deletes only after gantryRetentionGraceHours.`,
     examples: [
-      'gantry config set gantryConsumedReservedHours 168',
+      'gantry config set gantryKeepConsumedHours 168',
       'gantry config set flushDiskType SYNC_FLUSH --next-start',
     ],
   }).action(onCluster(set));
@@ -148,7 +148,7 @@ async function set(cluster: Cluster, key: string, value: string | undefined, cho
   const done = (address: string): string => `${key} is ${onlySaved.get(address) ?? changed}`;
   if (others === undefined) await changeEach(cluster, addresses, done, change);
   else await changeAll(cluster, addresses, done, change);
-  if (key === 'gantryConsumedReservedHours' && value !== undefined)
+  if (key === 'gantryKeepConsumedHours' && value !== undefined)
     await expectConsumedHours(cluster, addresses, Number(value));
   if (onlySaved.size > 0 && choice.nextStart !== true) {
     const where = [...onlySaved.keys()].join(', ');

@@ -47,7 +47,7 @@ export function checkTier(
   const bytes = bytesText(segments.reduce((sum, { size }) => sum + size, 0));
   const times = {
     fileReservedTime: Number(settings?.value('fileReservedTime')),
-    gantryConsumedReservedHours: Number(settings?.value('gantryConsumedReservedHours')),
+    gantryKeepConsumedHours: Number(settings?.value('gantryKeepConsumedHours')),
   };
   const hours = settings && consumedHours({ config: times, isGiven: (key) => settings.isGiven(key) });
   return {
@@ -65,7 +65,7 @@ export function checkTier(
         text:
           'On the way back, Java continues the tier of a queue only if the log still has the first message that the tier ' +
           "lacks. Otherwise it deletes that queue's whole tier. It cannot read gantryBucket.",
-        advice: `Go back within ${hours} hours, or raise gantryConsumedReservedHours until you are sure to stay${settings?.isGiven('fileReservedTime') ? ', and remove fileReservedTime' : ''}.`,
+        advice: `Go back within ${hours} hours, or raise gantryKeepConsumedHours until you are sure to stay${settings?.isGiven('fileReservedTime') ? ', and remove fileReservedTime' : ''}.`,
       },
     ],
   };

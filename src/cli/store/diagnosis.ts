@@ -117,7 +117,7 @@ function* diskOf({ diskUsed = 0, folders = [], watermarks }: Inspection, setting
       text: `${bytesText(watermarks.expired - watermarks.minimum)} of the CommitLog have expired, and are not deleted yet.`,
       advice:
         `A broker deletes them at deleteWhen=${settings.deleteWhen}. It spares unread messages, unless ` +
-        'fileReservedTime is set. To keep these files, raise gantryConsumedReservedHours, and fileReservedTime too if it is set.',
+        'fileReservedTime is set. To keep these files, raise gantryKeepConsumedHours, and fileReservedTime too if it is set.',
     };
   }
 }

@@ -47,7 +47,7 @@ const CHANGEABLE: Readonly<Record<string, readonly string[]>> = {
     'fileReservedTime',
     'flushDiskType',
     'gantryBucketReservedHours',
-    'gantryConsumedReservedHours',
+    'gantryKeepConsumedHours',
     'haMasterAddress',
     'inSyncReplicas',
     'minInSyncReplicas',

@@ -22,7 +22,7 @@ test('nothing is said of defaults, of limits that were raised together, or of on
 });
 
 test('a written fileReservedTime is named if it cuts the time of consumed messages short', () => {
-  const textsOf = (lines: string): string[] => otherLimits([broker(`gantryConsumedReservedHours=168\n${lines}`)]);
+  const textsOf = (lines: string): string[] => otherLimits([broker(`gantryKeepConsumedHours=168\n${lines}`)]);
   assert.match(textsOf('fileReservedTime=72').join(), /=168 has no effect beyond fileReservedTime, which is set to 72/);
   assert.deepEqual([textsOf(''), textsOf('fileReservedTime=168')], [[], []]);
 });

@@ -35,7 +35,7 @@ export function otherLimits(servers: readonly Settings[], changed?: readonly str
       texts.push(`${own(proxy, pair.proxy)} beyond the broker's ${other(broker, pair.broker)}`);
     }
   }
-  const [consumed, all] = ['gantryConsumedReservedHours', 'fileReservedTime'];
+  const [consumed, all] = ['gantryKeepConsumedHours', 'fileReservedTime'];
   const isCutShort = broker.isGiven(all) && broker.number(consumed) > broker.number(all);
   if (isCutShort && (changed?.some((key) => key === consumed || key === all) ?? true)) {
     texts.push(`${own(broker, consumed)} beyond ${all}, which is set to ${broker.number(all)}`);

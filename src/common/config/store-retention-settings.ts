@@ -38,9 +38,10 @@ export const RECOVERY_AND_RETENTION = {
     important: true,
     min: 0,
     live: true,
-    text: 'How long messages are kept. A CommitLog file is deleted when its last message is older than this. If you set it, even to 72, that also deletes unread messages and dead letters. Otherwise they keep their file. To change only how long consumed messages stay, set gantryConsumedReservedHours. The retention time of a topic goes before both.',
+    text: 'How long messages are kept. A CommitLog file is deleted when its last message is older than this. If you set it, even to 72, that also deletes unread messages and dead letters. Otherwise they keep their file. To change only how long consumed messages stay, set gantryKeepConsumedHours. The retention time of a topic goes before both.',
   },
-  gantryConsumedReservedHours: {
+  // Gantry 0.12.0 would take a name like gantryBucketReservedHours for a typing mistake, and refuse the file.
+  gantryKeepConsumedHours: {
     type: 'int',
     default: -1,
     unit: 'h',
@@ -70,7 +71,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: 'h',
     min: 0,
     live: true,
-    text: 'How long the old retention stays in force after it was shortened, so that the change can be undone. Without gantryBucket, this delays a lower gantryLocalReservedBytes. With gantryBucket, it delays a lower gantryBucketReservedHours and a shorter retention of a topic. A lower fileReservedTime or gantryConsumedReservedHours always acts at once. The delay is ignored by a request to remove expired files, and when the disk is fuller than diskSpaceCleanForciblyRatio. For this long after a restore, nothing expires in the bucket. The bucket also keeps its copy of a removed kept file this long, for a restore to an earlier time.',
+    text: 'How long the old retention stays in force after it was shortened, so that the change can be undone. Without gantryBucket, this delays a lower gantryLocalReservedBytes. With gantryBucket, it delays a lower gantryBucketReservedHours and a shorter retention of a topic. A lower fileReservedTime or gantryKeepConsumedHours always acts at once. The delay is ignored by a request to remove expired files, and when the disk is fuller than diskSpaceCleanForciblyRatio. For this long after a restore, nothing expires in the bucket. The bucket also keeps its copy of a removed kept file this long, for a restore to an earlier time.',
   },
   gantryBucketScrubRequestsPerHour: {
     type: 'int',

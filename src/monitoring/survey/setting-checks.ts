@@ -25,7 +25,7 @@ const SHARED_SETTINGS = [
 /** A lower value removes messages. */
 const RETENTION_SETTINGS = [
   'fileReservedTime',
-  'gantryConsumedReservedHours',
+  'gantryKeepConsumedHours',
   'gantryBucketReservedHours',
   'gantryRetentionGraceHours',
 ];

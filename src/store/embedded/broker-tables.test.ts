@@ -114,7 +114,7 @@ test('the events of a Store that has recorded only its fileReservedTime stay, an
   await (await open()).close();
   const path = `${dir}/store/config/gantrySettings.json`;
   const saved = () => JSON.parse(readFileSync(path, 'utf8')).table;
-  const { gantryConsumedReservedHours: _, ...table } = saved();
+  const { gantryKeepConsumedHours: _, ...table } = saved();
   assert.equal(table.fileReservedTime.value, String(FOR_EVER));
   writeFileSync(path, JSON.stringify({ table }));
   for (let start = 0; start < 2; start++) assert.deepEqual(await retention(), [FOR_EVER, Infinity, false]);

@@ -109,7 +109,7 @@ export class BrokerTables {
    * (setting-kind.ts). An entry loses `isOfLibrary` when an operator changes the setting. Returns whether any changed.
    *
    * "No limit" is stored as the highest fileReservedTime. That lifts a limit which a broker has taken from an earlier
-   * entry, and it is all that a release without gantryConsumedReservedHours reads.
+   * entry, and it is all that a release without gantryKeepConsumedHours reads.
    */
   #updateRetention(table: Map<string, JsonObject>, isOwn: boolean): boolean {
     let hasChanged = false;

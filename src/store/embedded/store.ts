@@ -132,7 +132,7 @@ export class Store {
     const logger = guardedLogger(deps.logger ?? warningLogger);
     const fs = (deps.fs as FileSystem | undefined) ?? nodeFileSystem;
     refuseHalfChangedStore(fs, directory);
-    const forEver = 'fileReservedTime' in set ? {} : { gantryConsumedReservedHours: FOR_EVER_HOURS };
+    const forEver = 'fileReservedTime' in set ? {} : { gantryKeepConsumedHours: FOR_EVER_HOURS };
     const store = await MessageStore.open(
       { ...DEFAULTS, ...forEver, ...set, storePathRootDir: directory },
       { ...deps, fs, logger },

@@ -138,7 +138,7 @@ export function* diskNearlyFull({ disk, retention }: BrokerSnapshot): Iterable<F
     text: `The disk is ${percentText(used)} full.${forced} Above ${percentText(fullAt)} sends are refused.`,
     advice:
       `Add space. "gantry capacity" shows how much retention the disk has room for (now ${retention.hours} hours). ` +
-      'A lower gantryConsumedReservedHours frees consumed messages sooner, and spares unread ones.',
+      'A lower gantryKeepConsumedHours frees consumed messages sooner, and spares unread ones.',
   };
 }
 

@@ -30,19 +30,19 @@ async function withMessages(t: TestContext, settings: Partial<MessageStoreConfig
   };
 }
 
-test('gantryConsumedReservedHours keeps consumed messages for its time, and unread ones beyond', async (t) => {
-  const longer = await withMessages(t, { gantryConsumedReservedHours: 168 });
+test('gantryKeepConsumedHours keeps consumed messages for its time, and unread ones beyond', async (t) => {
+  const longer = await withMessages(t, { gantryKeepConsumedHours: 168 });
   assert.deepEqual(await longer(100), ['orders', 'audit', 'clicks']);
   assert.deepEqual(await longer(100), ['orders']);
-  const shorter = await withMessages(t, { gantryConsumedReservedHours: 2 });
+  const shorter = await withMessages(t, { gantryKeepConsumedHours: 2 });
   assert.deepEqual(await shorter(3), ['orders']);
 });
 
-test('beside gantryConsumedReservedHours, a written fileReservedTime deletes every message at its own time', async (t) => {
-  const later = await withMessages(t, { gantryConsumedReservedHours: 24, fileReservedTime: 100 });
+test('beside gantryKeepConsumedHours, a written fileReservedTime deletes every message at its own time', async (t) => {
+  const later = await withMessages(t, { gantryKeepConsumedHours: 24, fileReservedTime: 100 });
   assert.deepEqual(await later(30), ['orders']);
   assert.deepEqual(await later(80), []);
-  const sooner = await withMessages(t, { gantryConsumedReservedHours: 100, fileReservedTime: 24 });
+  const sooner = await withMessages(t, { gantryKeepConsumedHours: 100, fileReservedTime: 24 });
   assert.deepEqual(await sooner(30), []);
 });
 

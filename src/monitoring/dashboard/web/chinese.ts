@@ -550,7 +550,7 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
   ],
   'disk-nearly-full': [
     '磁盘已使用 {used}，超过 {fullAt} 将拒绝发送。',
-    '请扩容。调低 gantryConsumedReservedHours 可以更早删除已消费的消息，未消费的消息不受影响。',
+    '请扩容。调低 gantryKeepConsumedHours 可以更早删除已消费的消息，未消费的消息不受影响。',
   ],
   'log-held': [
     '{topic} {group} 有 {count} 条消息尚未处理，使 {bytes} 的 CommitLog 无法删除。距磁盘写满的预计时间：{fullInMs}。',
