@@ -194,6 +194,24 @@ test('a purge moves the groups that are behind it, and no other', async (t) => {
   assert.deepEqual(moved, [2, 2, 3, -1]);
 });
 
+test('a purge does not repeat the later jobs that a group has finished behind a blocked key', async (t) => {
+  const { mq, now, purge, send, stopWork, waiting, work } = await withPurges(t, {
+    topics: { [topic]: { readQueueNums: 1, writeQueueNums: 1 } },
+  });
+  await send('a bad 1', 'a 2');
+  const beforeMs = await now();
+  await send('b 3');
+  const before = await work('G', AS_CHECK_POINT, { order: 'key' });
+  await waiting('G', 1);
+  await until(() => before.includes('b 3'));
+  await stopWork();
+  await purge(beforeMs);
+  await send('a 4');
+  const runs = await work('G', AS_CHECK_POINT, { order: 'key' });
+  await mq.waitUntilConsumed('G', PATIENT);
+  assert.deepEqual(runs, ['a 4']);
+});
+
 for (const messageModel of ['CLUSTERING', 'BROADCASTING'] as const) {
   test(`a consumer that pulls in order lets go of a purged message (${messageModel})`, async (t) => {
     const { base, purge, send, started } = await withPurges(t);
