@@ -47,6 +47,7 @@ const CHANGEABLE: Readonly<Record<string, readonly string[]>> = {
     'fileReservedTime',
     'flushDiskType',
     'gantryBucketReservedHours',
+    'gantryKeepConsumedHours',
     'haMasterAddress',
     'inSyncReplicas',
     'minInSyncReplicas',
