@@ -86,7 +86,7 @@ export function addGroups(program: Command): void {
     },
   ).action(onCluster(unsubscribe));
   clusterCommand(groups, 'delete <groups...>', 'Delete groups, with their retries. Their dead letters stay.', {
-    notes: 'It first prints which messages the groups lose. If there are any, it asks on a terminal.',
+    notes: 'It first prints which messages the groups lose. If there may be any, it asks on a terminal.',
     failsIf: 'one of the groups does not exist; then none is deleted',
     examples: ['gantry groups delete billing', 'gantry groups delete test-1 test-2 --yes'],
   })
@@ -253,14 +253,19 @@ async function remove(cluster: Cluster, names: string[], { offsets, yes }: Remov
   const places = new Map<string, string[]>();
   for (const group of groups) places.set(group, await cluster.findToRemove(() => cluster.mastersOf(group)));
   const topics = new Set<string>();
+  const unlisted: string[] = [];
   for (const [group, masters] of places) {
-    for (const topic of await topicsOfGroup(cluster, masters, group)) topics.add(topic);
+    const found = await topicsOfGroup(cluster, masters, group);
+    if (found === undefined) unlisted.push(group);
+    for (const topic of found ?? []) topics.add(topic);
   }
   const masters = [...new Set([...places.values()].flat())];
   const preview = await previewRelease(cluster, masters, [...topics], { groups });
-  await printRelease(cluster, preview);
+  if (unlisted.length > 0) warn(`which messages are lost with ${listText(unlisted)} is unknown`);
+  if (unlisted.length === 0 || preview.losses.length > 0) await printRelease(cluster, preview);
+  const mayLose = unlisted.length + preview.losses.length + preview.unknown.length > 0;
   const asks = process.stdin.isTTY && process.stderr.isTTY && !yes && !cluster.options.json;
-  if (asks && preview.losses.length > 0 && !(await isConfirmed(`Delete ${listText(groups)}?`))) {
+  if (asks && mayLose && !(await isConfirmed(`Delete ${listText(groups)}?`))) {
     throw new CommandFailure('nothing is changed');
   }
   const groupsAt = (address: string): string[] => groups.filter((group) => places.get(group)!.includes(address));

@@ -66,17 +66,23 @@ export async function previewRelease(
   return { losses: [...losses.values()], holders: [...holders.values()], withoutGroup, unknown };
 }
 
-/** Returns the topics in which the deletion of a group changes something, and that of its dead letters, which stay. */
+/**
+ * Returns the topics in which the deletion of a group changes something, and that of its dead letters, which stay. The
+ * result is undefined if a broker refuses to name them.
+ */
 export async function topicsOfGroup(
   requests: AdminRequests,
   addresses: readonly string[],
   group: string,
-): Promise<string[]> {
+): Promise<string[] | undefined> {
   const topics = new Set<string>();
   for (const address of addresses) {
     const fields = { group, gantryClaims: true };
-    const found = await requests.json<{ topicList?: string[] }>(address, 'QUERY_TOPICS_BY_CONSUMER', fields);
-    for (const topic of found?.topicList ?? []) topics.add(topic);
+    const found = await requests
+      .json<{ topicList?: string[] }>(address, 'QUERY_TOPICS_BY_CONSUMER', fields)
+      .catch(ifRefused);
+    if (found === undefined) return undefined;
+    for (const topic of found.topicList ?? []) topics.add(topic);
   }
   return [...topics, dlqTopic(group)];
 }
@@ -105,13 +111,13 @@ async function claimsAt(
   gantryBeforeMs: number | undefined,
 ): Promise<TopicClaim[] | undefined> {
   const fields = { topic, gantryClaims: true, gantryBeforeMs };
-  try {
-    return (await requests.json<{ gantryClaims?: TopicClaim[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', fields))
-      ?.gantryClaims;
-  } catch (error) {
-    if (error instanceof BrokerError) return undefined;
-    throw error;
-  }
+  const asking = requests.json<{ gantryClaims?: TopicClaim[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', fields);
+  return (await asking.catch(ifRefused))?.gantryClaims;
+}
+
+/** A user may have the right to a change, and not the right to see what it takes away. */
+function ifRefused(error: unknown): undefined {
+  if (!(error instanceof BrokerError)) throw error;
 }
 
 function add(sums: Map<string, ClaimCount>, topic: string, { group, kind }: TopicClaim, count: number): void {

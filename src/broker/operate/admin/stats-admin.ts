@@ -8,6 +8,7 @@ import { retryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson } from '../../../remoting/index.ts';
 import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { type GroupSource, snapshotsWithoutJobs } from '../diagnosis/group-snapshots.ts';
 import { topicClaims } from '../retention/topic-claims.ts';
@@ -51,8 +52,8 @@ function getGroupsOfTopic(context: Context, request: Request): void {
 }
 
 /** A group has a claim on its retries before it has an offset in their topic. */
-function claimedTopics({ claims, topics }: Context, group: string): string[] {
-  const read = claims.topicsOf(group);
+function claimedTopics({ claims, groups, topics }: Context, group: string): string[] {
+  const read = claims.topicsOf(group).concat(bindTopicOf(groups.find(group)) ?? []);
   const retries = [retryTopic(group), ...read.flatMap((topic) => popRetryTopics(topic, group))];
   return [...new Set([...read, ...retries])].filter((topic) => topics.has(topic));
 }

@@ -125,8 +125,6 @@ async function topicsByGroup(
   await forEachInTurns(clock, byGroup, ([group, found]) => {
     for (const topic of claims.topicsOf(group)) {
       if (isLightQueue(topic) || !topics.has(topic)) continue;
-      // `liteLag` counts for a group that reads only the lite topics of this parent.
-      if (topic === bindTopicOf(groups.find(group)) && offsets.find(group, topic) === undefined) continue;
       found.add(topic);
       for (const retry of popRetriesOf({ groups, topics }, group, topic)) found.add(retry);
     }

@@ -188,7 +188,10 @@ test('the unread messages of a lite topic are kept aside, until they are consume
     const b = await HoldingBroker.open(t, { enableLmq: true, enableMultiDispatch: true });
     const queue = lightQueueOf('chats', 'a');
     await setTopic(b, 'chats', '+message.type=LITE');
-    b.context.groups.findOrCreate('bot');
+    const bound = new Map([['+lite.bind.topic', 'chats']]);
+    b.context.groups.update([{ ...b.context.groups.findOrCreate('bot')!, attributes: bound }]);
+    // A pop of lite topics names their parent, in whose own queues the group never gets an offset.
+    b.context.subscriptions.noteRead('bot', 'chats', 'ordered-pop', 60_000);
     b.context.offsets.commit('test', 'bot', queue, 0, 0);
     await b.put('chats', 'hello', 0, { INNER_MULTI_DISPATCH: queue });
     await b.traffic(20);

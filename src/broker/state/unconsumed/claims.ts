@@ -7,6 +7,7 @@
 //   dead-letters   each open letter, whoever else reads it            a replay or a drop
 //   keep           the oldest message within the topic's own time     time
 
+import { setNewest } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import {
   BUILT_IN_GROUP,
@@ -53,19 +54,19 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets' | 't
   readonly unconsumed: UnconsumedMessages;
 }
 
+const MAX_STARTS = 100_000;
+
 export class Claims {
   readonly #deps: Dependencies;
-  /** The offsets at which a group begins in the queues where it has no offset, with the time that was searched. */
-  #starts = new WeakMap<GroupOffsets, { readonly sinceMs: number; readonly byQueue: Map<number, number> }>();
+  /** The offsets at which groups begin in the queues where they have no offset, by `startKey`. */
+  readonly #starts = new Map<string, number>();
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
     deps.store.watchLog({
       // A mark means nothing in a new topic of the same name.
       topicDeleted: (topic) => deps.offsets.removeOfGroups(topic, MARKS),
-      truncated: () => {
-        this.#starts = new WeakMap();
-      },
+      truncated: () => this.#starts.clear(),
     });
   }
 
@@ -171,14 +172,14 @@ export class Claims {
   }
 
   /** Searches where a group begins in a queue, unless it has an offset there. @throws GantryError IO */
-  async findStart({ group, queueId, topic }: GroupQueue): Promise<void> {
+  async findStart(queue: GroupQueue): Promise<void> {
     const { offsets, store } = this.#deps;
+    const { group, queueId, topic } = queue;
     const sinceMs = offsets.starts.sinceMs(group, topic);
     if (!sinceMs || offsets.query(group, topic, queueId) >= 0) return;
-    const entry = offsets.of(group, topic);
-    if (this.#starts.get(entry)?.sinceMs !== sinceMs) this.#starts.set(entry, { sinceMs, byQueue: new Map() });
-    const { byQueue } = this.#starts.get(entry)!;
-    if (!byQueue.has(queueId)) byQueue.set(queueId, await store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER'));
+    const key = startKey(queue, sinceMs);
+    if (this.#starts.has(key)) return;
+    setNewest(this.#starts, key, await store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER'), MAX_STARTS);
   }
 
   /** Runs `findStart` for all groups of a queue. A group whose start can't be read goes on claiming more. */
@@ -218,24 +219,25 @@ export class Claims {
    * an offset, which a crash may have lost, or which the group has only on another broker so far.
    */
   #hasBegun(group: string, topic: string): boolean {
-    const { offsets, subscriptions } = this.#deps;
+    const { groups, offsets, subscriptions } = this.#deps;
     if (offsets.find(group, topic)?.committed.size) return true;
+    // Such a group has its claims on the lite topics, and reads nothing from the queues of their parent.
+    if (groups.find(group)?.attributes.get('lite.bind.topic') === topic) return false;
     const { hasClaim = false, mode = 'pull' } = subscriptions.find(group, topic) ?? {};
     return hasClaim || mode !== 'pull';
   }
 
-  #positionOf({ group, queueId, topic }: GroupQueue): number {
+  #positionOf(queue: GroupQueue): number {
     const { offsets } = this.#deps;
+    const { group, queueId, topic } = queue;
     const committed = offsets.query(group, topic, queueId);
     if (committed >= 0) return committed;
-    const entry = offsets.find(group, topic);
     // A client may have begun with earlier messages, and not have committed yet.
-    const flow = entry?.flows?.get(queueId);
+    const flow = offsets.find(group, topic)?.flows?.get(queueId);
     if (flow?.isWaiting) return flow.head;
     const sinceMs = offsets.starts.sinceMs(group, topic);
-    if (sinceMs === 0) return this.markOf(topic, queueId);
-    const starts = entry && this.#starts.get(entry);
-    return (starts?.sinceMs === sinceMs ? starts?.byQueue.get(queueId) : undefined) ?? 0;
+    if (sinceMs === undefined) return 0;
+    return sinceMs === 0 ? this.markOf(topic, queueId) : (this.#starts.get(startKey(queue, sinceMs)) ?? 0);
   }
 
   #hasOwnTime(topic: string): boolean {
@@ -296,4 +298,8 @@ export class Claims {
       if (topics.has(normalTopicOf(topic, group))) yield group;
     }
   }
+}
+
+function startKey({ group, queueId, topic }: GroupQueue, sinceMs: number): string {
+  return `${sinceMs} ${queueId} ${topic}@${group}`;
 }
