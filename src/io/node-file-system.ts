@@ -5,6 +5,7 @@ import * as fs from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { attempt, openFileLimit } from '../common/index.ts';
 import { readCached, refusesCachedReads } from './cached-read.ts';
+import { writeInPlace } from './copy-on-write.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
 import { ioError } from './io-error.ts';
@@ -280,6 +281,7 @@ export const nodeFileSystem: FileSystem = {
   },
 
   syncMany,
+  writeInPlace,
 
   openCopyLane(logger) {
     return process.platform === 'linux' && availableParallelism() >= 2 ? new NodeCopyLane(logger) : undefined;

@@ -106,6 +106,7 @@ export class TopicFolders implements FileSystem {
   openCopyLane: FileSystem['openCopyLane'] = (logger) => this.#fs.openCopyLane(logger);
   openReadThread: FileSystem['openReadThread'] = (logger) => this.#fs.openReadThread(logger);
   refusesCachedReads: FileSystem['refusesCachedReads'] = (path) => this.#fs.refusesCachedReads(this.#real(path));
+  writeInPlace = (folder: string): boolean => this.#fs.writeInPlace?.(folder) ?? true;
   usedFraction: FileSystem['usedFraction'] = (path) => this.#fs.usedFraction(path);
   partitionBytes: FileSystem['partitionBytes'] = (path) => this.#fs.partitionBytes(path);
 

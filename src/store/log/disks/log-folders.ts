@@ -6,7 +6,7 @@
 // names only one file of each folder. It is saved, on the event loop, only when a folder gets its first file or loses
 // the named one.
 
-import { GantryError } from '../../../common/index.ts';
+import { GantryError, shellWord } from '../../../common/index.ts';
 import { type DiskDependencies, makeDirectoryDurably } from '../../../io/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { allFolders, type FolderList, folderToWrite, hasSeveralFolders } from './folder-list.ts';
@@ -47,7 +47,10 @@ export class LogFolders {
   /** Makes the folders, and notes the files that a start has found. @throws GantryError IO, DISK_FULL. */
   open(files: readonly SegmentFile[]): void {
     const { fs, root } = this.#deps;
-    for (const folder of this.list.writable) makeDirectoryDurably(fs, folder);
+    for (const folder of this.list.writable) {
+      makeDirectoryDurably(fs, folder);
+      if (!files.some((file) => file.folder === folder)) this.#prepareNew(folder);
+    }
     if (!this.#isSeveral) return folderNoteFile(fs, root).remove();
     // A killed process may have made or removed a file without syncing its folder. A power failure could undo that
     // after other folders have changed, and leave a gap or the same file twice.
@@ -55,6 +58,14 @@ export class LogFolders {
     this.#folderAt.clear();
     for (const { base, folder } of files) this.#folderAt.set(base, folder);
     this.#save();
+  }
+
+  /** On btrfs each sync would leave a new extent, and the blocks that it replaces would stay taken. */
+  #prepareNew(folder: string): void {
+    const { fs, logger } = this.#deps;
+    if (fs.writeInPlace?.(folder) !== false) return;
+    const remedy = `run: chattr +C ${shellWord(folder)}`;
+    logger.warn(`${folder} is on btrfs with copy-on-write, where the log can take three times its size; ${remedy}`);
   }
 
   /** Makes the names of all files durable. @throws GantryError IO. */
