@@ -160,7 +160,7 @@ test('sends that are refused after a failed write', async (t) => {
   await patient.send(1);
   const fault = patient.disk.fail({ operation: 'write', path: /commitlog|probe/, times: Infinity });
   await patient.send(1);
-  await patient.has('sends-refused', /refuses all sends.*commitlog/).finally(() => fault.clear());
+  await patient.has('sends-refused', /refuses sends.*commitlog/).finally(() => fault.clear());
 });
 
 test("only sends of clients count as refused, and not the puts of the broker's own services", async (t) => {

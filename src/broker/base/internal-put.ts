@@ -33,6 +33,8 @@ export interface InternalMessage {
   waitStoreMsgOK: boolean;
   /** Set if a client has just sent the message. The store's limits for new messages apply only then. */
   isNew?: boolean;
+  /** Set if it replaces a message that has failed, also while it waits in the timer or at a delay level. */
+  isRetry?: boolean;
 }
 
 /** These fields decide where a message is stored. The functions that delay a message need no others. */
@@ -81,6 +83,7 @@ export function toPutRequest(message: InternalMessage, storeHost: Uint8Array): P
   request.propertiesEnd = request.properties.length;
   request.waitStoreMsgOK = message.waitStoreMsgOK;
   request.isAccepted = message.isNew !== true;
+  request.copyKind = message.isRetry ? 'retry' : undefined;
   return request;
 }
 

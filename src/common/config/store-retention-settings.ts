@@ -101,7 +101,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: '%',
     live: true,
     clamped: [35, 90],
-    text: 'How full the disk may be before sends are refused. Values below 35 count as 35, and values above 90 as 90. Unless it is set, gantryDiskMinFreeBytes can raise it. See gantryDiskFullRatio for more than 90.',
+    text: 'How full the disk may be before it counts as full. Sends to the topics that hold the log are then refused, and all sends once half of the rest is used. Values below 35 count as 35, and values above 90 as 90. Unless it is set, gantryDiskMinFreeBytes can raise it. See gantryDiskFullRatio for more than 90.',
   },
   diskSpaceCleanForciblyRatio: {
     type: 'int',
@@ -109,7 +109,7 @@ export const RECOVERY_AND_RETENTION = {
     unit: '%',
     live: true,
     clamped: [30, 85],
-    text: 'How full the disk may be before the oldest messages are deleted early. It applies only if cleanFileForciblyEnable is on. Values below 30 count as 30, and values above 85 as 85. Unless it is set, gantryDiskMinFreeBytes can raise it.',
+    text: 'How full the disk may be before the oldest messages are deleted early. It applies only if cleanFileForciblyEnable is on. Values below 30 count as 30, and values above 85 as 85. Unless it is set, gantryDiskMinFreeBytes can raise it for unread messages.',
   },
   cleanResourceInterval: {
     type: 'int',

@@ -53,36 +53,41 @@ export class FileAge {
     const stretches = dispatcher.times.stretches(log.minimum);
     const ended = stretches.filter((_, at) => (stretches[at + 1]?.start ?? Number.POSITIVE_INFINITY) <= end);
     const knownTimes = ended.map(({ newest }) => newest);
-    return closedAt(this.#times(end), nowMs, knownTimes) ?? Number.POSITIVE_INFINITY;
+    return closedAt(this.#times(0), nowMs, knownTimes) ?? Number.POSITIVE_INFINITY;
   }
 
   /**
    * Returns about where the files end that were closed by `timeMs`. It reads only a few files, and assumes that their
    * times ascend.
    */
-  closedTo(timeMs: number): number {
+  closedTo(timeMs: number, nowMs: number): number {
     const { files } = this.#deps.log;
     let [low, high] = [0, files.length - 1];
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
-      if ((this.#firstTimeOf(files[middle]!) ?? Number.POSITIVE_INFINITY) <= timeMs) low = middle;
+      if ((this.#begunBy(middle, nowMs) ?? Number.POSITIVE_INFINITY) <= timeMs) low = middle;
       else high = middle - 1;
     }
     return files[low]!.base;
   }
 
   /** Returns the date of the file that came before the oldest. It is 0 if that is not known. */
-  beforeOldest(): number {
-    return this.#firstTimeOf(this.#deps.log.files[0]!) ?? 0;
+  beforeOldest(nowMs: number): number {
+    return this.#begunBy(0, nowMs) ?? 0;
   }
 
-  *#times(end: number): Generator<number | undefined> {
+  /** Returns when a file was begun at the latest. If its time is unusable, it is no newer than the one after it. */
+  #begunBy(at: number, nowMs: number): number | undefined {
+    return this.#times(at).find((time) => time !== undefined && time <= nowMs);
+  }
+
+  *#times(from: number): Generator<number | undefined> {
     const { log, dispatcher } = this.#deps;
     if (this.#truncations !== log.truncations) this.#firstTimes = new WeakMap();
     this.#truncations = log.truncations;
-    for (const file of log.files) if (file.base < log.committed) yield this.#firstTimeOf(file);
+    for (const file of log.files.values().drop(from)) if (file.base < log.committed) yield this.#firstTimeOf(file);
     // The newest record stands in if no later file begins with a usable one.
-    if (dispatcher.dispatched >= end) yield dispatcher.lastStoreTimestamp || undefined;
+    if (dispatcher.dispatched >= log.files[from]!.end) yield dispatcher.lastStoreTimestamp || undefined;
   }
 
   #firstTimeOf(file: SegmentFile): number | undefined {

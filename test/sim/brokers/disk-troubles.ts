@@ -29,8 +29,8 @@ export async function stall(
 }
 
 /** Takes the disks over the limit at which sends are refused. They still have room. */
-function fill(machines: readonly Machine[]): Heal {
-  for (const { disk } of machines) disk.reportedUsedFraction = 0.97;
+function fill(machines: readonly Machine[], used: number): Heal {
+  for (const { disk } of machines) disk.reportedUsedFraction = used;
   return () => {
     for (const { disk } of machines) disk.reportedUsedFraction = 0;
   };
@@ -51,8 +51,11 @@ export const DISK_TROUBLES: Readonly<Record<string, Trouble>> = {
   },
 
   async 'all disks are full'({ cluster, time }, _, jobs) {
-    const heal = fill(cluster.members);
+    // Retries wait while the disks are down to their reserve, and must all come once they are merely full.
+    fill(cluster.members, 0.97);
     await jobs.sendDuring(() => time.sleep(MEASURED_MS));
+    await time.sleep(MEASURED_MS);
+    const heal = fill(cluster.members, 0.93);
     assert.equal(await jobs.send(1), 0, 'a full disk takes a send');
     for (const end = time.elapsed + MAX_DRAIN_MS; jobs.unfinished.length > 0; await time.sleep(500)) {
       assert.ok(time.elapsed < end, `a full disk holds up ${jobs.unfinished}`);

@@ -341,11 +341,25 @@ scenario('a group goes back also if the start after the power failure is killed 
 });
 
 for (const mode of ['controller', 'dledger', 'pair'] as const) {
-  scenario(`a slave whose disk counts as full goes on copying (${mode})`, { mode }, async (s) => {
+  scenario(`full slaves stop sends only if they are needed, and go on copying (${mode})`, { mode }, async (s) => {
+    const master = await s.master();
     const slaves = await s.slaves();
-    for (const { disk } of slaves) disk.reportedUsedFraction = 0.97;
+    const pops = new RawPops(s.operator, GROUP, TOPIC);
+    await prepareGroup(s, master);
+    for (const { disk } of slaves) {
+      assert.equal((await send(s, master, 'a slave has room')).code, SUCCESS);
+      disk.reportedUsedFraction = 0.97;
+      await s.time.sleep(10_000);
+    }
+    assert.equal((await send(s, master, 'refused')).code, SERVICE_NOT_AVAILABLE);
+    assert.ok(await pops.ack(await s.until(async () => (await pops.pop({ maxMsgNums: 1 }))?.[0], 1000)));
+    await s.time.sleep(2000);
+    for (const slave of slaves) {
+      assert.equal(internalsOf(slave).store.watermarks.wrote, internalsOf(master).store.watermarks.wrote);
+    }
+    slaves[0]!.disk.reportedUsedFraction = 0;
     await s.time.sleep(10_000);
-    assert.equal((await send(s, await s.master(), 'copied')).code, SUCCESS);
+    assert.equal((await send(s, master, 'resumed')).code, SUCCESS);
   });
 }
 

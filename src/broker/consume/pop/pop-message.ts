@@ -29,6 +29,7 @@ import { tooManyWait } from '../../state/refusal-remarks.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import { OVERTIME_MS } from '../delivery/read-permissions.ts';
+import { waitsForSpace } from '../unordered/last-space.ts';
 import { KeyVisit } from './key-visit.ts';
 import { MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
@@ -335,7 +336,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       return true;
     }
     const isTooMuch = config.enablePopMessageThreshold && queue.jobs.inFlight > config.popInflightMessageThreshold;
-    if (isTooMuch && !queue.hasReset) {
+    if ((isTooMuch || waitsForSpace(store, queue.jobs)) && !queue.hasReset) {
       queue.unlock();
       pop.rest += this.#behind(topic, queueId, queue.latest, queue.committed);
       return true;

@@ -91,7 +91,7 @@ export function appendDelayed(
     const timerId = timerIdOf(change, offset, { popTime, invisibleTimeMs });
     retry.properties = propertiesInTimer(deps, retry.properties, timerId, { topic, queueId, offset, sinceMs });
   }
-  const { queueOffset, reason, status } = putInternal(store, retry, storeHost, () => {});
+  const { queueOffset, reason, status } = putInternal(store, { ...retry, isRetry: true }, storeHost, () => {});
   if (status !== PutMessageStatus.PUT_OK) throw new Error(`${retry.topic}: ${reason}`);
   return delayedEntryOf(deps, { ...retry, queueOffset, storeTimestamp: clock.now() });
 }

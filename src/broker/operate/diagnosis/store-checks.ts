@@ -49,7 +49,7 @@ export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
       severity: 'error',
       watermark: 'wrote',
       figures: { reason, refused },
-      text: `The broker refuses all sends: ${reason.replace(/\.$/, '')}.`,
+      text: `The broker refuses sends: ${reason.replace(/\.$/, '')}.`,
       advice: isReadOnly
         ? 'Run "gantry config set brokerPermission 6".'
         : 'Sends resume when the cause is gone. If an fsync has failed, or another program has changed the files ' +

@@ -15,7 +15,8 @@ import { Backlogs } from './backlogs.ts';
 
 export const FILE_BYTES = 16_384;
 export const SHORT = 0.87;
-export const FULL = 0.95;
+export const FULL = 0.93;
+export const RESERVE = 0.97;
 
 export class HoldingBroker {
   readonly broker: BrokerFixture;
@@ -53,6 +54,7 @@ export class HoldingBroker {
     context.role.addMasterDuty(new Backlogs(context));
     context.keeping.start();
     context.role.start();
+    context.store.retention.lookWhenShort();
     const holding = new HoldingBroker(t, broker, settings);
     await holding.pass(61_000);
     return holding;

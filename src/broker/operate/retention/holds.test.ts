@@ -80,7 +80,7 @@ test('a short disk deletes consumed messages early, unless cleanFileForciblyEnab
   }
 });
 
-test('a large disk has room above 90 %, unless its percentage is written', async (t) => {
+test('a large disk gives up consumed files above 85 %, and takes sends above 90 % unless its percentage is written', async (t) => {
   const fate = async (used: number, settings = {}) => {
     const b = await HoldingBroker.open(t, settings);
     await b.traffic(3);
@@ -89,7 +89,8 @@ test('a large disk has room above 90 %, unless its percentage is written', async
     await b.pass(30_000);
     return [b.removedFiles, (await b.put('clicks', 'next')).status === PutMessageStatus.PUT_OK];
   };
-  assert.deepEqual(await fate(0.92), [0, true]);
+  assert.deepEqual(await fate(0.84), [0, true]);
+  assert.deepEqual(await fate(0.92), [2, true]);
   assert.deepEqual(await fate(0.994), [2, true]);
   assert.deepEqual(await fate(0.997), [2, false]);
   assert.deepEqual(await fate(0.92, { diskSpaceWarningLevelRatio: 90 }), [2, false]);
@@ -238,4 +239,18 @@ test('a store without a broker deletes nothing unless a limit is passed', async 
     assert.equal(store.minOffsetInQueue('T', 0), 'fileReservedTime' in limit ? 3 : 0);
     await store.close();
   }
+});
+
+test('files that were written under a clock of next year keep no expired file on the disk', async (t) => {
+  const b = await HoldingBroker.open(t);
+  const yearMs = 365 * 24 * HOUR_MS;
+  b.subscribe('billing', 'orders');
+  await b.put('orders', 'x'.repeat(3000));
+  b.broker.clock.jump(yearMs);
+  await b.traffic(12);
+  b.broker.clock.jump(-yearMs);
+  await b.traffic(8);
+  await b.age(100);
+  await b.clean();
+  assert.deepEqual([b.removedFiles, (await b.bodies('orders')).length], [20, 1]);
 });

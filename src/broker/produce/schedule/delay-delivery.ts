@@ -71,6 +71,7 @@ export class DelayDelivery {
     const copy = { ...copyOf(message), topic, preparedTransactionOffset: 0 };
     copy.queueId = readableQueue(this.#deps.topics, topic, queueId);
     const request = toPutRequest(copy, this.#deps.storeHost);
+    request.copyKind = 'due';
     const result = new PutResult();
     this.#log.put(request, result);
     switch (result.status) {

@@ -298,9 +298,14 @@ test('refusals: unknown group, no message there, a broker that takes nothing, a 
     [16, 'the broker[127.0.0.1] sending message is forbidden (brokerPermission is 4)'],
   );
   context.config.brokerPermission = 6;
-  w.broker.fs.reportedUsedFraction = 0.99;
+  w.broker.fs.reportedUsedFraction = 0.93;
   w.broker.clock.advance(10_000);
   assert.equal((await w.giveBack()).code, 0, 'a disk that counts as full still takes retries');
+  w.broker.fs.reportedUsedFraction = 0.97;
+  w.broker.clock.advance(10_000);
+  assert.equal((await w.giveBack()).remark, 'SERVICE_NOT_AVAILABLE', 'but not out of its reserve');
+  w.broker.fs.reportedUsedFraction = 0;
+  w.broker.clock.advance(10_000);
   w.broker.fs.fail({ operation: 'write', path: 'commitlog', code: 'DISK_FULL' });
   const full = await w.giveBack();
   assert.deepEqual([full.code, full.remark], [1, 'SERVICE_NOT_AVAILABLE']);

@@ -202,6 +202,7 @@ function noteFailure({ failing, pop }: Context, group: string, message: StoredMe
  */
 function makeCopy(context: Context, message: StoredMessage, spec: Spec, queueId: number): InternalMessage {
   const copy = copyOf(message);
+  copy.isRetry = true;
   const { properties } = copy;
   properties.getOrInsert(PropertyName.RETRY_TOPIC, message.topic);
   properties.set(PropertyName.WAIT, 'false');

@@ -590,6 +590,7 @@ export class SendMessageProcessor {
   ): void {
     put.now = request.now;
     put.topic = topic.name;
+    put.realTopic = topic.name;
     put.topicBytes = this.#topics.nameOf(header, topic);
     put.queues = topic.queues;
     put.queueId = queueId;

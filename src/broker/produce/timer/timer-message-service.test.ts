@@ -171,7 +171,19 @@ test('while the store takes nothing, due messages wait and are delivered afterwa
 test('due messages are delivered while the disk is too full for new sends', async () => {
   const w = await new TimerBroker().start();
   for (const body of numbered(5)) await w.at(w.clock.now() + 15_000, body);
-  w.fs.reportedUsedFraction = 0.99;
+  w.fs.reportedUsedFraction = 0.93;
+  await w.pass(20_000);
+  assert.deepEqual(await w.bodies(), numbered(5));
+  await w.stop();
+});
+
+test('due messages wait while the disk is down to its reserve, and none is lost', async () => {
+  const w = await new TimerBroker().start();
+  for (const body of numbered(5)) await w.at(w.clock.now() + 15_000, body);
+  w.fs.reportedUsedFraction = 0.97;
+  await w.pass(20_000);
+  assert.deepEqual(await w.bodies(), []);
+  w.fs.reportedUsedFraction = 0.93;
   await w.pass(20_000);
   assert.deepEqual(await w.bodies(), numbered(5));
   await w.stop();

@@ -24,6 +24,7 @@ import { copyAside, reserveOffsets, type TruncationOptions, truncate } from '../
 import type {
   AckQueue,
   AdmissionControl,
+  DiskLevel,
   DiskMonitor,
   ReplicaState,
   WritePipeline,
@@ -113,6 +114,17 @@ export class Replication {
   }
   set shortage(reason: string | undefined) {
     this.#deps.replicas.shortage = reason;
+  }
+
+  /** Measures this replica's disk, so that a slave can tell its master. */
+  measureDisk(): DiskLevel {
+    this.#deps.disk.probe();
+    return this.#deps.disk.level;
+  }
+
+  /** See `ReplicaState.diskLevel`. */
+  set slavesDiskLevel(level: DiskLevel) {
+    this.#deps.replicas.diskLevel = level;
   }
 
   /** Called as soon as more of the log is written or synced, before it is dispatched. */

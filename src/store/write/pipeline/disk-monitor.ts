@@ -1,29 +1,35 @@
 // Watches how full the disk is. That decides when old files are removed and when sends are refused. The disk is
-// measured periodically, so sends are accepted again as soon as there is space. RocketMQ, by contrast, measures only
-// between deletions (isSpaceToDelete).
+// measured periodically, so sends are accepted again as soon as there is space, and whenever the log has grown by a part
+// of the room that is left. RocketMQ, by contrast, measures only between deletions (isSpaceToDelete).
 //
-//         diskMaxUsedSpaceRatio     diskSpaceCleanForciblyRatio    diskSpaceWarningLevelRatio
-//    0 % ----------- 75 % --------------------- 85 % ----------------------- 90 % ---------- 100 %
-//      ROOM          EXPIRED: expired files go  FORCED: the disk is short,   FULL: and sends are refused
-//                    at any hour                and files go early
+//     diskMaxUsedSpaceRatio   diskSpaceCleanForciblyRatio   diskSpaceWarningLevelRatio   half of the rest
+//    0 % ------- 75 % ------------------ 85 % ------------------------ 90 % ------------------ 95 % ------ 100 %
+//      ROOM      EXPIRED                 SHORT, FORCED                 FULL                    RESERVE, LAST
 //
-// A large disk that other files fill has room even at 90 %. So unless their percentages are written, the disk is full
-// only if little is free as well, and short only if less than twice as much is.
+// A large disk that other files fill has room even at 90 %. So unless their percentages are written, it is FULL only if
+// little is free as well, and FORCED only if less than twice as much is. It is SHORT whatever is free, because a kubelet
+// evicts pods at 90 %, and that level costs no unread message.
 //
 // As in RocketMQ, the limits apply to the emptiest of the log's disks, since new files go there. If the disk with the
 // store's other files is fuller than that, they apply to that disk.
 //
 // With replicasPerDiskPartition above 1, several brokers share the partition. The store then compares the size of its
 // own files with an equal share of the partition, so that it doesn't remove files early just because the others use
-// space. The limits for FORCED and FULL still apply to the whole partition as well.
+// space. The limits from SHORT on still apply to the whole partition as well.
 
-import { RateLimitedWarning, RETRY_MS } from '../../../common/index.ts';
+import { attempt, RateLimitedWarning, RETRY_MS } from '../../../common/index.ts';
 import { type DiskDependencies, type FileSystem, writeWhole } from '../../../io/index.ts';
 import type { IsGiven, MessageStoreConfig } from '../../store-config.ts';
 
 /** This is short enough that sends are accepted again within 10 s after there is space. */
 const PROBE_MS = 9000;
 const PROBE_BYTES = 64 * 1024;
+/**
+ * The disk is measured again when the log has taken this part of the room below the next limit. The rest allows for
+ * queues and the index, which can take more than the messages do.
+ */
+const PART_UNTIL_PROBE = 1 / 8;
+const MIN_BYTES_UNTIL_PROBE = 64 * 1024;
 const MAX_FULL = 0.9;
 const MAX_FORCED = 0.85;
 /** A store that has a disk to itself keeps a tenth of it free, which is room for keeping small backlogs aside. */
@@ -36,10 +42,16 @@ export const DiskLevel = {
   ROOM: 0,
   /** Expired files may go at any hour. */
   EXPIRED: 1,
-  /** The oldest files may go before their time. */
-  FORCED: 2,
-  /** New messages are refused. The broker's own records and replication use the space that is left. */
-  FULL: 3,
+  /** Consumed files may go before their time, and small backlogs are kept aside for that. */
+  SHORT: 2,
+  /** A written cleanFileForciblyEnable deletes unread messages too, and no grace period is waited for. */
+  FORCED: 3,
+  /** New messages are refused if their topic holds the log. Its consumers may have to send in order to finish. */
+  FULL: 4,
+  /** All sends are refused, and copies wait. The rest is for consuming, commands, kept files and replication. */
+  RESERVE: 5,
+  /** Half of the reserve is gone too. Jobs that fail are no longer replaced by new ones, since each pop is written. */
+  LAST: 6,
 } as const;
 export type DiskLevel = (typeof DiskLevel)[keyof typeof DiskLevel];
 
@@ -63,6 +75,7 @@ export interface DiskMonitorDependencies extends DiskDependencies {
   /** Returns the bytes of this store's files. It visits every queue. */
   storedBytes: () => number;
   logBytes: () => number;
+  log: { readonly wrote: number; readonly committed: number };
   /** Returns the file that the log waits for, or else the one that gets the next write. */
   fileToWrite: () => { readonly folder: string; readonly ready: boolean } | undefined;
 }
@@ -72,8 +85,15 @@ export class DiskMonitor {
   used = 0;
   /** Says in whole sentences who keeps the oldest file on the disk, and what releases it. */
   holder: string | undefined;
+  /** The topics whose waiting messages keep the disk from being freed. It is undefined unless some are known. */
+  holdingTopics: ReadonlySet<string> | undefined;
+  /** Is called in a turn of its own when the disk has become full. */
+  onFull: () => void = () => {};
   #writeFault: string | undefined;
   #full: string | undefined;
+  #level: DiskLevel = DiskLevel.ROOM;
+  /** The disk is measured again when the log ends here. */
+  #probeAt = Number.POSITIVE_INFINITY;
   #closed = false;
   #partitionBytes = -1;
   #timer: { cancel(): void } | undefined;
@@ -87,7 +107,16 @@ export class DiskMonitor {
 
   /** Returns why sends are refused, with the measured values. It is undefined if they are not. */
   get reason(): string | undefined {
-    return this.#writeFault ?? (this.#full && this.holder ? `${this.#full}. ${this.holder}` : this.#full);
+    return this.#writeFault ?? (this.#full && this.withHolder(this.#full));
+  }
+
+  withHolder(reason: string): string {
+    return this.holder ? `${reason}. ${this.holder}` : reason;
+  }
+
+  /** The result of the last measurement. */
+  get level(): DiskLevel {
+    return this.#level;
   }
 
   /** Returns why the last write failed. Nothing is written until a trial write succeeds. */
@@ -151,26 +180,54 @@ export class DiskMonitor {
     }
   }
 
+  /** Call this before an append. A fast writer would pass all limits between two periodic measurements. */
+  followLog(): void {
+    if (this.#deps.log.wrote >= this.#probeAt) this.#probeForAppend();
+  }
+
+  /** A disk that can't be measured fails the write, which reports that. */
+  #probeForAppend(): void {
+    this.#probeAt = Number.POSITIVE_INFINITY;
+    attempt(() => this.probe());
+  }
+
   /** Measures the disk and returns what it allows. */
   probe(): DiskLevel {
-    const { fs, root, folders, logger } = this.#deps;
+    const { clock, fs, root, folders, log } = this.#deps;
     const { path, used } = decidingDisk(fs, root, folders);
-    this.used = used;
-    this.#partitionBytes = fs.partitionBytes(path);
-    const { setting, full, forced, expired } = this.limits();
+    const bytes = fs.partitionBytes(path);
+    const unwritten = used >= 0 && bytes > 0 ? (log.wrote - log.committed) / bytes : 0;
+    this.used = Math.min(1, used + unwritten);
+    this.#partitionBytes = bytes;
+    const limits = this.limits();
+    const next = [limits.full, limits.reserve, limits.last].find((limit) => this.used <= limit);
+    this.#probeAt =
+      next === undefined || used < 0 || bytes <= 0
+        ? Number.POSITIVE_INFINITY
+        : log.wrote + Math.max(MIN_BYTES_UNTIL_PROBE, (next - this.used) * bytes * PART_UNTIL_PROBE);
+    const level = this.#levelBy(limits);
+    if (level >= DiskLevel.FULL && this.#level < DiskLevel.FULL) clock.soon(() => this.onFull());
+    // If the system reports no usage this time, a full disk stays full.
+    if (used >= 0 || this.#full === undefined) this.#level = level;
+    return level;
+  }
+
+  #levelBy({ setting, last, reserve, full, forced, short, expired }: DiskLimits): DiskLevel {
     if (this.used > full) {
       const hint = setting !== 'gantryDiskFullRatio' && full >= MAX_FULL ? ', which gantryDiskFullRatio can raise' : '';
       this.#full = `the disk is full: ${percent(this.used)} of the partition is used, the limit ${setting} is ${percent(full)}${hint}`;
       this.#warnings.warn('full', `${this.#full}; sends are refused until there is space`);
-      return DiskLevel.FULL;
+      if (this.used > last) return DiskLevel.LAST;
+      return this.used > reserve ? DiskLevel.RESERVE : DiskLevel.FULL;
     }
-    // If the system reports no usage this time, the last result stands.
     if (this.#full !== undefined && this.used >= 0) {
       this.#full = undefined;
-      logger.info(`the disk has space again (${percent(this.used)} used)`);
+      this.#deps.logger.info(`the disk has space again (${percent(this.used)} used)`);
     }
     if (this.used > forced) return DiskLevel.FORCED;
-    if (this.#deps.config.replicasPerDiskPartition > 1) return this.#levelOfShare(expired);
+    const ofShare = this.#deps.config.replicasPerDiskPartition > 1 ? this.#levelOfShare(expired) : undefined;
+    if (this.used > short && ofShare !== DiskLevel.FORCED) return DiskLevel.SHORT;
+    if (ofShare !== undefined) return ofShare;
     return this.used < 0 || this.used > expired || this.#writeFault !== undefined ? DiskLevel.EXPIRED : DiskLevel.ROOM;
   }
 
@@ -188,17 +245,17 @@ export class DiskMonitor {
   }
 
   /**
-   * Returns about how many more bytes this store can write before files are removed by force, or 0 if that is unknown.
+   * Returns about how many more bytes this store can write before files are removed early, or 0 if that is unknown.
    */
   roomBytes(): number {
     const { config, fs, root, folders } = this.#deps;
     const { path, used } = decidingDisk(fs, root, folders);
     if (used < 0) return 0;
-    const bytes = Math.max(0, this.limits().forced - used) * Math.max(0, fs.partitionBytes(path));
+    const bytes = Math.max(0, this.limits().short - used) * Math.max(0, fs.partitionBytes(path));
     return bytes / Math.max(1, config.replicasPerDiskPartition);
   }
 
-  limits(): ReturnType<typeof diskLimits> {
+  limits(): DiskLimits {
     return diskLimits(this.#deps, this.#partitionBytes, this.#deps.logBytes());
   }
 }
@@ -212,17 +269,24 @@ export function decidingDisk(fs: FileSystem, root: string, folders: readonly str
   return emptiest !== undefined && emptiest.used > ofRoot.used ? emptiest : ofRoot;
 }
 
+/** The used fractions above which the levels begin. */
+interface DiskLimits {
+  /** Names what has decided `full`. */
+  readonly setting: string;
+  readonly last: number;
+  readonly reserve: number;
+  readonly full: number;
+  readonly forced: number;
+  readonly short: number;
+  readonly expired: number;
+}
+
 /** Returns the limits. As in RocketMQ, settings outside of certain bounds are clamped to those bounds. */
 export function diskLimits(
   { config, isGiven }: Pick<DiskMonitorDependencies, 'config' | 'isGiven'>,
   partitionBytes: number,
   logBytes: number,
-): {
-  setting: string;
-  full: number;
-  forced: number;
-  expired: number;
-} {
+): DiskLimits {
   const own = config.gantryDiskFullRatio;
   const spareBytes = isGiven('gantryDiskMinFreeBytes')
     ? config.gantryDiskMinFreeBytes
@@ -235,10 +299,15 @@ export function diskLimits(
     limit < max ? limit : Math.max(max, free > 0 ? 1 - free : 0);
   const full = raised(Math.max(0.35, config.diskSpaceWarningLevelRatio / 100), MAX_FULL, spare);
   const setting = full > MAX_FULL ? 'from gantryDiskMinFreeBytes' : 'diskSpaceWarningLevelRatio';
+  const rest = 1 - (own ?? full);
+  const short = between(0.3, config.diskSpaceCleanForciblyRatio / 100, MAX_FORCED);
   return {
     setting: own === null ? setting : 'gantryDiskFullRatio',
+    last: 1 - rest / 4,
+    reserve: 1 - rest / 2,
     full: own ?? full,
-    forced: raised(Math.max(0.3, config.diskSpaceCleanForciblyRatio / 100), MAX_FORCED, 2 * spare),
+    forced: raised(short, MAX_FORCED, 2 * spare),
+    short,
     expired: between(0.1, config.diskMaxUsedSpaceRatio / 100, 0.95),
   };
 }

@@ -15,6 +15,7 @@ function levelAt(config: Partial<MessageStoreConfig>, used: number, ownGib: numb
   fs.reportedBytes = partition;
   const admission = new DiskMonitor({
     fileToWrite: () => undefined,
+    log: { wrote: 0, committed: 0 },
     fs,
     clock,
     logger: new CollectingLogger(),
@@ -38,19 +39,19 @@ test('replicasPerDiskPartition: a broker of four goes by what it holds of its qu
   assert.equal(levelAt({ ...four, diskMaxUsedSpaceRatio: 50 }, 0.3, 13), DiskLevel.EXPIRED);
 });
 
-test('a disk is short or full only if little is free, and a large log needs a ninth of its length', () => {
+test('a disk is short whatever is free, and forced or full only if little is, and a large log needs a ninth of its length', () => {
   const levels = (config: Partial<MessageStoreConfig>, ownGib: number) =>
-    [0.86, 0.91, 0.97, 0.99].map((used) => levelAt(config, used, ownGib));
-  const { EXPIRED, FORCED, FULL } = DiskLevel;
-  assert.deepEqual(levels({}, 1), [EXPIRED, EXPIRED, FORCED, FULL]);
-  assert.deepEqual(levels({}, 85), [FORCED, FULL, FULL, FULL]);
-  assert.deepEqual(levels({ gantryDiskMinFreeBytes: 2 * GIB }, 85), [EXPIRED, EXPIRED, FORCED, FULL]);
-  assert.deepEqual(levels({ diskSpaceCleanForciblyRatio: 85 }, 1), [FORCED, FULL, FULL, FULL]);
+    [0.84, 0.86, 0.91, 0.97, 0.985, 0.993].map((used) => levelAt(config, used, ownGib));
+  const { EXPIRED, SHORT, FORCED, FULL, RESERVE, LAST } = DiskLevel;
+  assert.deepEqual(levels({}, 1), [EXPIRED, SHORT, SHORT, FORCED, FULL, RESERVE]);
+  assert.deepEqual(levels({}, 85), [EXPIRED, FORCED, FULL, RESERVE, LAST, LAST]);
+  assert.deepEqual(levels({ gantryDiskMinFreeBytes: 2 * GIB }, 85), [EXPIRED, SHORT, SHORT, FORCED, FULL, RESERVE]);
+  assert.deepEqual(levels({ diskSpaceCleanForciblyRatio: 85 }, 1), [EXPIRED, FORCED, FULL, RESERVE, LAST, LAST]);
 });
 
 test('replicasPerDiskPartition: a disk that is really full is that for each of its brokers', () => {
   const four = { replicasPerDiskPartition: 4 };
   assert.equal(levelAt(four, 0.97, 1), DiskLevel.FORCED);
-  assert.equal(levelAt(four, 0.99, 1), DiskLevel.FULL);
+  assert.equal(levelAt(four, 0.985, 1), DiskLevel.FULL);
   assert.equal(levelAt(four, 0.5, 24, -1), DiskLevel.ROOM, 'a partition of unknown length');
 });

@@ -1,3 +1,5 @@
+import { DiskLevel } from './disk-monitor.ts';
+
 /** Holds what replication has decided, for the parts of the store that obey it. */
 export class ReplicaState {
   /** Whether the confirm offset depends on other brokers, as it does under a controller or in a DLedger group. */
@@ -12,6 +14,8 @@ export class ReplicaState {
   needed: number;
   /** Why there are too few replicas to accept messages. It is undefined while there are enough. */
   shortage: string | undefined;
+  /** How full the disks of the slaves are that this master can't do without. Below FULL it is always ROOM. */
+  diskLevel: DiskLevel = DiskLevel.ROOM;
   /** Called as soon as more of the log is written or synced, before it is dispatched. */
   onWritten: (() => void) | undefined;
 

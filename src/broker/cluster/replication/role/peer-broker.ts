@@ -93,6 +93,8 @@ export class PeerBroker {
       reader?: string | undefined;
       saved?: number | undefined;
       kept?: number | undefined;
+      disk?: string | undefined;
+      isLearner?: boolean | undefined;
       maxChars: number;
       timeoutMs?: number;
     },

@@ -9,6 +9,7 @@ import { BrokerFixture, FakeChannel } from '../../../broker-fixture.test.support
 import { PeerBroker } from '../role/peer-broker.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { StateRegistry, tableKind } from './registry.ts';
+import { SlaveDisks } from './slave-disks.ts';
 import { StateReader } from './state-reader.ts';
 
 const ENTRIES = 3000;
@@ -25,6 +26,7 @@ async function openFeed() {
     store,
     heldLog,
     registry,
+    disks: new SlaveDisks({ peerClock: clock, store, countSlaves: () => 1, neededSlaves: () => 0 }),
     journalEnd: () => 0,
     maySeeSecrets: () => true,
   });

@@ -15,6 +15,8 @@
 // - `kept`: the CRC of the names of the master's kept files, if the slave has them all.
 // - `freeFrom`, `freeTo`: the slave would delete this range of its log, but its first file is held. `isDiskShort` says
 //   that its disk is short, and `isOverLimit` that a written limit lets unread messages go.
+// - `disk`: `full`, `reserve` or `last`, once the slave's disk has reached that level (disk-monitor.ts).
+// - `isLearner`: the slave confirms no messages.
 //
 // The answer is a JSON object:
 //
@@ -42,12 +44,14 @@ import type { HeldLog } from '../../../state/unconsumed/held-log.ts';
 import type { Changes } from './changes.ts';
 import { KEPT_LIST } from './kept-kinds.ts';
 import type { StateRegistry } from './registry.ts';
+import { diskLevelNamed, type SlaveDisks } from './slave-disks.ts';
 
 export interface FeedDependencies {
   readonly peerClock: Clock;
   readonly store: MessageStore;
   readonly registry: StateRegistry;
   readonly heldLog: HeldLog;
+  readonly disks: SlaveDisks;
   /** The queue offset in the journal up to which the state in memory is complete. */
   journalEnd(): number;
   maySeeSecrets(request: Request): boolean;
@@ -123,6 +127,8 @@ export class ChangeFeed {
     reader.saved = header.longOr('saved', 0);
     reader.kept = header.longOr('kept', -1);
     this.#noteWish(request);
+    const disk = { level: diskLevelNamed(header.get('disk')), isLearner: header.bool('isLearner', false) };
+    this.#deps.disks.note(request.channel, disk);
     if (!isRepeated(reader, request)) {
       const pieces = this.#pieces(reader, reader.page++, pageChars, header.bool('timerMetrics', false));
       reader.last = bytesInTurns(this.#deps.peerClock, pieces);
@@ -186,7 +192,10 @@ export class ChangeFeed {
     const [former, reader = this.#away.get(id)?.reader] = [...this.#readers].find(([, one]) => one.id === id) ?? [];
     if (reader === undefined || !goesOn(reader, request)) return;
     if (reader.changes.kinds.some(({ isSecret }) => isSecret) && !this.#deps.maySeeSecrets(request)) return;
-    if (former !== undefined) this.#readers.delete(former);
+    if (former !== undefined) {
+      this.#readers.delete(former);
+      this.#deps.disks.forget(former);
+    }
     this.#away.get(id)?.timer.cancel();
     this.#away.delete(id);
     this.#drop(channel);
@@ -194,6 +203,7 @@ export class ChangeFeed {
   }
 
   #left(channel: Channel): void {
+    this.#deps.disks.forget(channel);
     const reader = this.#readers.get(channel);
     if (reader === undefined) return;
     this.#readers.delete(channel);

@@ -22,6 +22,7 @@ import { type Absent, Journal, type JournalDependencies } from './journal.ts';
 import { LOSSES, type StateKind } from './kind.ts';
 import { registerLogRequests } from './log-requests.ts';
 import type { StateRegistry } from './registry.ts';
+import { SlaveDisks } from './slave-disks.ts';
 import { type Adopter, StateCopy, type StateCopyDependencies } from './state-copy.ts';
 import { type Pass, StateReader } from './state-reader.ts';
 import type { TopicRecovery } from './topic-recovery.ts';
@@ -51,6 +52,8 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   hasForeignMaster = false;
   /** Returns how many slaves copy this master's log now. */
   countSlaves: () => number = () => 0;
+  /** Returns how many slaves this master can't do without. */
+  neededSlaves: () => number = () => 0;
   /** Tells whether this slave copies its master's log, which shows that both have one history. */
   isFollowing: () => boolean = () => false;
   readonly #deps: StateDependencies;
@@ -66,6 +69,11 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     this.journal = new Journal(deps);
     this.#feed = new ChangeFeed({
       ...deps,
+      disks: new SlaveDisks({
+        ...deps,
+        countSlaves: () => this.countSlaves(),
+        neededSlaves: () => this.neededSlaves(),
+      }),
       journalEnd: () => this.journal.applied,
     });
     deps.store.watchLog({ truncated: () => this.#logTruncated() });

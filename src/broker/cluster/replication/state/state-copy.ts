@@ -163,7 +163,9 @@ export class StateCopy {
       const masterEnd = await this.#master.logEnd('master');
       this.#checkLog(masterEnd, ownEnd);
     }
-    const { heldLog } = this.#deps;
+    const { heldLog, store } = this.#deps;
+    const { asyncLearner, enableControllerMode } = store.config;
+    this.#reader.disk = { level: store.replication.measureDisk(), isLearner: enableControllerMode && asyncLearner };
     this.#reader.wish = heldLog.takeWishes().at(-1);
     this.#reader.keptId = heldLog.keptId;
     const pass = await this.#reader.read(isDue);

@@ -7,6 +7,7 @@ import { readBoolean, readInteger, readList, readObject, readText } from '../../
 import type { PeerBroker } from '../role/peer-broker.ts';
 import { type Part, type StateKind, setEntry, wholePart } from './kind.ts';
 import { PagePace } from './page-pace.ts';
+import { diskLevelName, type SlaveDisk } from './slave-disks.ts';
 
 /** The state of another broker at one position of its log, or what has changed up to there. */
 export interface Pass {
@@ -37,6 +38,8 @@ export class StateReader {
   keptId: number | undefined;
   /** The next request asks the peer to keep the waiting messages of this range aside. */
   wish: HeldRange | undefined;
+  /** Each request tells it to the peer. */
+  disk: SlaveDisk | undefined;
   readonly #peer: PeerBroker;
   readonly #kinds: readonly StateKind[];
   /** The answer to ask for next; 0 asks for everything. It is undefined if the peer has no change feed. */
@@ -144,6 +147,8 @@ export class StateReader {
         reader: this.#id,
         saved: this.saved,
         kept: this.keptId,
+        disk: this.disk && diskLevelName(this.disk.level),
+        isLearner: this.disk?.isLearner || undefined,
         maxChars,
         timeoutMs,
         ...(wish && {
