@@ -87,6 +87,8 @@ export class DiskMonitor {
   holder: string | undefined;
   /** The topics whose waiting messages keep the disk from being freed. It is undefined unless some are known. */
   holdingTopics: ReadonlySet<string> | undefined;
+  /** Whether waiting messages are being kept aside. Nobody holds the log then, and the moves need the room. */
+  isBeingFreed = false;
   /** Is called in a turn of its own when the disk has become full. */
   onFull: () => void = () => {};
   #writeFault: string | undefined;
