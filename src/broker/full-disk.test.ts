@@ -15,7 +15,7 @@ const { SERVICE_NOT_AVAILABLE, SUCCESS } = ResponseCode;
 const FILLER = { pad: 'x'.repeat(30_000) };
 
 function fill({ internals }: Broker, used: number): void {
-  (internals.fs as MemoryFileSystem).reportedUsedFraction = used;
+  Object.assign(internals.fs as MemoryFileSystem, { reportedBytes: 1e9, reportedUsedFraction: used });
   internals.store.replication.measureDisk();
 }
 

@@ -15,6 +15,7 @@ export interface Delivery extends Place {
   readonly storeTimestamp: number;
   /** Whether it comes from its own queue, and is no retry. */
   readonly isFirst: boolean;
+  readonly isRetry: boolean;
 }
 
 export class Model {
@@ -69,6 +70,11 @@ export class Model {
     this.#returns.set(group, { lag, ends, got: new Set() });
   }
 
+  /** A replayed dead letter can't be told from a message of the group's lag. */
+  replaying(): void {
+    this.#returns.clear();
+  }
+
   /** Returns how much of its lag a group that has returned has yet to get. */
   lagLeft(group: string): number {
     const { got, lag = 0 } = this.#returns.get(group) ?? {};
@@ -85,11 +91,11 @@ export class Model {
   received(
     group: string,
     name: string,
-    { isFirst, queue, queueOffset, storeTimestamp }: Delivery,
+    { isFirst, isRetry, queue, queueOffset, storeTimestamp }: Delivery,
     isInOrder: boolean,
   ): void {
     const back = this.#returns.get(group);
-    if (back !== undefined && isFirst && queueOffset < (back.ends.get(queue) ?? 0)) {
+    if (back !== undefined && !isRetry && queueOffset < (back.ends.get(queue) ?? 0)) {
       back.got.add(`${queue} ${queueOffset}`);
       if (back.got.size > back.lag) this.wrong.push(`${group} has got ${name} beyond its lag of ${back.lag}`);
     }

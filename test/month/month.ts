@@ -105,8 +105,6 @@ export class Month {
         ? startBroker(options)
         : startCluster({ ...options, replicas }));
     const month = new Month(servers, new SeededRandom(seed), trace);
-    for (const topic of getsSecondBroker ? TOPICS : [])
-      await month.#gantry.run(`topics create ${topic} --queues 2 -b broker-a`);
     month.#limitDisks();
     await month.#producer.start();
     return month;
@@ -132,6 +130,9 @@ export class Month {
   async run(): Promise<void> {
     const outageAt = 30 + this.#random.int(15);
     const newDiskAt = 20 + this.#random.int(10);
+    for (const topic of this.#masters.length > 1 ? TOPICS : []) {
+      await this.#gantry.run(`topics create ${topic} --queues 2 -b broker-a`);
+    }
     await this.#advanceToStartHour();
     await this.#come(LIVE);
     for (let step = 0; step < STEPS; step++) {
@@ -248,7 +249,12 @@ export class Month {
     const { queue, queueOffset, reconsumeTimes, storeTimestamp } = message;
     const isFirst = reconsumeTimes === 0 && !(this.#isLastDay && name.includes('poison'));
     const isInOrder = GROUPS.some((one) => one.group === group && !one.pops);
-    this.model.received(group, name, { queue: queueName(queue), queueOffset, storeTimestamp, isFirst }, isInOrder);
+    this.model.received(
+      group,
+      name,
+      { queue: queueName(queue), queueOffset, storeTimestamp, isFirst, isRetry: reconsumeTimes > 0 },
+      isInOrder,
+    );
     if (name.includes('poison') && !this.#isLastDay) throw new UnrecoverableError('no such template');
     if (name.includes('flaky') && !this.#failedOnce.has(`${group} ${name}`)) {
       this.#failedOnce.add(`${group} ${name}`);
@@ -541,6 +547,7 @@ export class Month {
     this.#isLastDay = true;
     for (const one of GROUPS) if (!this.#consumers.has(one.group)) await this.#come(one);
     await this.#servers.advance('72h');
+    this.model.replaying();
     for (const one of GROUPS) {
       assert.deepEqual((await this.#servers.retryDeadJobs(one.group)).left, []);
       await this.#caughtUp(one);

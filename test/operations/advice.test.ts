@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { brokerSnapshot, diagnose } from '../../src/broker/operate/diagnosis/index.ts';
 import { Producer, Worker } from '../../src/client/index.ts';
 import { pause, silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
@@ -14,8 +15,8 @@ const MESSAGES = 32;
 const topic = 'orders';
 const group = 'billing';
 
-/** A backlog of eight files and six days has left no room on the disk. */
-async function filledBy(t: TestContext, holder: keyof typeof ADVICE) {
+/** A backlog of eight files and six days has left so much `room` on the disk, as a fraction of what is used. */
+async function filledBy(t: TestContext, holder: keyof typeof ADVICE, room = 0.04) {
   const queues = { readQueueNums: 1, writeQueueNums: 1 };
   const broker = await startBroker({
     topics: { [topic]: queues, clicks: queues },
@@ -57,7 +58,7 @@ async function filledBy(t: TestContext, holder: keyof typeof ADVICE) {
   if (hasLetters) await until(() => brokerOf(broker).internals.store.watermarks.minimum >= 7 * FILE_BYTES);
   const disk = diskOf(broker);
   disk.fillAfter(0);
-  disk.fillAfter(Math.round(disk.partitionBytes('/') * 0.08));
+  disk.fillAfter(Math.round(disk.partitionBytes('/') * room));
   const refusal = (): Promise<string | undefined> =>
     producer.send({ topic, body: 'probe' }).then(
       () => undefined,
@@ -70,13 +71,16 @@ async function filledBy(t: TestContext, holder: keyof typeof ADVICE) {
       await pause(systemClock, 20);
     }
   };
+  await gantry.run('maintain expire-log');
   let advice = '';
   await soon(async () => {
-    advice = (await refusal()) ?? '';
+    const findings = diagnose(await brokerSnapshot(brokerOf(broker).internals), []);
+    advice = findings.find(({ id }) => id === 'log-held')?.advice ?? '';
+    if (room < 0.1) advice = (await refusal())?.includes(advice) ? advice : '';
     return advice.includes('"gantry ');
   });
   const commands = Array.from(advice.matchAll(/"gantry ([^"]+)"/g), ([, words]) => words!);
-  return { commands, gantry, refusal, soon, work };
+  return { broker, commands, gantry, refusal, soon, work };
 }
 
 const UNSUBSCRIBE = `groups unsubscribe ${group} ${topic}`;
@@ -92,18 +96,28 @@ const ADVICE = {
   'a suspended group': [RESET, ...FOR_ALL],
   'a topic without a group': FOR_ALL,
   'a retention time': FOR_ALL,
-  'the dead letters of a group': [RETRY, DROP],
+  'the dead letters of a group': [DROP],
   'the dead letters of a deleted group': [DROP],
 };
 
 for (const [holder, expected] of Object.entries(ADVICE)) {
   for (const command of expected) {
     test(`against ${holder}, "${command}" lets sends resume`, async (t) => {
-      const { commands, gantry, refusal, soon, work } = await filledBy(t, holder as keyof typeof ADVICE);
+      const { commands, gantry, refusal, soon } = await filledBy(t, holder as keyof typeof ADVICE);
       assert.deepEqual(commands, expected);
-      if (command === RETRY) await work(topic, () => {});
       await gantry.run(command);
       await soon(async () => (await refusal()) === undefined);
     });
   }
 }
+
+test('a replay of dead letters is advised while the disk has room for it, and frees their files', async (t) => {
+  const { broker, commands, gantry, soon, work } = await filledBy(t, 'the dead letters of a group', 3);
+  assert.deepEqual(commands, [RETRY, DROP]);
+  const { minimum } = brokerOf(broker).internals.store.watermarks;
+  await work(topic, () => {});
+  await gantry.run(RETRY);
+  await broker.waitUntilConsumed(group);
+  await gantry.run('maintain expire-log');
+  await soon(async () => brokerOf(broker).internals.store.watermarks.minimum > minimum);
+});

@@ -122,8 +122,8 @@ export class KeptFiles {
 
   /**
    * Tells whether a new file of this size leaves at least as much free, for sends, acknowledgements and commands. A
-   * full disk takes no sends during a move, and only that can free it. So there a small reserve is enough. If the log is on another
-   * disk, a move frees nothing on this one, and must not make it short.
+   * full disk takes no sends during a move, and only that can free it. So there a small reserve is enough. If the log
+   * is on another disk, a move frees nothing on this one, and must not make it short.
    */
   hasRoomFor(bytes: number): boolean {
     const { config, fs, isDiskFull, log, root } = this.#deps;

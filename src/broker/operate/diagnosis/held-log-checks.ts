@@ -11,10 +11,19 @@ const KEEP_TIMES = ['30d', '7d', '24h', '6h', '1h', '10m', '1m'];
 
 type Holder = Omit<LogHolderState, 'bytes'>;
 
+interface Situation {
+  readonly nowMs: number;
+  readonly isDiskFull: boolean;
+}
+
+function situationOf({ atMs, disk }: BrokerSnapshot): Situation {
+  return { nowMs: atMs, isDiskFull: disk !== undefined && disk.used > disk.fullAt };
+}
+
 /** `bytes` is the length of the log from the holder's first message on. */
-export function holderTexts(holder: Holder, bytes: number, nowMs: number): Pick<Finding, 'text' | 'advice'> {
-  const [who, advice] = wordsOf(holder, nowMs);
-  const age = holder.sinceMs < 0 ? '' : ` The oldest was stored ${durationText(nowMs - holder.sinceMs)} ago.`;
+export function holderTexts(holder: Holder, bytes: number, situation: Situation): Pick<Finding, 'text' | 'advice'> {
+  const [who, advice] = wordsOf(holder, situation);
+  const age = holder.sinceMs < 0 ? '' : ` The oldest was stored ${durationText(situation.nowMs - holder.sinceMs)} ago.`;
   const what = holder.isKept ? 'kept files' : 'the CommitLog';
   return { text: `${bytesText(bytes)} of ${what} cannot be deleted because of ${who}.${age}`, advice };
 }
@@ -39,7 +48,7 @@ function groupAdvice({ group, groupState, isLite, topic }: Holder, forAll: strin
   return sentences.join(' ');
 }
 
-function wordsOf(holder: Holder, nowMs: number): [who: string, advice: string] {
+function wordsOf(holder: Holder, { isDiskFull, nowMs }: Situation): [who: string, advice: string] {
   const { count, group, groupState, isLite, kind, topic } = holder;
   const purge = `"gantry topics purge ${shellWord(topic)} --yes"`;
   const forAll = `${keepCommand(holder, nowMs)} for the old ones${isLite ? '' : `, or ${purge} for all`}`;
@@ -62,9 +71,13 @@ function wordsOf(holder: Holder, nowMs: number): [who: string, advice: string] {
     case 'dead-letters': {
       const drop = `"gantry jobs drop ${shellWord(group)} --state dead --yes"`;
       const retry = `"gantry jobs retry ${shellWord(group)} --state dead --yes"`;
-      return groupState === 'deleted'
-        ? [`${countOf(count, 'dead letter')} of the deleted group ${group}`, `To give them up, run ${drop}.`]
-        : [`${countOf(count, 'dead letter')} of the group ${group}`, `Run ${retry}, or give them up with ${drop}.`];
+      const letters = countOf(count, 'dead letter');
+      if (groupState === 'deleted')
+        return [`${letters} of the deleted group ${group}`, `To give them up, run ${drop}.`];
+      const replay = isDiskFull
+        ? 'A replay stores a copy of each, so add disk space first'
+        : `To replay them, run ${retry}`;
+      return [`${letters} of the group ${group}`, `${replay}. To give them up, run ${drop}.`];
     }
     case 'timers':
       return [
@@ -79,11 +92,12 @@ function wordsOf(holder: Holder, nowMs: number): [who: string, advice: string] {
   }
 }
 
-export function* logHeld({ atMs, retention: { fullInMs, holders = [] } }: BrokerSnapshot): Iterable<Finding> {
+export function* logHeld(broker: BrokerSnapshot): Iterable<Finding> {
+  const { fullInMs, holders = [] } = broker.retention;
   const forecast = fullInMs ? ` At this rate, the disk is full in about ${durationText(fullInMs)}.` : '';
   for (const holder of holders.slice(0, MAX_NAMED)) {
     const { bytes, count, group, kind, topic } = holder;
-    const { advice, text } = holderTexts(holder, bytes, atMs);
+    const { advice, text } = holderTexts(holder, bytes, situationOf(broker));
     const figures = { kind, topic, group: group || undefined, count, bytes, fullInMs };
     yield { id: 'log-held', severity: 'warning', figures, text: text + forecast, advice };
   }
@@ -101,13 +115,14 @@ export function* logHeld({ atMs, retention: { fullInMs, holders = [] } }: Broker
   };
 }
 
-export function* messagesKept({ atMs, retention: { kept } }: BrokerSnapshot): Iterable<Finding> {
+export function* messagesKept(broker: BrokerSnapshot): Iterable<Finding> {
+  const { kept } = broker.retention;
   if (kept === undefined) return;
   const { bytes, files, holders } = kept;
-  const named = holders.slice(0, MAX_NAMED).map((holder) => wordsOf(holder, atMs)[0]);
+  const named = holders.slice(0, MAX_NAMED).map((holder) => wordsOf(holder, situationOf(broker))[0]);
   if (holders.length > MAX_NAMED) named.push(`those of ${holders.length - MAX_NAMED} others`);
   const among = named.length > 0 ? ` Among them are ${named.join('; ')}.` : '';
-  const release = holders.length > 0 ? `${wordsOf(holders[0]!, atMs)[1]} ` : '';
+  const release = holders.length > 0 ? `${wordsOf(holders[0]!, situationOf(broker))[1]} ` : '';
   yield {
     id: 'messages-kept',
     severity: 'note',

@@ -119,6 +119,27 @@ test('a large backlog is named by the refusals of a full disk, and its command e
   assert.deepEqual([await b.letters('mailer'), await b.findings()], [['a small backlog in front'], []]);
 });
 
+test('a full disk blames and refuses the backlog with the most bytes, and not that with the most messages', async (t) => {
+  const b = await HoldingBroker.open(t);
+  b.subscribe('billing', 'orders');
+  await b.put('orders', 'hello');
+  for (let n = 0; n < 60; n++) await b.put('invoices', 'paid');
+  for (let n = 0; n < 50; n++) await b.put('orders', 'x'.repeat(5000));
+  b.disk = FULL;
+  await b.pass(30_000);
+  assert.match((await b.put('orders', 'next')).reason, /only sends to orders are.*51 messages of orders/);
+  assert.equal((await b.put('invoices', 'next')).status, PutMessageStatus.PUT_OK);
+});
+
+test('a master counts what it writes against the room that its slaves have last reported', async (t) => {
+  const b = await HoldingBroker.open(t);
+  const { store } = b.context;
+  const { wrote } = store.watermarks;
+  store.replication.slavesDiskEnds = [wrote + 4000, wrote + 8000, wrote + 12_000];
+  assert.equal((await b.put('orders', 'x'.repeat(5000))).status, PutMessageStatus.PUT_OK);
+  assert.match((await b.put('orders', 'next')).reason, /the disk is full on a replica/);
+});
+
 for (const [how, code, fields] of [
   ['deleted', RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'billing', cleanOffset: true }],
   ['deleted without its offsets', RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: 'billing' }],

@@ -9,17 +9,22 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { isLiteTopic } from '../../consume/lite/lite-metadata.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';
 
-export type ListContext = Pick<BrokerContext, 'claims' | 'clock' | 'consumers' | 'groups' | 'pop' | 'store' | 'topics'>;
+export type ListContext = Pick<
+  BrokerContext,
+  'claims' | 'clock' | 'config' | 'consumers' | 'groups' | 'pop' | 'store' | 'topics'
+>;
 
 interface Place {
   readonly position: number;
   /** The store time, or -1 if the message can't be read. */
   readonly sinceMs: number;
+  /** The length of the record, or 0 if it can't be read. */
+  readonly size: number;
 }
 
-type Backlog = Holding & { count: number };
+export type Backlog = Holding & { readonly ownBytes: number };
 
-const NOWHERE: Place = { position: Number.POSITIVE_INFINITY, sinceMs: -1 };
+const NOWHERE: Place = { position: Number.POSITIVE_INFINITY, sinceMs: -1, size: 0 };
 
 export class BacklogList {
   readonly #context: ListContext;
@@ -39,7 +44,7 @@ export class BacklogList {
   }
 
   /** Lists the messages that wait in the log or in a bucket. The list is incomplete if `goesOn` has returned false. */
-  inLog(goesOn: () => boolean): Promise<Holding[]> {
+  inLog(goesOn: () => boolean): Promise<Backlog[]> {
     const { store } = this.#context;
     [this.#earlierPlaces, this.#places] = [this.#places, new Map()];
     return this.#list(goesOn, (topic, queueId) => [
@@ -49,7 +54,7 @@ export class BacklogList {
   }
 
   /** Works like `inLog` for the messages in kept files. */
-  async keptAside(goesOn: () => boolean): Promise<Holding[]> {
+  async keptAside(goesOn: () => boolean): Promise<Backlog[]> {
     const { kept, older } = this.#context.store;
     if (kept.all.length === 0) return [];
     const found = await this.#list(goesOn, (topic, queueId) => [
@@ -62,7 +67,7 @@ export class BacklogList {
   async #list(
     goesOn: () => boolean,
     rangeOf: (topic: string, queueId: number) => [number, number],
-  ): Promise<Holding[]> {
+  ): Promise<Backlog[]> {
     const { clock, claims, store } = this.#context;
     const found = new Map<string, Backlog>();
     const slice = new TimeSlice(clock);
@@ -79,22 +84,36 @@ export class BacklogList {
         const place = parent === undefined ? own : later(own, await this.#startOf(parent));
         if (place === NOWHERE) continue;
         const topic = parent ?? normalTopicOf(storedIn, group);
-        const create = (): Backlog => ({
+        const key = `${kind} ${topic}@${group}`;
+        const before = found.get(key);
+        const { position, sinceMs } = before !== undefined && before.position <= place.position ? before : place;
+        found.set(key, {
           kind,
           group,
           topic,
-          count: 0,
-          ...place,
+          position,
+          sinceMs,
+          count: count + (before?.count ?? 0),
+          ownBytes: count * (await this.#usualSize(storedIn, queueId, first, count)) + (before?.ownBytes ?? 0),
           ...this.#circumstances(group, topic),
         });
-        const backlog = found.getOrInsertComputed(`${kind} ${topic}@${group}`, create);
-        backlog.count += count;
-        if (place.position < backlog.position) Object.assign(backlog, place);
       }
       if (slice.step()) await slice.next();
     }
     // A first group would release nothing of a topic whose own retention time holds the same messages.
     return [...found.values()].filter(({ kind, topic }) => kind !== 'topic' || !found.has(`keep ${topic}@`));
+  }
+
+  /**
+   * Returns the mean size of a few records of a backlog. Their distances from its first are powers of two, so that a
+   * backlog which grows is seldom read again. A bucket would charge for each, so there the first record has to do.
+   */
+  async #usualSize(topic: string, queueId: number, first: number, count: number): Promise<number> {
+    const far = count > 1 && this.#context.config.gantryBucket === '' ? 2 ** Math.floor(Math.log2(count - 1)) : 0;
+    const distances = new Set([0, Math.floor(far / 2), far]);
+    let bytes = 0;
+    for (const distance of distances) bytes += (await this.#placeOf(topic, queueId, first + distance)).size;
+    return bytes / distances.size;
   }
 
   #circumstances(group: string, topic: string): Pick<Holding, 'groupState' | 'isLite'> {
@@ -127,7 +146,7 @@ export class BacklogList {
       this.#earlierPlaces.get(key) ??
       (await this.#read(topic, queueId, offset).catch(() => undefined));
     // A message that can't be read now may be anywhere.
-    if (place === undefined) return { position: this.#context.store.older.minimum, sinceMs: -1 };
+    if (place === undefined) return { position: this.#context.store.older.minimum, sinceMs: -1, size: 0 };
     this.#places.set(key, place);
     return place;
   }
@@ -137,8 +156,8 @@ export class BacklogList {
     const result = this.#result;
     await store.cursor(result).select({ topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter: MATCH_ALL });
     if (result.count === 0) return undefined;
-    const position = result.positions[0]!;
-    return { position, sinceMs: await store.messageStoreTimestamp(topic, queueId, result.queueOffsets[0]!) };
+    const [position, size] = [result.positions[0]!, result.totalBytes];
+    return { position, size, sinceMs: await store.messageStoreTimestamp(topic, queueId, result.queueOffsets[0]!) };
   }
 }
 

@@ -24,8 +24,8 @@ import { copyAside, reserveOffsets, type TruncationOptions, truncate } from '../
 import type {
   AckQueue,
   AdmissionControl,
-  DiskLevel,
   DiskMonitor,
+  PerFullLevel,
   ReplicaState,
   WritePipeline,
 } from '../../write/pipeline/index.ts';
@@ -117,14 +117,13 @@ export class Replication {
   }
 
   /** Measures this replica's disk, so that a slave can tell its master. */
-  measureDisk(): DiskLevel {
-    this.#deps.disk.probe();
-    return this.#deps.disk.level;
+  measureDisk(): PerFullLevel | undefined {
+    return this.#deps.disk.measureRoom();
   }
 
-  /** See `ReplicaState.diskLevel`. */
-  set slavesDiskLevel(level: DiskLevel) {
-    this.#deps.replicas.diskLevel = level;
+  /** See `ReplicaState.diskEnds`. */
+  set slavesDiskEnds(ends: PerFullLevel | undefined) {
+    this.#deps.replicas.diskEnds = ends;
   }
 
   /** Called as soon as more of the log is written or synced, before it is dispatched. */

@@ -55,6 +55,9 @@ export const DiskLevel = {
 } as const;
 export type DiskLevel = (typeof DiskLevel)[keyof typeof DiskLevel];
 
+/** Has a figure for each of the levels FULL, RESERVE and LAST. */
+export type PerFullLevel = readonly [full: number, reserve: number, last: number];
+
 export interface DiskMonitorDependencies extends DiskDependencies {
   /** The store's root folder. */
   root: string;
@@ -180,6 +183,15 @@ export class DiskMonitor {
     } catch {
       return false;
     }
+  }
+
+  /** Measures how many more bytes the disk takes before each level. They are negative beyond it, or undefined if unknown. */
+  measureRoom(): PerFullLevel | undefined {
+    this.probe();
+    if (this.used < 0 || this.#partitionBytes <= 0) return undefined;
+    const { full, last, reserve } = this.limits();
+    const below = (limit: number): number => Math.floor((limit - this.used) * this.#partitionBytes);
+    return [below(full), below(reserve), below(last)];
   }
 
   /** Call this before an append. A fast writer would pass all limits between two periodic measurements. */

@@ -4,7 +4,7 @@
 export { AckQueue, type AckTarget, type WaitLevel } from './ack-queue.ts';
 export { AdmissionControl } from './admission.ts';
 export { Checkpointer } from './checkpointer.ts';
-export { DiskLevel, DiskMonitor, diskLimits } from './disk-monitor.ts';
+export { DiskLevel, DiskMonitor, diskLimits, type PerFullLevel } from './disk-monitor.ts';
 export { PoolCommit } from './pool-commit.ts';
 export { ReplicaState } from './replica-state.ts';
 export { derivedRatio, storedBytes } from './stored-bytes.ts';

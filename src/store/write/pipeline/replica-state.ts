@@ -1,4 +1,4 @@
-import { DiskLevel } from './disk-monitor.ts';
+import type { PerFullLevel } from './disk-monitor.ts';
 
 /** Holds what replication has decided, for the parts of the store that obey it. */
 export class ReplicaState {
@@ -14,8 +14,8 @@ export class ReplicaState {
   needed: number;
   /** Why there are too few replicas to accept messages. It is undefined while there are enough. */
   shortage: string | undefined;
-  /** How full the disks of the slaves are that this master can't do without. Below FULL it is always ROOM. */
-  diskLevel: DiskLevel = DiskLevel.ROOM;
+  /** Beyond these ends of the log, the slaves that this master can't do without reach the levels of a full disk. */
+  diskEnds: PerFullLevel | undefined;
   /** Called as soon as more of the log is written or synced, before it is dispatched. */
   onWritten: (() => void) | undefined;
 

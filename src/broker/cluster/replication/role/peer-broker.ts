@@ -93,7 +93,7 @@ export class PeerBroker {
       reader?: string | undefined;
       saved?: number | undefined;
       kept?: number | undefined;
-      disk?: string | undefined;
+      diskRoom?: string | undefined;
       isLearner?: boolean | undefined;
       maxChars: number;
       timeoutMs?: number;

@@ -15,7 +15,8 @@
 // - `kept`: the CRC of the names of the master's kept files, if the slave has them all.
 // - `freeFrom`, `freeTo`: the slave would delete this range of its log, but its first file is held. `isDiskShort` says
 //   that its disk is short, and `isOverLimit` that a written limit lets unread messages go.
-// - `disk`: `full`, `reserve` or `last`, once the slave's disk has reached that level (disk-monitor.ts).
+// - `diskRoom`: the bytes that the slave's disk takes before the levels FULL, RESERVE and LAST (disk-monitor.ts), with
+//   commas between them.
 // - `isLearner`: the slave confirms no messages.
 //
 // The answer is a JSON object:
@@ -44,7 +45,7 @@ import type { HeldLog } from '../../../state/unconsumed/held-log.ts';
 import type { Changes } from './changes.ts';
 import { KEPT_LIST } from './kept-kinds.ts';
 import type { StateRegistry } from './registry.ts';
-import { diskLevelNamed, type SlaveDisks } from './slave-disks.ts';
+import { roomIn, type SlaveDisks } from './slave-disks.ts';
 
 export interface FeedDependencies {
   readonly peerClock: Clock;
@@ -127,7 +128,7 @@ export class ChangeFeed {
     reader.saved = header.longOr('saved', 0);
     reader.kept = header.longOr('kept', -1);
     this.#noteWish(request);
-    const disk = { level: diskLevelNamed(header.get('disk')), isLearner: header.bool('isLearner', false) };
+    const disk = { room: roomIn(header.get('diskRoom')), isLearner: header.bool('isLearner', false) };
     this.#deps.disks.note(request.channel, disk);
     if (!isRepeated(reader, request)) {
       const pieces = this.#pieces(reader, reader.page++, pageChars, header.bool('timerMetrics', false));

@@ -1,42 +1,38 @@
 // Makes a master spend the disks of the slaves that it needs like its own. A slave must copy whatever its master writes.
 // If it ran out of space, the master could confirm no pop and no acknowledgement, and so nothing would ever free a disk.
 //
-// Each slave says how full it is whenever it asks for changes (change-feed.ts). One that does not, such as RocketMQ,
+// Each slave says how much room it has whenever it asks for changes (change-feed.ts). The master counts what it writes
+// against that room, since a burst can fill a disk between two reports. A slave that reports nothing, such as RocketMQ,
 // counts as having room.
 
-import { type Clock, sumBy, type Timer } from '../../../../common/index.ts';
-import { DiskLevel, type MessageStore } from '../../../../store/index.ts';
+import type { Clock, Timer } from '../../../../common/index.ts';
+import type { MessageStore, PerFullLevel } from '../../../../store/index.ts';
 
 export interface SlaveDisk {
-  readonly level: DiskLevel;
+  readonly room: PerFullLevel | undefined;
   /** An asyncLearner confirms nothing, so it can't stand in for a full slave. */
   readonly isLearner: boolean;
 }
 
 interface Dependencies {
   readonly peerClock: Clock;
-  readonly store: { readonly replication: Pick<MessageStore['replication'], 'slavesDiskLevel'> };
+  readonly store: {
+    readonly replication: Pick<MessageStore['replication'], 'slavesDiskEnds'>;
+    readonly watermarks: { readonly wrote: number };
+  };
   /** Returns how many slaves copy the log now. */
   countSlaves(): number;
   /** Returns how many slaves it takes to confirm a message. */
   neededSlaves(): number;
 }
 
-/** The values of the field `disk`, the fullest first. It is absent below these levels. */
-const NAMES = new Map<DiskLevel, string>([
-  [DiskLevel.LAST, 'last'],
-  [DiskLevel.RESERVE, 'reserve'],
-  [DiskLevel.FULL, 'full'],
-]);
 /** A slave that has lost its power leaves its connection open. */
 const SILENT_MS = 30_000;
 
-export function diskLevelName(level: DiskLevel): string | undefined {
-  return NAMES.get(level);
-}
-
-export function diskLevelNamed(name: string | undefined): DiskLevel {
-  return NAMES.keys().find((level) => NAMES.get(level) === name) ?? DiskLevel.ROOM;
+/** Parses the field `diskRoom`. */
+export function roomIn(text: string | undefined): PerFullLevel | undefined {
+  const bytes = text?.split(',').map(Number);
+  return bytes?.length === 3 && bytes.every(Number.isSafeInteger) ? [bytes[0]!, bytes[1]!, bytes[2]!] : undefined;
 }
 
 /** Returns how many slaves a master needs outside DLedger. A controller drops the others from the sync state set. */
@@ -47,8 +43,8 @@ export function neededSlaves({ config, replication }: MessageStore): number {
 
 export class SlaveDisks {
   readonly #deps: Dependencies;
-  /** The key stands for a slave. The time is on the monotonic clock. */
-  readonly #disks = new Map<object, SlaveDisk & { readonly atMs: number }>();
+  /** The key stands for a slave. The time is on the monotonic clock, and `wrote` is where the log ended then. */
+  readonly #disks = new Map<object, SlaveDisk & { readonly atMs: number; readonly wrote: number }>();
   #timer: Timer | undefined;
 
   constructor(deps: Dependencies) {
@@ -56,7 +52,8 @@ export class SlaveDisks {
   }
 
   note(slave: object, disk: SlaveDisk): void {
-    this.#disks.set(slave, { ...disk, atMs: this.#deps.peerClock.monotonic() });
+    const { peerClock, store } = this.#deps;
+    this.#disks.set(slave, { ...disk, atMs: peerClock.monotonic(), wrote: store.watermarks.wrote });
     this.#update();
   }
 
@@ -68,18 +65,19 @@ export class SlaveDisks {
     const { peerClock, store } = this.#deps;
     const nowMs = peerClock.monotonic();
     for (const [slave, { atMs }] of this.#disks) if (nowMs - atMs >= SILENT_MS) this.#disks.delete(slave);
-    const level = NAMES.keys().find((one) => this.#lacksSlavesBelow(one));
-    store.replication.slavesDiskLevel = level ?? DiskLevel.ROOM;
+    const ends = [this.#endAt(0), this.#endAt(1), this.#endAt(2)] as const;
+    const isLimited = Number.isFinite(ends[0]);
+    store.replication.slavesDiskEnds = isLimited ? ends : undefined;
     this.#timer?.cancel();
-    this.#timer = level === undefined ? undefined : peerClock.after(SILENT_MS, () => this.#update());
+    this.#timer = isLimited ? peerClock.after(SILENT_MS, () => this.#update()) : undefined;
   }
 
-  /** Tells whether the master depends on a slave whose disk has reached this level. */
-  #lacksSlavesBelow(limit: DiskLevel): boolean {
-    const disks = [...this.#disks.values()];
-    if (!disks.some(({ isLearner, level }) => !isLearner && level >= limit)) return false;
-    const withRoom = sumBy(disks, ({ isLearner, level }) => Number(!isLearner && level < limit));
-    const withoutFeed = Math.max(0, this.#deps.countSlaves() - disks.length);
-    return withRoom + withoutFeed < this.#deps.neededSlaves();
+  /** Returns the end of the log beyond which too few slaves are below a level. A missing slave is no full disk. */
+  #endAt(level: 0 | 1 | 2): number {
+    const voters = [...this.#disks.values()].filter(({ isLearner }) => !isLearner);
+    const ends = voters.map(({ room, wrote }) => wrote + (room?.[level] ?? Number.POSITIVE_INFINITY));
+    const withoutFeed = Math.max(0, this.#deps.countSlaves() - this.#disks.size);
+    const needed = Math.min(ends.length, this.#deps.neededSlaves() - withoutFeed);
+    return ends.sort((a, b) => b - a)[needed - 1] ?? Number.POSITIVE_INFINITY;
   }
 }

@@ -165,7 +165,7 @@ export class StateCopy {
     }
     const { heldLog, store } = this.#deps;
     const { asyncLearner, enableControllerMode } = store.config;
-    this.#reader.disk = { level: store.replication.measureDisk(), isLearner: enableControllerMode && asyncLearner };
+    this.#reader.disk = { room: store.replication.measureDisk(), isLearner: enableControllerMode && asyncLearner };
     this.#reader.wish = heldLog.takeWishes().at(-1);
     this.#reader.keptId = heldLog.keptId;
     const pass = await this.#reader.read(isDue);

@@ -7,7 +7,7 @@ import { readBoolean, readInteger, readList, readObject, readText } from '../../
 import type { PeerBroker } from '../role/peer-broker.ts';
 import { type Part, type StateKind, setEntry, wholePart } from './kind.ts';
 import { PagePace } from './page-pace.ts';
-import { diskLevelName, type SlaveDisk } from './slave-disks.ts';
+import type { SlaveDisk } from './slave-disks.ts';
 
 /** The state of another broker at one position of its log, or what has changed up to there. */
 export interface Pass {
@@ -147,7 +147,7 @@ export class StateReader {
         reader: this.#id,
         saved: this.saved,
         kept: this.keptId,
-        disk: this.disk && diskLevelName(this.disk.level),
+        diskRoom: this.disk?.room?.join(),
         isLearner: this.disk?.isLearner || undefined,
         maxChars,
         timeoutMs,
