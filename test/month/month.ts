@@ -106,7 +106,6 @@ export class Month {
         : startCluster({ ...options, replicas }));
     const month = new Month(servers, new SeededRandom(seed), trace);
     month.#limitDisks();
-    await month.#producer.start();
     return month;
   }
 
@@ -133,6 +132,7 @@ export class Month {
     for (const topic of this.#masters.length > 1 ? TOPICS : []) {
       await this.#gantry.run(`topics create ${topic} --queues 2 -b broker-a`);
     }
+    await this.#producer.start();
     await this.#advanceToStartHour();
     await this.#come(LIVE);
     for (let step = 0; step < STEPS; step++) {
@@ -241,6 +241,7 @@ export class Month {
     const here = OTHERS.filter(({ group }) => this.#consumers.has(group));
     for (const one of here.filter(({ group }) => group === 'audit' || group === 'trial')) await this.#leave(one);
     this.#trace('second broker');
+    assert.ok(!brokerOf(this.#masters[1]!).internals.topics.has('orders'));
     for (const topic of SHARED_TOPICS) await this.#gantry.run(`topics set ${topic} --queues 2`);
   }
 

@@ -233,7 +233,7 @@ for (const isDownAtFirst of [false, true]) {
   test(`a further broker takes over a topic's subscriptions${isDownAtFirst ? ', although the other was down' : ''}`, async (t) => {
     const cluster = await startCluster({ brokers: 2 });
     const { claimsAt, gantry, options, reader, started } = toolsFor(t, cluster);
-    const addressOfB = brokerOf(cluster.master('broker-b')).address;
+    const addressOfB = (): string => brokerOf(cluster.master('broker-b')).address;
     await gantry.run(`topics create ${topic} --queues 1 -b broker-a`);
     for (const group of ['away', 'retired']) {
       const visitor = await reader(Worker, group);
@@ -244,17 +244,19 @@ for (const isDownAtFirst of [false, true]) {
     await gantry.run(`groups unsubscribe retired ${topic}`);
     const first = cluster.master('broker-a');
     if (isDownAtFirst) await cluster.kill(first);
-    await gantry.run(`topics create ${topic} --queues 1 -b ${addressOfB}`);
+    await gantry.run(`topics create ${topic} --queues 1 -b ${addressOfB()}`);
     if (isDownAtFirst) {
       await pause(systemClock, 500);
+      await cluster.restart(cluster.master('broker-b'), 'kill');
       await cluster.restart(first);
-    } else await until(async () => `${await claimsAt(addressOfB)}` === 'away 0');
+    }
+    await until(async () => `${await claimsAt(addressOfB())}` === 'away 0');
 
     const billing = await reader(Worker, 'billing');
     const producer = await started(new Producer({ ...options, group: 'shop' }));
     for (let n = 0; n < 6; n++) await producer.send({ topic, body: 'order' });
     await until(() => billing.got.filter((body) => body === 'order').length === 6);
-    await until(async () => `${await claimsAt(addressOfB)}` === 'away 3,billing 0');
+    await until(async () => `${await claimsAt(addressOfB())}` === 'away 3,billing 0');
     const lag = cluster.lag('away', topic);
     const returned = await reader(Worker, 'away');
     await cluster.waitUntilConsumed('away');

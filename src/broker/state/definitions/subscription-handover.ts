@@ -2,8 +2,8 @@
 // over. Otherwise a group that is away would have no claim here, and would lose what the other groups have consumed.
 // The broker does this by itself, so it does not matter which tool or send has created the topic.
 //
-// Until a topic has a group, it keeps everything. So the broker asks once more when the first group comes, which covers
-// a master that was down at the creation, and a restart of this one.
+// The questions are not saved, because a topic keeps everything until it has a group. A new master asks about all such
+// topics, and about each once more when its first group comes. A master that was down is asked when it is back.
 
 import { type BaseDependencies, type Clock, MINUTE_MS, parseJson, Rounds } from '../../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryOrDeadLetterTopic, type TopicClaim } from '../../../protocol/index.ts';
@@ -11,6 +11,7 @@ import { ServerRequests } from '../../../remoting/index.ts';
 import type { NameServers } from '../../base/name-servers.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
 import type { Beginnings } from '../offset/beginnings.ts';
+import type { Claims } from '../unconsumed/claims.ts';
 import type { ReadMode, Subscriptions } from '../unconsumed/subscriptions.ts';
 import type { ClusterDefinitions } from './cluster-definitions.ts';
 
@@ -20,6 +21,7 @@ interface Dependencies
   readonly peerClock: Clock;
   readonly reach: NameServers;
   readonly beginnings: Beginnings;
+  readonly claims: Claims;
   readonly definitions: ClusterDefinitions;
   readonly subscriptions: Subscriptions;
 }
@@ -33,7 +35,10 @@ const MAX_ASK_MS = 5000;
 export class SubscriptionHandover {
   readonly #deps: Dependencies;
   readonly #requests: ServerRequests;
+  /** The topics about which a master is asked when it appears. */
   readonly #topics = new Set<string>();
+  /** For the address of each master that was there in the last round, the topics for which it has yet to answer. */
+  readonly #unanswered = new Map<string, Set<string>>();
   #rounds: Rounds | undefined;
   #isDue = false;
 
@@ -41,33 +46,38 @@ export class SubscriptionHandover {
     this.#deps = deps;
     this.#requests = new ServerRequests((...request) => deps.reach.invoke(...request), MAX_ASK_MS);
     deps.topics.whenAdded((topic) => this.#add(topic));
+    deps.topics.whenDeleted((topic) => this.#topics.delete(topic));
     deps.beginnings.onFirstGroup = (topic) => this.#add(topic);
   }
 
   start(): void {
-    const { logger, peerClock: clock } = this.#deps;
+    const { claims, logger, peerClock: clock, topics } = this.#deps;
+    const sinceMs = clock.monotonic();
     const rounds: Rounds = new Rounds({
       clock,
       logger,
       failure: 'the other brokers have not said which groups read a new topic',
       quietMs: MINUTE_MS,
       work: () => this.#round(rounds),
-      pauseMs: () => MINUTE_MS,
+      // Masters that start together register within moments of each other.
+      pauseMs: () => Math.min(MINUTE_MS, GATHER_MS + clock.monotonic() - sinceMs),
     });
     this.#rounds = rounds;
+    for (const topic of topics.names()) if (claims.isFirstGroup('', topic)) this.#add(topic);
   }
 
   stop(): void {
     this.#rounds?.stop();
     this.#rounds = undefined;
     this.#topics.clear();
+    this.#unanswered.clear();
   }
 
   #add(topic: string): void {
-    const { peerClock, reach, topics } = this.#deps;
-    if (this.#rounds === undefined || reach.nameServers().length === 0) return;
+    const { peerClock, topics } = this.#deps;
+    if (this.#rounds === undefined) return;
     if (isRetryOrDeadLetterTopic(topic) || topics.systemTopics.isSystem(topic)) return;
-    this.#topics.add(topic);
+    for (const list of [this.#topics, ...this.#unanswered.values()]) list.add(topic);
     if (this.#isDue) return;
     this.#isDue = true;
     peerClock.after(GATHER_MS, async () => {
@@ -77,20 +87,28 @@ export class SubscriptionHandover {
     });
   }
 
-  /** A topic stays on the list until every master has answered for it. */
   async #round(rounds: Rounds): Promise<void> {
-    if (this.#topics.size === 0) return;
-    const wanted = [...this.#topics];
-    const masters = await this.#deps.definitions.listMasters();
-    if (masters === undefined) throw new Error('no name server answers');
+    const { definitions, reach } = this.#deps;
+    if (this.#topics.size === 0 || reach.nameServers().length === 0) return;
+    const masters = await definitions.listMasters();
+    // The registration reports name servers that are silent.
+    if (masters === undefined || rounds.stopped) return;
+    for (const address of this.#unanswered.keys()) if (!masters.includes(address)) this.#unanswered.delete(address);
     const askFor = async (address: string): Promise<void> => {
-      for (const topic of wanted) if (!rounds.stopped) await this.#takeFrom(address, topic, rounds);
+      const open = this.#unanswered.getOrInsertComputed(address, () => new Set(this.#topics));
+      for (const topic of open) {
+        if (rounds.stopped) return;
+        // The topic may be added again during the wait, and an answer from before that would not do.
+        open.delete(topic);
+        await this.#takeFrom(address, topic, rounds).catch((error: unknown) => {
+          open.add(topic);
+          throw error;
+        });
+      }
     };
-    for (const topic of wanted) this.#topics.delete(topic);
-    const failure = (await Promise.allSettled(masters.map(askFor))).find(({ status }) => status === 'rejected');
-    if (failure?.status !== 'rejected' || rounds.stopped) return;
-    for (const topic of wanted) this.#topics.add(topic);
-    throw failure.reason;
+    for (const result of await Promise.allSettled(masters.map(askFor))) {
+      if (result.status === 'rejected') throw result.reason;
+    }
   }
 
   async #takeFrom(address: string, topic: string, rounds: Rounds): Promise<void> {
