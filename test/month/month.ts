@@ -32,6 +32,7 @@ const BULK_PER_STEP = 8;
 const LARGE_BACKLOG_STEPS = 7;
 const STEPS = 48;
 const WAIT_MS = 40_000;
+const INVOICE_ATTEMPTS = 50;
 const START_HOUR = 19;
 
 const SMALL_FILES = { mappedFileSizeCommitLog: FILE_BYTES, maxHashSlotNum: 100, maxIndexNum: 1000 };
@@ -262,12 +263,22 @@ export class Month {
       throw new Error('try again');
     }
     // The backlog that has filled the disk drains only if its consumer's own sends are accepted.
-    if (name.startsWith('outage')) {
-      const invoice = `invoice-${++this.#sent}`;
-      await this.#producer.send({ topic: 'invoices', body: invoice });
-      this.model.acknowledged('invoices', invoice);
-    }
+    if (name.startsWith('outage')) await this.#sendInvoice();
     this.model.handled(group, name);
+  }
+
+  /** It waits out the refusals during a move or a failover. */
+  async #sendInvoice(): Promise<void> {
+    const invoice = `invoice-${++this.#sent}`;
+    for (let left = INVOICE_ATTEMPTS; ; left--) {
+      try {
+        await this.#producer.send({ topic: 'invoices', body: invoice });
+        return this.model.acknowledged('invoices', invoice);
+      } catch (error) {
+        if (left === 0) throw error;
+        await pause(systemClock, 100);
+      }
+    }
   }
 
   #caughtUp({ group }: Group): Promise<void> {

@@ -85,14 +85,14 @@ test('a full disk refuses all sends if nobody holds the log, or if no release wo
   }
 });
 
-test('no send takes the room of a move that is freeing a full disk', async (t) => {
+test('no send and no retry takes the room of a move that is freeing a full disk', async (t) => {
   const b = await withBacklog(t);
   await fill(b, FULL);
   assert.equal(await takes(b, 'invoices'), true);
   const hold = b.broker.fs.hold('sync', /kept\/next/);
   await b.traffic(12);
   await b.pass(20_000);
-  const duringMove = await takes(b, 'invoices');
+  const duringMove = (await takes(b, 'invoices')) || takesOwn(b, { topic: retryTopic('billing') });
   hold.end();
   await b.pass(20_000);
   assert.deepEqual([duringMove, (await b.bodies('orders')).length, b.removedFiles >= 12], [false, 12, true]);
