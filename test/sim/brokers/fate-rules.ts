@@ -85,7 +85,9 @@ export function checkFate(
   // A group may have begun after the parcel had expired on an earlier master. And a file may expire during the trace,
   // after the parcel was found in it and before its dead letter is looked up.
   if (mayHaveExpired) further.push('before-start', 'passed');
-  expect('of the couriers', [...courierStates(parcel, now), ...further], couriers!);
+  // A new master can't tell how far the group had come on the former one when its filters changed.
+  const isUnclear = parcel.mayBeFiltered && parcel.mayBeUnseen && /from another replica/.test(couriers!.reason ?? '');
+  expect('of the couriers', [...courierStates(parcel, now), ...further, ...(isUnclear ? ['unknown'] : [])], couriers!);
   if (parcel.mayBeUnseen && UNSEEN.test(sorters!.reason ?? '')) further.push('unknown');
   expect('of the sorters', [...sorterStates(parcel), ...further], sorters!);
 }

@@ -16,7 +16,7 @@ test('no job is lost through actions and a failover', () =>
   expectCounts(25, 'controller', ['an action comes just before a failover', 'actions on jobs: dead-letter']));
 
 test('a slave acts as master, and its messages arrive from the second master', () =>
-  expectCounts(10, 'pair', [
+  expectCounts(11, 'pair', [
     'times that a slave has acted as master',
     'from the second master: delayed',
     'from the second master: timer',
