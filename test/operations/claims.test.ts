@@ -213,11 +213,17 @@ test('purge, --keep and groups delete say who loses what, and what holds the log
 
   const purge = await gantry.run(`topics purge ${topic} --before ${between}`);
   assert.match(purge, /group billing loses 5 unconsumed messages of orders\.\nAfterwards/);
-  assert.match(purge, /held by 2 of orders for the group billing(,| and) 1 of orders for the group audit\./);
+  assert.match(
+    purge,
+    /held by 2 messages of orders for the group billing(,| and) 1 message of orders for the group audit\./,
+  );
   assert.match(await gantry.run(`topics set ${topic} --keep 1h`), /No group loses a message/);
   assert.deepEqual(await claims(), ['audit 1', 'billing 7', 'keep 8']);
 
   await gantry.run('groups delete test-1 nobody', 1);
+  await commit('test-4', 2, 'clicks');
+  await gantry.json('groups delete test-4');
+  assert.match(gantry.stderr, /test-4 loses 2/);
   await commit('test-3', 4, 'clicks');
   assert.match(
     await gantry.run('groups delete test-3'),
@@ -258,6 +264,7 @@ for (const isDownAtFirst of [false, true]) {
     await until(() => billing.got.filter((body) => body === 'order').length === 6);
     await until(async () => `${await claimsAt(addressOfB())}` === 'away 3,billing 0');
     const lag = cluster.lag('away', topic);
+    assert.match(await gantry.run('topics route %RETRY%away'), /broker-b/);
     const returned = await reader(Worker, 'away');
     await cluster.waitUntilConsumed('away');
     assert.equal(returned.got.length, lag);

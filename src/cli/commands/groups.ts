@@ -261,7 +261,8 @@ async function remove(cluster: Cluster, names: string[], { offsets, yes }: Remov
   }
   const masters = [...new Set([...places.values()].flat())];
   const preview = await previewRelease(cluster, masters, [...topics], { groups });
-  if (unlisted.length > 0) warn(`which messages are lost with ${listText(unlisted)} is unknown`);
+  if (unlisted.length > 0)
+    warn(`which messages are lost with ${listText(unlisted)} is unknown; a preview needs Get on the group`);
   if (unlisted.length === 0 || preview.losses.length > 0) await printRelease(cluster, preview);
   const mayLose = unlisted.length + preview.losses.length + preview.unknown.length > 0;
   const asks = process.stdin.isTTY && process.stderr.isTTY && !yes && !cluster.options.json;

@@ -1,6 +1,6 @@
 // Works out from the brokers' claims who loses messages by a command, and what holds the log afterwards.
 
-import { countOf, countText, listText, shellWord } from '../../common/index.ts';
+import { countOf, listText, shellWord } from '../../common/index.ts';
 import { normalTopicOf } from '../../message/index.ts';
 import {
   type ClaimKind,
@@ -92,7 +92,9 @@ export function releaseLines({ holders, losses, unknown, withoutGroup }: Release
   const unknownTopics = new Set(unknown.map(({ topic }) => topic).filter((topic) => !isRetryOrDeadLetterTopic(topic)));
   if (unknownTopics.size > 0) {
     const brokers = listText([...new Set(unknown.map(({ address }) => address))]);
-    lines.push(`Who waits for messages of ${listText([...unknownTopics], MAX_NAMED)} at ${brokers} is unknown.`);
+    lines.push(
+      `Who waits for messages of ${listText([...unknownTopics], MAX_NAMED)} at ${brokers} is unknown. Only a Gantry broker tells that, to a user with Get on the topic.`,
+    );
   } else if (unknown.length === 0 && losses.length === 0) lines.push('No group loses a message that it waits for.');
   if (holders.length > 0) lines.push(`Afterwards the log is held by ${listText(holders.map(holderText), MAX_NAMED)}.`);
   for (const topic of withoutGroup) {
@@ -136,5 +138,5 @@ function lossText({ count, group, kind, topic }: ClaimCount): string {
 function holderText({ count, group, kind, topic }: ClaimCount): string {
   if (kind === 'dead-letters') return `${countOf(count, 'dead letter')} of ${group}`;
   const who = { group: `the group ${group}`, topic: 'its first group', keep: 'its retention time' }[kind];
-  return `${countText(count)} of ${topic} for ${who}`;
+  return `${countOf(count, 'message')} of ${topic} for ${who}`;
 }

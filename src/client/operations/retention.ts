@@ -49,11 +49,11 @@ async function shorterRisks(
   }
   const change = `${topic} is kept for ${durationText(newMs)} instead of ${durationText(oldMs)}`;
   const messages = `${ms === undefined ? 'up to ' : ''}${countOf(count, 'message')} from before ${timeText(timestamp)}`;
-  const skipped = ms === undefined ? '' : ' Groups skip them from now on.';
+  const skipped = ms === undefined ? '' : ' Groups skip them within ten seconds.';
   const onDisk =
     oldMs > defaultMs
       ? `Those older than ${durationText(defaultMs)} go for good when the broker next deletes files.`
-      : 'A longer time shows them again, until their files expire.';
+      : 'A longer time shows them again, until their files expire, but a group that has gone on needs a reset.';
   const undo = hasBucket && oldMs > defaultMs ? graceText(settings) : onDisk;
   return [`${address}: ${change}, which takes away ${messages}.${skipped} ${undo}`];
 }

@@ -62,8 +62,11 @@ export class ReadOffsets {
    * offset in the request is committed.
    */
   notePull(channel: Channel, { askedTopic, group, offset, queueId, topic }: Pulled): void {
-    this.#deps.limits.noteReader(channel, group, topic, queueId, offset);
-    this.#deps.beginnings.noteReading(group, askedTopic);
+    const { beginnings, claims, limits } = this.#deps;
+    limits.noteReader(channel, group, topic, queueId, offset);
+    if (beginnings.sinceMs(group, askedTopic) !== undefined || isRetryTopic(askedTopic)) return;
+    // A client that has not asked where to begin shows by its offset whether it wants what was kept.
+    beginnings.noteReading(group, askedTopic, offset <= claims.firstKept({ topic, queueId }));
   }
 
   /**

@@ -296,6 +296,7 @@ async function topicLag(
     queues,
     unreadable,
     ...(context.consumers.hasLeft(group, topic) && { isUnattended: true }),
+    ...(isOnlyHandedOver(context, group, topic) && { isUntouched: true }),
     ...deliveries(context, group, topic),
     ...totalLag(queues),
   };
@@ -309,6 +310,13 @@ async function topicLag(
     difference && { difference },
     isInHandlerTime(context, group, lag) && { isInHandlerTime: true },
   );
+}
+
+/** Tells whether a group has its claim from another broker, and has never come to this one. */
+function isOnlyHandedOver({ consumers, offsets, subscriptions }: GroupSource, group: string, topic: string): boolean {
+  const isHere =
+    Boolean(offsets.find(group, topic)?.committed.size) || consumers.subscription(group, topic) !== undefined;
+  return !isHere && subscriptions.find(group, topic)?.hasClaim === true;
 }
 
 /** Returns 0 if no age is known. */

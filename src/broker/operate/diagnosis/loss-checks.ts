@@ -10,7 +10,7 @@ const MAX_OF_A_KIND = 10;
 
 const SEND_AGAIN = 'If you still need the messages, send them again from the system that produced them.';
 const ADVICE: Readonly<Record<LossKind, string>> = {
-  'expired-unread': `${SEND_AGAIN} Raise the limit that you have set, or remove it, as with "gantry config unset fileReservedTime". Run "gantry groups silence GROUP" if the group is abandoned.`,
+  'expired-unread': `${SEND_AGAIN} Raise or remove the limit that you have set: the topic's --keep, or a setting, as with "gantry config unset fileReservedTime". Run "gantry groups silence GROUP" if the group is abandoned.`,
   'deleted-for-space': `${SEND_AGAIN} Add disk space, or run "gantry config unset cleanFileForciblyEnable".`,
   'deleted-externally': `${SEND_AGAIN} Find the job or the person that deletes files in the store. Only the broker may do that.`,
   skipped: 'Give all consumers of the group the same subscription. "gantry reset" delivers the messages again.',

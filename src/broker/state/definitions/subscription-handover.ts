@@ -6,7 +6,13 @@
 // topics, and about each once more when its first group comes. A master that was down is asked when it is back.
 
 import { type BaseDependencies, type Clock, MINUTE_MS, parseJson, Rounds } from '../../../common/index.ts';
-import { BUILT_IN_GROUP, isRetryOrDeadLetterTopic, type TopicClaim } from '../../../protocol/index.ts';
+import {
+  BUILT_IN_GROUP,
+  isRetryOrDeadLetterTopic,
+  Perm,
+  retryTopic,
+  type TopicClaim,
+} from '../../../protocol/index.ts';
 import { ServerRequests } from '../../../remoting/index.ts';
 import type { NameServers } from '../../base/name-servers.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
@@ -113,8 +119,9 @@ export class SubscriptionHandover {
 
   async #takeFrom(address: string, topic: string, rounds: Rounds): Promise<void> {
     const { beginnings, definitions, groups, logger, offsets, subscriptions, topics } = this.#deps;
+    // A topic without any permission has moved away from here.
     const isNew = (group: string): boolean =>
-      !rounds.stopped && topics.has(topic) && subscriptions.find(group, topic) === undefined;
+      !rounds.stopped && Boolean(topics.select(topic)?.perm) && subscriptions.find(group, topic) === undefined;
     for (const { filters = [], group, mode } of await this.#subscribersAt(address, topic)) {
       const isDeletedHere = !groups.has(group) && offsets.starts.deletedMs(group) >= 0;
       if (isDeletedHere || !isNew(group)) continue;
@@ -122,9 +129,14 @@ export class SubscriptionHandover {
       if (sinceMs === undefined) continue;
       await definitions.ofGroup(group);
       if (!isNew(group)) continue;
-      if (groups.findOrCreate(group) === undefined) {
+      const config = groups.findOrCreate(group);
+      if (config === undefined) {
         logger.warn(`group ${group} reads ${topic} at ${address}, but does not exist here, so nothing is kept for it`);
         continue;
+      }
+      // RocketMQ's tools find the brokers of a group by the route of its retry topic.
+      if (!topics.has(retryTopic(group))) {
+        topics.createInSendBack(retryTopic(group), config.retryQueueNums, Perm.READ | Perm.WRITE, false, 0);
       }
       offsets.starts.began(group, topic, sinceMs);
       if (filters.length > 0) offsets.history.subscribed(`${topic}@${group}`, [...filters], false, () => undefined);

@@ -167,7 +167,7 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
   const namesTime = beginsByTime || from === 'CONSUME_FROM_TIMESTAMP';
   const takesKept = !saysNewOnly && !namesTime && config.gantryYoungQueueFromZero;
   answerLater(request, async (responder) => {
-    const first = await beginnings.firstOffset(group, topic, queueId, from !== undefined, takesKept);
+    const first = await beginnings.firstOffset(group, topic, queueId, consumers.find(group) !== undefined, takesKept);
     const min = store.minOffsetInQueue(topic, queueId);
     // In two cases the broker chooses the offset instead of leaving that to the client. Either all messages of the
     // queue were stored after the group began, so it gets them all. Or this is a retry topic, and the messages before

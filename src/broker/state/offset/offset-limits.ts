@@ -422,7 +422,7 @@ export class OffsetLimits {
       const endOf = (_: string, id: number): number => store.offsetAtPosition(topic, id, position);
       // There are too many light queues and retry topics to give each of their new readers a limit.
       if ((isLightQueue(topic) || isRetryTopic(topic)) && offset <= endOf(topic, queueId)) continue;
-      beginnings.noteReading(group, topic);
+      beginnings.noteReading(group, topic, false);
       this.#limit({ owner, topic, queueIds }, endOf, atMs);
     }
   }

@@ -11,7 +11,7 @@ import { ALL_TOPICS } from './subscriptions.ts';
 
 type Context = Pick<
   BrokerContext,
-  'consumers' | 'groups' | 'claims' | 'offsets' | 'unconsumed' | 'recordEvent' | 'store' | 'subscriptions'
+  'consumers' | 'groups' | 'claims' | 'offsets' | 'recordEvent' | 'store' | 'subscriptions'
 >;
 
 const MIN_HANDLER_MS = 60_000;
@@ -29,7 +29,7 @@ function groupOf({ groups }: Context, { header }: Request): string {
 }
 
 function unsubscribe(context: Context, request: Request): void {
-  const { consumers, offsets, unconsumed, recordEvent, store, subscriptions } = context;
+  const { claims, consumers, offsets, recordEvent, store, subscriptions } = context;
   const topic = request.header.required('topic');
   const group = groupOf(context, request);
   if (consumers.subscription(group, topic) !== undefined) {
@@ -41,13 +41,12 @@ function unsubscribe(context: Context, request: Request): void {
   }
   let count = 0;
   for (const name of [topic, ...popRetryTopics(topic, group)]) {
-    for (const queueId of offsets.find(group, name)?.committed.keys() ?? []) {
-      const from = store.minOffsetInQueue(name, queueId);
-      const to = store.maxOffsetInQueue(name, queueId);
-      count += unconsumed.between({ group, topic: name, queueId }, from, to).count;
+    for (const queueId of store.queueIdsOf(name)) {
+      const all = claims.on({ topic: name, queueId, from: 0, to: store.maxOffsetInQueue(name, queueId) });
+      count += all.find((claim) => claim.kind === 'group' && claim.group === group)?.count ?? 0;
     }
   }
-  context.claims.beforeLeaving(group, [topic]);
+  claims.beforeLeaving(group, [topic]);
   subscriptions.change(group, topic, { mode: 'ended' });
   const text = `Group ${group} is unsubscribed from ${topic}, and leaves ${countOf(count, 'message')} unread.`;
   if (mode !== 'ended') recordEvent({ kind: 'change', text, topic, group, count, by: senderOf(request) });
