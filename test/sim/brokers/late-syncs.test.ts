@@ -348,7 +348,7 @@ for (const mode of ['controller', 'dledger', 'pair'] as const) {
     await prepareGroup(s, master);
     for (const { disk } of slaves) {
       assert.equal((await send(s, master, 'a slave has room')).code, SUCCESS);
-      disk.reportedUsedFraction = 0.97;
+      Object.assign(disk, { reportedBytes: 1e9, reportedUsedFraction: 0.97 });
       await s.time.sleep(10_000);
     }
     assert.equal((await send(s, master, 'refused')).code, SERVICE_NOT_AVAILABLE);
