@@ -229,6 +229,24 @@ test('the unread messages of a lite topic are kept aside, until they are consume
   }
 });
 
+test("a topic's longer time keeps its consumed messages, and is a finding only on a short disk", async (t) => {
+  const b = await HoldingBroker.open(t);
+  await setTopic(b, 'clicks', '+gantry.keep=30d');
+  await b.traffic(5);
+  await b.age(100);
+  await b.clean();
+  assert.deepEqual([b.removedFiles, await b.findings(), await b.findings('files-not-deleted')], [0, [], []]);
+  b.disk = SHORT;
+  await b.pass(30_000);
+  assert.match((await b.findings())[0]!.text, /15 messages of the topic clicks, whose own retention time/);
+  b.disk = 0.5;
+  await b.pass(70_000);
+  assert.deepEqual([b.removedFiles, await b.findings()], [0, []]);
+  await b.age(30 * 24);
+  await b.clean();
+  assert.equal(b.removedFiles, 4);
+});
+
 test("messages that their topic's retention time has taken are not counted again when their file goes", async (t) => {
   const b = await HoldingBroker.open(t);
   b.subscribe('billing', 'orders');
