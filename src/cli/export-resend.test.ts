@@ -106,7 +106,10 @@ test('a purge is a preview without --yes, and the list of topics shows what it h
   await send('a 1', 'b 2');
   const size = async () =>
     JSON.parse(await run('topics --json')).find((one: { topic: string }) => one.topic === topic).bytes;
-  assert.match(await run(`topics purge ${topic}`), /To purge: 2 messages of mails\.\nmails has no group yet.* loses 2 messages\.\nNothing was changed/);
+  assert.match(
+    await run(`topics purge ${topic}`),
+    /To purge: 2 messages of mails\.\nmails has no group yet.* loses 2 messages\.\nNothing was changed/,
+  );
   assert.ok((await size()) > 200);
   assert.match(await run(`topics purge ${topic} --yes`), /Purged 2 messages of mails/);
   assert.deepEqual([await size(), await run(`topics cat ${topic}`)], [0, '']);
