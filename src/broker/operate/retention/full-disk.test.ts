@@ -142,6 +142,18 @@ test('fast writers stop at the limits, although no periodic measurement comes be
   assert.equal(Math.floor(100 * fs.usedFraction('/')), 95);
 });
 
+test('a fast writer whose messages are consumed is not refused between two looks for old files', async (t) => {
+  const b = await HoldingBroker.open(t);
+  await b.traffic(1);
+  b.broker.fs.fillAfter(300 * FILE_BYTES);
+  await b.pass(10_000);
+  for (let files = 0; files < 400; files++) {
+    await b.traffic(1);
+    await b.turns(30);
+    assert.equal(b.context.store.maxOffsetInQueue('clicks', 0), 3 * (files + 2));
+  }
+});
+
 test('a written cleanFileForciblyEnable deletes unread messages of a large disk only if little is free', async (t) => {
   const b = await withBacklog(t, { cleanFileForciblyEnable: true });
   b.broker.fs.reportedBytes = 500 * 1024 ** 3;

@@ -92,8 +92,8 @@ export class DiskMonitor {
   holdingTopics: ReadonlySet<string> | undefined;
   /** Whether waiting messages are being kept aside. Nobody holds the log then, and the moves need the room. */
   isBeingFreed = false;
-  /** Is called in a turn of its own when the disk has become full. */
-  onFull: () => void = () => {};
+  /** Is called in a turn of its own when the disk has become full, or an append has made it short. */
+  onFuller: () => void = () => {};
   #writeFault: string | undefined;
   #full: string | undefined;
   #level: DiskLevel = DiskLevel.ROOM;
@@ -202,7 +202,10 @@ export class DiskMonitor {
   /** A disk that can't be measured fails the write, which reports that. */
   #probeForAppend(): void {
     this.#probeAt = Number.POSITIVE_INFINITY;
-    attempt(() => this.probe());
+    const hadRoom = this.#level < DiskLevel.SHORT;
+    const level = attempt(() => this.probe()) ?? DiskLevel.ROOM;
+    // Consumed files must go before a fast writer is refused, which can be sooner than retention's next look.
+    if (hadRoom && level >= DiskLevel.SHORT && level < DiskLevel.FULL) this.#deps.clock.soon(() => this.onFuller());
   }
 
   /** Measures the disk and returns what it allows. */
@@ -214,13 +217,13 @@ export class DiskMonitor {
     this.used = Math.min(1, used + unwritten);
     this.#partitionBytes = bytes;
     const limits = this.limits();
-    const next = [limits.full, limits.reserve, limits.last].find((limit) => this.used <= limit);
+    const next = [limits.short, limits.full, limits.reserve, limits.last].find((limit) => this.used <= limit);
     this.#probeAt =
       next === undefined || used < 0 || bytes <= 0
         ? Number.POSITIVE_INFINITY
         : log.wrote + Math.max(MIN_BYTES_UNTIL_PROBE, (next - this.used) * bytes * PART_UNTIL_PROBE);
     const level = this.#levelBy(limits);
-    if (level >= DiskLevel.FULL && this.#level < DiskLevel.FULL) clock.soon(() => this.onFull());
+    if (level >= DiskLevel.FULL && this.#level < DiskLevel.FULL) clock.soon(() => this.onFuller());
     // If the system reports no usage this time, a full disk stays full.
     if (used >= 0 || this.#full === undefined) this.#level = level;
     return level;
