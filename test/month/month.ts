@@ -396,6 +396,8 @@ export class Month {
       const { store } = brokerOf(member).internals;
       const { config, watermarks } = store;
       if (watermarks.minimum === Math.max(...starts())) return true;
+      // A new group claims old messages on the master's larger disk, although another member has deleted them before.
+      if (brokerOf(this.#master).internals.heldLog.from < watermarks.minimum + FILE_BYTES) return true;
       const next = await store.recordAt(watermarks.minimum + FILE_BYTES);
       const ageMs = next === undefined ? Infinity : this.#servers.now() - decodeMessages(next)[0]!.storeTimestamp;
       const isExpired = ageMs >= config.fileReservedTime * HOUR_MS;
